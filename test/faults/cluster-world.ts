@@ -55,6 +55,8 @@ export class ClusterWorld implements AsyncDisposable {
   readonly #proxies: RouteProxy[] = [];
   readonly #began: number = performance.now();
   #isOver = false;
+  /** No publisher waits for an acknowledgement any more: only now is it known what the consumer has to get. */
+  #isAllPublished = false;
   #longestGapMillis = 0;
   /** The stream has one replica, or had until then: nobody stands in for its server. */
   #aloneUntil = 0;
@@ -95,6 +97,7 @@ export class ClusterWorld implements AsyncDisposable {
     await this.#fail(performance.now() + millis);
     this.#isOver = true;
     await Promise.all(work);
+    this.#isAllPublished = true;
     await consuming;
     await this.#check(client);
     await client.close();
@@ -281,8 +284,8 @@ export class ClusterWorld implements AsyncDisposable {
     const found = await again(() => jetstream(client).consumers.get(stream, consumer));
     const end = { millis: 0 };
     const isMore = (): boolean => {
-      end.millis ||= this.#isOver ? performance.now() + patienceMillis : 0;
-      const isComplete = this.#isOver && this.#missing().length === 0;
+      end.millis ||= this.#isAllPublished ? performance.now() + patienceMillis : 0;
+      const isComplete = this.#isAllPublished && this.#missing().length === 0;
       return !isComplete && (end.millis === 0 || performance.now() < end.millis);
     };
     while (isMore()) {
