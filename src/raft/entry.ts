@@ -31,7 +31,7 @@ export interface Marker {
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 /** More members than that are no members. */
-const membersMost = 64;
+export const membersMost = 256;
 
 export function writeMembers(writer: VarintWriter, members: Members): void {
   for (const ids of [members.voters, members.leaving, members.learners]) {

@@ -1,7 +1,7 @@
 // What a leader does and knows: it sends its log to the others, counts who has it, and commits. It is made at the election and
 // dropped with the leadership, so that nothing of it can outlive the term.
 
-import { type Entry, encodeMembers, entryKind, noBytes } from "./entry.ts";
+import { type Entry, encodeMembers, entryKind, membersMost, noBytes } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
 import {
   allOf,
@@ -27,7 +27,7 @@ const lagMost = 1000;
 const handOverTicksMost = 10;
 
 export type ProposalRefusal = "notLeading" | "handingOver" | "full";
-export type MembersRefusal = "notLeading" | "inFlight" | "notCaughtUp" | "noVoters";
+export type MembersRefusal = "notLeading" | "inFlight" | "notCaughtUp" | "noVoters" | "tooMany";
 
 export interface LeaderParts {
   readonly self: MemberId;
@@ -140,6 +140,9 @@ export class Leadership {
     }
     if (voters.length === 0) {
       return "noVoters";
+    }
+    if (voters.length + learners.length > membersMost) {
+      return "tooMany";
     }
     const old = log.members.voters;
     const added = voters.filter((id) => !old.includes(id));

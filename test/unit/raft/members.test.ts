@@ -1,11 +1,15 @@
 import { expect, test } from "bun:test";
+import { decodeMembers, encodeMembers, membersMost } from "../../../src/raft/entry.ts";
 import {
   isQuorum,
   type MemberId,
   type Members,
+  nobody,
   noMembers,
   quorumIndex,
 } from "../../../src/raft/members.ts";
+import { RaftNode } from "../../../src/raft/raft-node.ts";
+import { savedFounder } from "../../../src/replication/beginning.ts";
 
 const ids = (...numbers: readonly number[]): readonly MemberId[] =>
   numbers.map(String) as MemberId[];
@@ -39,4 +43,26 @@ test("where most are gone for good, so many decide as somebody said", () => {
   expect(isQuorum(members, among(1), 2)).toBe(false);
   const indexOf = (id: MemberId): number => (id === ids(1)[0] ? 7 : 0);
   expect([quorumIndex(members, indexOf), quorumIndex(members, indexOf, 1)]).toEqual([0, 7]);
+});
+
+test("a group takes no more members than its log can name", () => {
+  const [self = nobody] = ids(0);
+  const node = new RaftNode(
+    self,
+    savedFounder({ founders: [self], index: 0 }),
+    { below: () => 0 },
+    0,
+  );
+  node.campaign();
+  for (let round = 0; round < 5; round++) {
+    for (const duty of node.takeDuties(Number.POSITIVE_INFINITY)) {
+      if (duty.kind === "store") {
+        node.stored(duty.changes.change);
+      }
+    }
+  }
+  const learners = ids(...Array.from({ length: membersMost }, (_, at) => at + 1));
+  expect(node.changeMembers([self], learners)).toBe("tooMany");
+  expect(node.changeMembers([self], learners.slice(1))).toBeNull();
+  expect(decodeMembers(encodeMembers(node.log.members))).toEqual(node.log.members);
 });
