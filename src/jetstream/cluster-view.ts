@@ -42,7 +42,7 @@ export class ClusterView implements ClusterStatus {
 
   get identity(): ClusterIdentity {
     const { meta, replicator } = this.#deps;
-    return { peer: replicator.peer, group: meta.lastingGroup };
+    return { peer: replicator.peer, group: meta.lastingGroup, presentGroup: meta.presentGroup };
   }
 
   get isLeading(): boolean {
@@ -238,7 +238,7 @@ export class ClusterView implements ClusterStatus {
     const { millis, isSilent } = this.#deps.replicator.silenceOf(peerOf(id));
     const isHere = id === group.id;
     // Who does not count for the majority yet cannot go on alone.
-    const isPending = group.members.learners.includes(id);
+    const isPending = group.members.learners.includes(id) && !this.#isObserver(group, id);
     const lag = group.isLeading && !isHere ? Math.max(0, group.committed - group.matchOf(id)) : 0;
     return {
       name: this.nameOf(id),
@@ -250,6 +250,15 @@ export class ClusterView implements ClusterStatus {
       peer: this.shortOf(id),
       pending: omitEmpty(isPending),
     };
+  }
+
+  /** Of a leaf node: nobody of its cluster has a vote in the meta group, or waits for one. */
+  #isObserver(group: ReplicaGroup, id: ReplicaId): boolean {
+    const { meta } = this.#deps;
+    const cluster = this.clusterOf(id);
+    return (
+      group === meta.group && !group.members.voters.some((one) => this.clusterOf(one) === cluster)
+    );
   }
 
   nameOf(id: ReplicaId): string {

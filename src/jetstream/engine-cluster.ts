@@ -67,6 +67,8 @@ export interface ClusterParts {
   readonly unanswered: () => readonly string[];
   /** Of this name another server of the cluster has streams, too. */
   readonly hasStreams: (serverName: string) => boolean;
+  /** Servers of this cluster have a vote in the meta group. */
+  readonly mayDecide: (cluster: string) => boolean;
   readonly tags: () => readonly string[];
   readonly placementRules: () => PlacementRules;
   readonly systemAccount: string;
@@ -108,7 +110,7 @@ export class EngineCluster implements ApiCluster {
     this.#deps = deps;
     this.#service = new ClusterService({
       ...{ storage, folder, sealer, frames, messages, others, wantTurnEnd },
-      host: laterHost(() => this.#hosting),
+      ...{ mayDecide: deps.mayDecide, host: laterHost(() => this.#hosting) },
       facts: () => ({
         ...{ name: deps.serverName, cluster: deps.clusterName(), tags: deps.tags() },
         fileBytes: accountDeps.settings.maxStore,

@@ -34,6 +34,8 @@ export interface LinkConnect {
   /** It is the hub although it dials. */
   readonly isHub: boolean;
   readonly jetstream: boolean;
+  /** Of Midge alone: the group of the hub's servers decides about the leaf node's streams, too; "" is none. */
+  readonly streamGroup: string;
   /** What the hub must not send there. */
   readonly denyPublish: readonly string[];
   readonly isIsolated: boolean;
@@ -67,6 +69,7 @@ const table: WireTable<LinkConnect> = {
   domain: ["domain", ""],
   isHub: ["is_hub", false],
   jetstream: ["jetstream", false],
+  streamGroup: ["midge_group", ""],
   denyPublish: ["deny_pub", []],
   isIsolated: ["isolate", false],
   compression: ["compress_mode", ""],

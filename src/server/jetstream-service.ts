@@ -33,7 +33,6 @@ import { isSubset } from "../subjects/overlap.ts";
 import {
   accountLimitsOf,
   engineSettingsOf,
-  hasReplicas,
   ownFolderOf,
   storeFolderOf,
 } from "./jetstream-settings.ts";
@@ -68,6 +67,10 @@ export class JetStreamError extends ServerError {}
 
 /** Other servers with streams, as far as this one is linked to them. */
 export interface BesideStores {
+  /** As the configuration is now. */
+  readonly hasReplicas: () => boolean;
+  /** Servers of this cluster have a vote; those of leaf nodes have none. */
+  readonly mayDecide: (cluster: string) => boolean;
   /** All other servers with streams, by whom of them can be reached; null: somebody is missing. */
   readonly others: (reached: readonly PeerId[]) => readonly PeerId[] | null;
   /** Where somebody may be who is missing. */
@@ -111,6 +114,11 @@ export class JetStreamService {
   /** Null: JetStream is off. */
   get engine(): Engine | null {
     return this.#engine;
+  }
+
+  /** Whether its streams are those of a cluster. */
+  get hasReplicas(): boolean {
+    return this.#deps.hasReplicas();
   }
 
   /** "" when it is off. */
@@ -288,7 +296,7 @@ export class JetStreamService {
   /** Null: this server's streams have no replicas. */
   #clusterParts(): ClusterParts | null {
     const { host, broker, accounts, clusterName, options, others, isNear } = this.#deps;
-    if (accounts.system === null || !hasReplicas(options(), accounts)) {
+    if (accounts.system === null || !this.hasReplicas) {
       return null;
     }
     const storage = openClusterStorage(host);
@@ -304,6 +312,7 @@ export class JetStreamService {
       others: () => others(messages.reached),
       unanswered: this.#deps.unanswered,
       hasStreams: this.#deps.hasStreams,
+      mayDecide: this.#deps.mayDecide,
       systemAccount: accounts.system.name,
       tags: () => options().serverTags,
       placementRules: () => {

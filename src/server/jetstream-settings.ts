@@ -12,6 +12,7 @@ import type { AccountUsageLimits } from "../jetstream/api/api-context.ts";
 import type { EngineSettings } from "../jetstream/engine-settings.ts";
 import { defaultStreamSettings } from "../jetstream/stream/stream-parts.ts";
 import type { Host } from "../ports/host.ts";
+import { allowsExtension } from "./hub-extension.ts";
 
 const defaultRequestQueueLimit = 10_000;
 const nanosPerMilli = 1_000_000;
@@ -34,23 +35,25 @@ export function storeFolderOf(
   return { path: `${parent.replace(/\/+$/, "")}/jetstream`, isTemporary: storeDir === null };
 }
 
-/** Whether streams may have replicas on other servers of this cluster, or of others. Servers talk about them in the system account. */
+/**
+ * Whether streams may have replicas on other servers of this cluster, of others, or of a hub that it `insistsOnHub`. Servers talk about them in
+ * the system account.
+ */
 export function hasReplicas(
   { cluster, gateway, jetStream }: Options,
   { system }: Pick<AccountRegistry, "system">,
+  insistsOnHub: boolean,
 ): boolean {
   const { isEnabled, isInMemory } = jetStream;
-  const isLinked = (cluster?.listen ?? gateway?.listen ?? null) !== null;
+  const isLinked = (cluster?.listen ?? gateway?.listen ?? null) !== null || insistsOnHub;
   return isEnabled && !isInMemory && system !== null && isLinked;
 }
 
 /** Whether a leaf node and its hub, one of them without streams, may be of one domain: its name says it, or the hint where there is none. */
-export function maybeShared({ jetStream, defaultJetStreamDomains }: Options): boolean {
-  const { domain, extensionHint } = jetStream;
+export function maybeShared(options: Options): boolean {
+  const { domain, extensionHint } = options.jetStream;
   const isMeant = (domain ?? "") !== "" || extensionHint === "will_extend";
-  return (
-    isMeant && extensionHint !== "no_extend" && !Object.values(defaultJetStreamDomains).includes("")
-  );
+  return isMeant && allowsExtension(options);
 }
 
 /** Beside the one that is used when none is asked for, for one server alone. */

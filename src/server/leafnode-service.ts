@@ -15,6 +15,7 @@ import {
 } from "../config/leafnode-options.ts";
 import type { LinkChange } from "../config/link-changes.ts";
 import type { CompressionOptions } from "../config/link-options.ts";
+import { hostAndPort } from "../config/link-url.ts";
 import { remoteIdentity } from "../config/remote-name.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { LinkCompression } from "../links/compression/link-compression.ts";
@@ -25,6 +26,7 @@ import { ImportedStreams } from "../links/leafnode/imported-streams.ts";
 import { LeafnodeLogin } from "../links/leafnode/leafnode-login.ts";
 import type { LeafnodeDeps, LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { Leafnodes } from "../links/leafnode/leafnodes.ts";
+import { type Extension, extensionOf } from "../links/leafnode/stream-extension.ts";
 import type { StreamsLinked } from "../links/leafnode/streams-at-home.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.ts";
 import type { LinkTiming } from "../links/link-session.ts";
@@ -32,6 +34,7 @@ import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
 import { addressOf, splitAddress } from "./address.ts";
 import { connectUrls } from "./connect-urls.ts";
+import { allowsExtension, haveSameHub, isWaitedFor, systemRemotes } from "./hub-extension.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
 import { listenError, messageOf } from "./start-error.ts";
@@ -41,6 +44,9 @@ import { websocketDialling } from "./websocket-dialling.ts";
 
 /** Of messages that websockets compress: each must be whole to be read. */
 const compressedMost = 64 * 1024 * 1024;
+
+/** So often it is looked whether who decides about streams is known, here and at hubs. */
+const extensionMillis = 500;
 
 const insecureWarning =
   "TLS certificate chain and hostname of solicited leafnodes will not be verified. DO NOT USE IN PRODUCTION!";
@@ -53,6 +59,9 @@ export class LeafnodeService implements Disposable {
   readonly #imports: Map<Account, ImportedStreams> = new Map();
   /** As leaf nodes were told them last. */
   #lastUrls = "";
+  #lastGroup = "";
+  readonly #madeMillis: number;
+  #ticker: Disposable | null = null;
   /** By what tells one remote from another. */
   readonly #hubs: Map<string, ConfiguredHub> = new Map();
 
@@ -60,6 +69,7 @@ export class LeafnodeService implements Disposable {
     const { host, broker, accounts } = server;
     const { clock, random, log } = host;
     this.#server = server;
+    this.#madeMillis = clock.monotonicMillis();
     this.leafnodes = new Leafnodes(random);
     this.#deps = {
       ...{ broker, clock, random, log, leafnodes: this.leafnodes },
@@ -111,6 +121,44 @@ export class LeafnodeService implements Disposable {
     return [...this.#hubs.values()].filter((hub) => !hub.isJoined).map(({ remote }) => remote);
   }
 
+  /** Hubs that decide about this server's streams, or may turn out to: an address of each. */
+  get awaitedHubs(): readonly string[] {
+    const { options, accounts, host } = this.#server;
+    const sinceMillis = host.clock.monotonicMillis() - this.#madeMillis;
+    return systemRemotes(options, accounts)
+      .filter((remote) => {
+        const extension = this.#hubs.get(remoteIdentity(remote))?.extension ?? "unknown";
+        return !remote.isDisabled && isWaitedFor(extension, options, sinceMillis);
+      })
+      .flatMap(({ urls }) => urls.slice(0, 1).map(hostAndPort));
+  }
+
+  /** That decides about streams here; "" is none. */
+  get #group(): string {
+    return this.#server.jetStream.engine?.cluster?.identity.presentGroup ?? "";
+  }
+
+  #extensionOf(remote: LeafnodeRemote, hub: LinkInfo | null, isBarred: boolean): Extension {
+    const { options, accounts, jetStream } = this.#server;
+    const ofSystem = systemRemotes(options, accounts);
+    const own = {
+      mayExtend: jetStream.hasReplicas && ofSystem.length > 0,
+      domain: options.jetStream.domain ?? "",
+      group: this.#group,
+    };
+    return extensionOf(own, hub, !isBarred && ofSystem.some((one) => haveSameHub(one, remote)));
+  }
+
+  #judgeExtensions(): void {
+    if (this.#group !== this.#lastGroup) {
+      this.#lastGroup = this.#group;
+      this.#tellAgain();
+    }
+    for (const hub of this.#hubs.values()) {
+      hub.judgeExtension();
+    }
+  }
+
   get port(): number {
     return this.#listener?.port ?? this.#options.listen?.port ?? 0;
   }
@@ -153,6 +201,10 @@ export class LeafnodeService implements Disposable {
       return;
     }
     this.#lastUrls = urls;
+    this.#tellAgain();
+  }
+
+  #tellAgain(): void {
     for (const session of this.leafnodes.joined) {
       if (session instanceof AcceptedLeafnode) {
         session.tellAgain();
@@ -163,7 +215,7 @@ export class LeafnodeService implements Disposable {
   /** Throws StartError when the address cannot be had. */
   start(): void {
     const { listen, remotes } = this.#options;
-    const { network, log } = this.#server.host;
+    const { network, timers, log } = this.#server.host;
     if (listen !== null) {
       const sessions = this.#sessions();
       const { broker } = this.#server;
@@ -184,6 +236,9 @@ export class LeafnodeService implements Disposable {
     for (const remote of remotes) {
       this.#dial(remote);
     }
+    if (listen !== null || remotes.length > 0) {
+      this.#ticker = timers.every(extensionMillis, () => this.#judgeExtensions());
+    }
   }
 
   /** Who came by a websocket. */
@@ -201,6 +256,7 @@ export class LeafnodeService implements Disposable {
   [Symbol.dispose](): void {
     this.#listener?.stop();
     this.#listener = null;
+    this.#ticker?.[Symbol.dispose]();
     for (const hub of this.#hubs.values()) {
       hub[Symbol.dispose]();
     }
@@ -307,6 +363,7 @@ export class LeafnodeService implements Disposable {
         new DialSecurity(host.tls, () => this.#server.tls.dialTerms(tls), urls),
       byWebsocket: (by, of) => websocketDialling(by, host.websockets, of, () => compressedMost),
       compressionOf: (connection, of) => this.#compressionOf(connection, of),
+      extensionOf: (of, told, isBarred) => this.#extensionOf(of, told, isBarred),
       accountNamed: (name) => this.#accountNamed(name),
       hasJetStream: (account) =>
         this.#server.accounts.isSystem(account)
@@ -353,6 +410,9 @@ export class LeafnodeService implements Disposable {
       tlsVerify: tls?.verifiesClients ?? false,
       maxPayload: options.maxPayload,
       jetstream: jetStream.engine !== null,
+      ...(jetStream.hasReplicas && allowsExtension(options)
+        ? { hasReplicas: true, streamGroup: this.#group }
+        : {}),
       domain: options.jetStream.domain ?? "",
       cluster: clusterName.text,
       compression: "off",

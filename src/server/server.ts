@@ -140,7 +140,7 @@ export class Server implements RunningState {
       view,
       controls: systemControls(this),
       requestCounts: () => this.monitor.pages.requestCounts(),
-      isLinked: isLinked(options),
+      ...{ isLinked: isLinked(options), hasReplicas: () => this.jetStream.hasReplicas },
       claimsKeeper: this.tenancy.claimsKeeper,
       sharesStreams: (cluster) => this.gateways.mesh.sharesStreams(cluster),
     });

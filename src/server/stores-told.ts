@@ -1,19 +1,20 @@
 // What a server tells others of its streams before they are linked, and whom it waits for before the first streams of all of them
-// are made: those of its cluster and of every other cluster that it is configured to know.
+// are made: those of its cluster, of every other cluster that it is configured to know, and of a hub that it may extend.
 
 import type { LinkInfo } from "../links/link-info.ts";
 import type { PeerId } from "../replication/replica-id.ts";
+import { insistsOnHub } from "./hub-extension.ts";
 import type { BesideStores } from "./jetstream-service.ts";
 import { hasReplicas } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
 
 export type StoresTold = Pick<LinkInfo, "jetstream" | "hasReplicas" | "peer" | "streamGroup">;
 
-export function storesOf({ jetStream, options, accounts }: Server): StoresTold {
+export function storesOf({ jetStream }: Server): StoresTold {
   const { engine } = jetStream;
   const { peer, group } = engine?.cluster?.identity ?? { peer: "", group: "" };
   return {
-    ...{ jetstream: engine !== null, hasReplicas: hasReplicas(options, accounts) },
+    ...{ jetstream: engine !== null, hasReplicas: jetStream.hasReplicas },
     ...{ peer, streamGroup: group },
   };
 }
@@ -27,7 +28,12 @@ function othersAmong(server: Server, reached: readonly PeerId[]): readonly PeerI
 
 /** What JetStream asks of the links to other servers, which are made after it. */
 export function storesBeside(server: Server): BesideStores {
+  // Remotes may change by a reload; whether streams belong to a cluster may not.
+  const isBelowHub = insistsOnHub(server.options, server.accounts);
   return {
+    hasReplicas: () => hasReplicas(server.options, server.accounts, isBelowHub),
+    mayDecide: (cluster) =>
+      cluster === server.clusterName.text || server.gateways.mesh.sharesStreams(cluster),
     others: (reached) => othersAmong(server, reached),
     unanswered: () => unanswered(server),
     hasStreams: (serverName) =>
@@ -43,6 +49,6 @@ function isIn(reached: readonly string[], peer: string): boolean {
 }
 
 /** Addresses where others may be. A cluster that is cut off might found one of its own. */
-function unanswered({ cluster, gateways }: Server): readonly string[] {
-  return [...cluster.unanswered, ...gateways.mesh.unreached];
+function unanswered({ cluster, gateways, leafnodes }: Server): readonly string[] {
+  return [...cluster.unanswered, ...gateways.mesh.unreached, ...leafnodes.awaitedHubs];
 }

@@ -6,7 +6,6 @@ import { TurnWork } from "../base/turn-work.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import { closeAccountSurplus } from "../broker/reloading.ts";
-import type { Options } from "../config/options.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { MonitorPages } from "../monitor/page-source.ts";
 import type { RequestCounts } from "../monitor/pages/varz.ts";
@@ -28,7 +27,7 @@ import type { SystemChannel } from "../system/system-channel.ts";
 import { addSystemImports } from "../system/system-imports.ts";
 import type { SystemControls } from "../system/system-view.ts";
 import { interestSource } from "../wasm/fabric.ts";
-import { hasReplicas, maybeShared } from "./jetstream-settings.ts";
+import { maybeShared } from "./jetstream-settings.ts";
 
 const judgedMillis = 5000;
 
@@ -41,6 +40,8 @@ export interface SystemServiceDeps {
   readonly requestCounts: () => RequestCounts;
   /** There may be links to other servers. */
   readonly isLinked: boolean;
+  /** Its streams are those of a cluster. */
+  readonly hasReplicas: () => boolean;
   /** Null where the configuration defines the accounts. */
   readonly claimsKeeper: ClaimsKeeper | null;
   /** Whether the streams of that cluster and those of this one are decided about together. */
@@ -199,11 +200,11 @@ export class SystemService implements Disposable {
 
   /** What every other account may ask of the system; again for those that came, or import other things than before. */
   importIntoAccounts(concerned: Iterable<Account> = this.#deps.accounts.all): void {
-    const { accounts, broker, view } = this.#deps;
+    const { accounts, broker } = this.#deps;
     for (const account of concerned) {
       if (!accounts.isSystem(account)) {
         addSystemImports(broker.imports, account.name);
-        if (asksOthers(view.options(), accounts, account)) {
+        if (asksOthers(this.#deps, account)) {
           for (const subject of relayedRequests) {
             broker.imports.addSystemImport(account.name, subject, subject, true);
           }
@@ -225,10 +226,12 @@ function storesBeside(view: ServerView, { cluster, domain, hasJetStream }: Other
 }
 
 /** Without JetStream here, or where streams are on several servers, another server of the cluster may have it: for all, where accounts do not say who has. */
-function asksOthers(all: Options, accounts: AccountRegistry, { name, options }: Account): boolean {
+function asksOthers(deps: SystemServiceDeps, { name, options }: Account): boolean {
+  const { view, accounts, hasReplicas } = deps;
+  const all = view.options();
   const { cluster, gateway, leafnodes, jetStream } = all;
   const isLinked = cluster !== null || gateway !== null || (leafnodes !== null && maybeShared(all));
-  const isAnsweredHere = jetStream.isEnabled && !hasReplicas(all, accounts);
+  const isAnsweredHere = jetStream.isEnabled && !hasReplicas();
   const isSimple = name === globalAccountName && accounts.size === 2;
   return isLinked && !isAnsweredHere && (options.jetStream !== null || isSimple);
 }

@@ -29,6 +29,7 @@ const kinds: readonly Kind[] = [
   { name: "streams", share: 5, make: (seed) => streamsRun(seed, "faults") },
   { name: "orders", share: 3, make: (seed) => streamsRun(seed, "orders") },
   { name: "regions", share: 2, make: (seed) => streamsRun(seed, "regions") },
+  { name: "leafnodes", share: 2, make: (seed) => streamsRun(seed, "leafnodes") },
   { name: "cluster", share: 1, make: (seed) => ({ history: [], play: () => runCluster(seed) }) },
 ];
 

@@ -12,6 +12,8 @@ export interface ClusterIdentity {
   readonly peer: string;
   /** The group of all servers; "" is none yet, or one that this server would give up for another. */
   readonly group: string;
+  /** The same, whether or not it would give it up. */
+  readonly presentGroup: string;
 }
 
 export interface ClusterStatus {

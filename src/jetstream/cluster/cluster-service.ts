@@ -30,6 +30,8 @@ export interface ClusterServiceDeps {
   readonly messages: PeerTransport;
   /** All others that the cluster is known to have; null: somebody of them cannot be reached. */
   readonly others: () => readonly PeerId[] | null;
+  /** Servers of this cluster have a vote in the meta group. */
+  readonly mayDecide: (cluster: string) => boolean;
   /** What others are to know of this server. */
   readonly facts: () => Omit<MetaServer, "peer">;
   readonly host: ReplicaHost;
@@ -95,6 +97,7 @@ export class ClusterService {
     const metaFolder = `${folder}/meta`;
     this.meta = new MetaGroup({
       ...{ storage, folder: metaFolder, sealer, replicator, messages, others, facts, listener },
+      mayDecide: deps.mayDecide,
     });
     this.#replicas = new PlacedReplicas({
       ...{ replicator, meta: this.meta, host },

@@ -14,6 +14,7 @@ import type { LinkTiming } from "../link-session.ts";
 import type { Admission, Admitted, LeafnodeLogin } from "./leafnode-login.ts";
 import { denying, permissionsOfUser, toldLists } from "./leafnode-permissions.ts";
 import { type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
+import type { Extension } from "./stream-extension.ts";
 import { isOlder } from "./version-order.ts";
 
 export interface AcceptedDeps extends LeafnodeDeps {
@@ -167,6 +168,17 @@ export class AcceptedLeafnode extends LeafnodeSession {
     }
   }
 
+  #extensionBy(connect: LinkConnect): Extension {
+    const { hasReplicas, streamGroup, domain } = this.#deps.info();
+    if (!hasReplicas || domain !== connect.domain) {
+      return "apart";
+    }
+    if (streamGroup === "") {
+      return "coming";
+    }
+    return streamGroup === connect.streamGroup ? "extended" : "apart";
+  }
+
   #enter(admitted: Admitted, connect: LinkConnect): void {
     const { account, permissions: ofUser } = admitted;
     const limit = account.limits.maxLeafnodes;
@@ -183,6 +195,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.remoteDomain = connect.domain;
     // Of another account it only tells what the configuration allows. Servers of the reference never say it of the system's.
     this.hasStreamsBeyond = (this.#deps.isSystemAccount(account) && connect.jetstream) || null;
+    this.extension = this.#extensionBy(connect);
     this.remoteAccount = connect.remoteAccount;
     this.isSpoke = connect.isHub;
     const { name, version, user, nkey } = connect;

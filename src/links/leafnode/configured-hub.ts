@@ -19,6 +19,7 @@ import { throughProxy } from "../proxy-tunnel.ts";
 import { DialledLeafnode, type DialledParts } from "./dialled-leafnode.ts";
 import { type CredentialParts, hubCredentials } from "./hub-credentials.ts";
 import type { LeafnodeDeps } from "./leafnode-session.ts";
+import type { Extension } from "./stream-extension.ts";
 
 const defaultDialMillis = 1000;
 const defaultInfoMillis = 1000;
@@ -40,6 +41,7 @@ export interface HubDeps extends DiallerDeps, CredentialParts {
   /** Null while there is no such account; it may come by being asked for. */
   accountNamed(name: string | null): Account | null;
   hasJetStream(account: Account): boolean;
+  extensionOf(remote: LeafnodeRemote, hub: LinkInfo | null, isBarred: boolean): Extension;
 }
 
 export class ConfiguredHub implements Disposable {
@@ -50,6 +52,10 @@ export class ConfiguredHub implements Disposable {
   /** Configured, and told by the hub. The one in use, or tried last, is the first. */
   #urls: readonly LinkUrl[];
   #session: DialledLeafnode | null = null;
+  /** What the hub said last. */
+  #told: LinkInfo | null = null;
+  /** Our system account is linked to another one there, or by a user who may not do what it takes. */
+  #isBarred = false;
   #isDisposed = false;
 
   constructor(deps: HubDeps, remote: LeafnodeRemote) {
@@ -83,6 +89,16 @@ export class ConfiguredHub implements Disposable {
 
   get isJoined(): boolean {
     return this.#session?.isRegistered === true;
+  }
+
+  /** As far as the hub has told, also when it is not linked just now. */
+  get extension(): Extension {
+    return this.#deps.extensionOf(this.#remote, this.#told, this.#isBarred);
+  }
+
+  /** Who decides about streams here may be known now. */
+  judgeExtension(): void {
+    this.#session?.endIfOutdated();
   }
 
   begin(): void {
@@ -152,7 +168,14 @@ export class ConfiguredHub implements Disposable {
       encryption: encryptionOf(this.#remote),
       host: to.host,
       introduce: (hub) => this.#introduce(hub, account, to),
-      heard: (hub) => this.#learn(hub),
+      heard: (hub) => {
+        this.#told = hub;
+        this.#learn(hub);
+      },
+      extension: () => this.extension,
+      barred: () => {
+        this.#isBarred = true;
+      },
       joined: () => this.#dialler.succeeded(),
       ended: (pauseMillis) => this.#comeBack(pauseMillis),
     };

@@ -14,15 +14,20 @@ import {
   denying,
   type LeafnodePermissions,
   listsTold,
+  mayCome,
+  mayGo,
   responsesTold,
 } from "./leafnode-permissions.ts";
 import { type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
+import type { Extension } from "./stream-extension.ts";
 
 /** From CONNECT to the INFO that answers it. */
 const answerMillis = 2000;
 /** Before we come back to a hub that finds us too old. */
 const versionPauseMillis = 5000;
 const clusterPauseMillis = 30_000;
+/** One of each kind that servers with one JetStream tell each other, or ask. */
+const ofServers: readonly string[] = ["$MIDGE.META.a", "$MIDGE.REPLICA.a", "$JS.API.INFO"];
 
 export interface DialledParts {
   readonly remote: LeafnodeRemote;
@@ -36,6 +41,10 @@ export interface DialledParts {
   introduce(hub: LinkInfo): LinkConnect | null;
   /** Every INFO, the first among them. */
   heard(hub: LinkInfo): void;
+  /** As of the last INFO. */
+  extension(): Extension;
+  /** The hub's side of the link cannot carry what servers with one JetStream tell each other. */
+  barred(): void;
   joined(): void;
   /** How long to stay away at least; 0 is as usual. */
   ended(pauseMillis: number): void;
@@ -44,6 +53,9 @@ export interface DialledParts {
 export class DialledLeafnode extends LeafnodeSession {
   readonly #parts: DialledParts;
   #hub: LinkInfo | null = null;
+  /** The group that decides about the hub's streams, as it said last; and the one that CONNECT said to extend. "" is none. */
+  #hubGroup = "";
+  #extendedGroup = "";
   #isSecured: boolean;
   #handshake: Disposable | null = null;
   #pauseMillis = 0;
@@ -75,11 +87,20 @@ export class DialledLeafnode extends LeafnodeSession {
       }
       return;
     }
-    this.#parts.heard(info);
+    this.#hear(info);
     this.remoteAccount = info.remoteAccount === "" ? this.remoteAccount : info.remoteAccount;
     if (!this.isRegistered && info.connectInfo) {
       this.#join(info);
     }
+  }
+
+  #hear(info: LinkInfo): void {
+    this.#hubGroup = info.streamGroup;
+    this.#parts.heard(info);
+  }
+
+  get #wantedGroup(): string {
+    return this.#parts.extension() === "extended" ? this.#hubGroup : "";
   }
 
   /** What the hub said in clear counts when it has shown its certificate. */
@@ -135,14 +156,17 @@ export class DialledLeafnode extends LeafnodeSession {
     this.remoteCluster = info.cluster;
     this.remoteDomain = info.domain;
     this.hasStreamsBeyond = info.jetstream;
-    this.#parts.heard(info);
+    this.#hear(info);
     const connect = this.#parts.introduce(info);
     if (connect === null) {
       this.connection.closeFor(closedReason.writeError);
       return;
     }
     const compression = this.compression?.agreed ?? "off";
-    this.connection.write(linkConnectLine({ ...connect, compression }, true));
+    this.extension = this.#parts.extension();
+    const streamGroup = this.#wantedGroup;
+    this.#extendedGroup = streamGroup;
+    this.connection.write(linkConnectLine({ ...connect, compression, streamGroup }, true));
     this.log("debug", "Remote leafnode connect msg sent");
     this.connection.dueAfter(answerMillis);
     if (!info.infoOnConnect) {
@@ -157,13 +181,41 @@ export class DialledLeafnode extends LeafnodeSession {
       this.endLoop(true);
       return;
     }
+    const permissions = permissionsTold(info, remote);
+    const isExtending = this.#extendedGroup !== "" && this.#extendedGroup === info.streamGroup;
+    const isOfServers = info.isSystemAccount && carriesServers(permissions);
+    if (isExtending && this.own.isSystemAccount(account) && !isOfServers) {
+      const wanted = "a user of its system account who may publish and subscribe to all";
+      this.log("warn", `JetStream of the hub cannot be extended without ${wanted}`);
+      this.#parts.barred();
+    }
+    if (this.endIfOutdated()) {
+      return;
+    }
     this.join(account, {
-      permissions: permissionsTold(info, remote),
+      permissions,
       headers: this.#hub?.headers ?? false,
       protocol: this.#hub?.protocol ?? 0,
       isIsolated: remote.isLocalIsolated,
     });
     this.#parts.joined();
+  }
+
+  /** What may cross was agreed on by CONNECT: when it is to be otherwise, the link is made anew. Gives whether it ended. */
+  endIfOutdated(): boolean {
+    const wanted = this.#wantedGroup;
+    const isOutdated = this.#hub !== null && wanted !== this.#extendedGroup;
+    const isSettled = this.extension === "coming" && this.#parts.extension() === "apart";
+    if (isSettled && this.isRegistered) {
+      this.extension = "apart";
+      this.reportStreams(this.#parts.account);
+    }
+    if (isOutdated) {
+      const what = wanted === "" ? "does not extend" : "extends";
+      this.log("notice", `JetStream ${what} that of the hub: the link is made anew`);
+      this.connection.closeFor(closedReason.clientClosed);
+    }
+    return isOutdated;
   }
 
   protected override onLate(): void {
@@ -202,6 +254,10 @@ export class DialledLeafnode extends LeafnodeSession {
     super.onClosed(reason);
     this.#parts.ended(this.#pauseMillis);
   }
+}
+
+function carriesServers(permissions: LeafnodePermissions): boolean {
+  return ofServers.every((subject) => mayGo(permissions, subject) && mayCome(permissions, subject));
 }
 
 function permissionsTold(info: LinkInfo, remote: LeafnodeRemote): LeafnodePermissions {

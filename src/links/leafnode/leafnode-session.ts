@@ -13,6 +13,7 @@ import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";
+import { isSubset } from "../../subjects/overlap.ts";
 import { noPermissions, type PermissionsRef } from "../../wasm/fabric.ts";
 import { type LinkMessage, linkKind } from "../../wasm/links.ts";
 import type { LinkInfo } from "../link-info.ts";
@@ -26,6 +27,7 @@ import {
   unrestricted,
 } from "./leafnode-permissions.ts";
 import type { Leafnodes } from "./leafnodes.ts";
+import type { Extension } from "./stream-extension.ts";
 import {
   areShared,
   deniedBothWays,
@@ -73,6 +75,7 @@ export abstract class LeafnodeSession extends LinkSession {
   remoteAccount = "";
   /** Null: it does not say. */
   protected hasStreamsBeyond: boolean | null = null;
+  protected extension: Extension = "apart";
   /** The other side is our hub. */
   isSpoke = false;
   isIsolated = false;
@@ -143,7 +146,8 @@ export abstract class LeafnodeSession extends LinkSession {
   }
 
   get #streamsBeyond(): StreamsBeyond {
-    return { domain: this.remoteDomain, areThere: this.hasStreamsBeyond };
+    const { extension } = this;
+    return { domain: this.remoteDomain, areThere: this.hasStreamsBeyond, extension };
   }
 
   /** What the other side must not send of streams, be it that it takes both for one. */
@@ -167,11 +171,13 @@ export abstract class LeafnodeSession extends LinkSession {
     this.#permissionsRef = this.deps.broker.fabric.openPermissions(
       fabricPermissions(this.#inForce),
     );
-    this.#reportStreams(streams, beyond);
+    this.reportStreams(account);
     return this.#permissionsRef;
   }
 
-  #reportStreams(streams: StreamsLinked, beyond: StreamsBeyond): void {
+  protected reportStreams(account: Account): void {
+    const streams = this.own.streamsOf(account);
+    const beyond = this.#streamsBeyond;
     const { isSystem, domain } = streams;
     const isShared = areShared(streams, beyond);
     const [own, other] = [domain, beyond.domain].map(goQuote);
@@ -184,11 +190,13 @@ export abstract class LeafnodeSession extends LinkSession {
     } else if (isShared) {
       const text = `Extending JetStream domain ${other} as System Account connected from server ${server}`;
       this.log("notice", text);
+    } else if (beyond.extension === "coming") {
+      this.log("notice", `System account connected from ${server}`);
     } else {
       const isSame = own === other && streams.areHere && beyond.areThere === true;
       this.log("notice", `System account connected from ${server}`);
       if (isSame && streams.maybeShared) {
-        const why = "both sides have streams: each keeps its own. Give them different domains";
+        const why = "each side decides about streams of its own. Give them different domains";
         this.log("warn", `JetStream domain ${other} not extended, ${why}`);
       } else {
         const why = isSame ? "both sides have streams" : "domains differ";
@@ -254,7 +262,8 @@ export abstract class LeafnodeSession extends LinkSession {
       this.endLoop(true);
     } else if (!/[*>]/.test(subject) && !this.isSpoke) {
       this.#violate("Subscription", subject);
-    } else {
+    } else if (!this.keptBeyond(this.account).some((kept) => isSubset(subject, kept))) {
+      // Otherwise servers that decide about other streams would look as if they could be reached.
       const { index } = this.account;
       const link = this.connection.slot;
       const interest = { link, account: index, subject, queue, cluster: "" };

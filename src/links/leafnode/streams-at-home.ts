@@ -1,5 +1,8 @@
 // Streams have one home: what concerns them crosses a leaf node's link only by the name of their domain. Where one side has
-// none and says that it is of the other's domain, its clients use those of the other: they ask by way of the system account.
+// none and says that it is of the other's domain, or the leaf node extends the JetStream of its hub, clients use those of the other:
+// they ask by way of the system account.
+
+import type { Extension } from "./stream-extension.ts";
 
 /** Requests to streams, and what key-value and object stores keep. */
 const ofAccounts: readonly string[] = ["$JS.API.>", "$KV.>", "$OBJ.>"];
@@ -23,18 +26,29 @@ export interface StreamsBeyond {
   readonly domain: string;
   /** Null: it does not say. */
   readonly areThere: boolean | null;
+  readonly extension: Extension;
 }
 
 /** Whether one side uses the streams of the other. */
 export function areShared(own: StreamsLinked, beyond: StreamsBeyond): boolean {
-  return own.maybeShared && own.domain === beyond.domain && !(own.areHere && beyond.areThere);
+  const isOneSided = !(own.areHere && beyond.areThere);
+  return (
+    beyond.extension === "extended" ||
+    (own.maybeShared && own.domain === beyond.domain && isOneSided)
+  );
+}
+
+/** Of shared streams: the other side has none. */
+function keepsAll({ areHere }: StreamsLinked, { extension }: StreamsBeyond): boolean {
+  return areHere && extension !== "extended";
 }
 
 /** What neither side may send to the other. */
 export function deniedBothWays(own: StreamsLinked, beyond: StreamsBeyond): readonly string[] {
   const isShared = areShared(own, beyond);
   if (own.isSystem) {
-    return isShared ? (own.areHere ? ofClusters : []) : [...ofClusters, ...ofAccounts];
+    const ofShared = keepsAll(own, beyond) ? ofClusters : [];
+    return isShared ? ofShared : [...ofClusters, ...ofAccounts];
   }
   return own.areThere ? [] : isShared ? own.relayed : ofAccounts;
 }
@@ -43,7 +57,7 @@ export function deniedBothWays(own: StreamsLinked, beyond: StreamsBeyond): reado
 export function deniedOutgoing(own: StreamsLinked, beyond: StreamsBeyond): readonly string[] {
   const { domain, areHere, areThere } = own;
   if (areShared(own, beyond)) {
-    return own.isSystem && areHere ? ofAccounts : [];
+    return own.isSystem && keepsAll(own, beyond) ? ofAccounts : [];
   }
   return !areHere || domain === "" || areThere ? [] : [`$JS.${domain}.API.>`];
 }

@@ -44,13 +44,10 @@ function startAll(
   }
 }
 
-test.each([
-  ["hub", "leaf"],
-  ["one", "one"],
-] as const)("streams of the domains %s and %s stay apart", async (above, below) => {
+test("streams of different domains stay apart", async () => {
   const servers = new StreamCluster(1, [], {}, ["hub", "leaf"]);
   await servers.play(async () => {
-    startAll(servers, [above, below]);
+    startAll(servers, ["hub", "leaf"]);
     const administrators = [hub, leaf].map((at) => servers.administrator(at));
     await servers.pause(15_000);
     for (const [at, administrator] of administrators.entries()) {
@@ -58,8 +55,7 @@ test.each([
       const isLast = (): boolean => ++answers === 2;
       // Both are in one system account.
       expect(await administrator.requestMany("$SYS.REQ.SERVER.PING", "", isLast)).not.toBeNull();
-      const isWarned = servers.complaintsOf(at).join().includes("Give them different domains");
-      expect(isWarned).toBe(above === below);
+      expect(servers.complaintsOf(at).join()).not.toContain("Give them different domains");
       const name = `OF${at}`;
       const made = await servers.ask(at, `$JS.API.STREAM.CREATE.${name}`, { name }, success);
       expect(made).toContain(`"name":"${at === hub ? "hub" : "leaf"}"`);

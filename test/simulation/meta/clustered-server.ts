@@ -39,6 +39,7 @@ export class ClusteredServer {
     const messages = new SocketTransport(network, timers, this.#others, messagePort);
     const bytes = { fileBytes: 1e9, memoryBytes: 1e9 };
     const service = new ClusterService({
+      mayDecide: () => true,
       ...{ storage, folder, sealer: null, messages, segmentBytes },
       frames: new SocketTransport(network, timers, this.#others),
       others: () => (messages.reached.length === this.#others.length ? messages.reached : null),

@@ -239,3 +239,21 @@ test("administrators at several servers see each request once", async () => {
     expect(heard).toEqual([JSON.stringify(stream)]);
   });
 }, 60_000);
+
+test("a stream gets its replicas when several ask for them at the same time", async () => {
+  const cluster = new StreamCluster(29);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...stream, num_replicas: 1 }, done);
+    await cluster.pause(3000);
+    const update = (): void =>
+      cluster.client(0).publish("$JS.API.STREAM.UPDATE.S", JSON.stringify(stream), "nowhere");
+    // The second order is made while the first is on its way to the others.
+    cluster.delayAll(300);
+    update();
+    await cluster.pause(400);
+    update();
+    await cluster.pause(3000);
+    cluster.delayAll(1);
+    await isAt(cluster, "S", ["one", "two", "three"]);
+  });
+}, 60_000);

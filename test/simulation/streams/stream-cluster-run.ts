@@ -14,9 +14,9 @@ const names = ["one", "two", "three", "four"] as const;
 const regions = ["east", "east", "east", "west", "west"];
 const farMillis = 40;
 
-/** What happens: servers fail; administrators have replicas come and go, also on a fourth server; or there are two clusters. */
-export type Story = "faults" | "orders" | "regions";
-const ways = { faults, orders, regions: crossings } as const;
+/** What happens: servers fail; administrators have replicas come and go, also on a fourth server; or there are two clusters, joined by gateways or as hub and leaf node. */
+export type Story = "faults" | "orders" | "regions" | "leafnodes";
+const ways = { faults, orders, regions: crossings, leafnodes: crossings } as const;
 
 const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, storage: "file" };
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
@@ -34,8 +34,9 @@ export class ClusterRun {
 
   constructor(seed: number, story: Story) {
     this.#story = story;
-    if (story === "regions") {
-      this.#cluster = new StreamCluster(seed, [...regions.keys()], {}, regions);
+    if (ways[story] === crossings) {
+      const joint = story === "regions" ? "gateways" : "leafnodes";
+      this.#cluster = new StreamCluster(seed, [...regions.keys()], {}, regions, joint);
       this.#cluster.delay(farMillis);
     } else {
       this.#cluster = new StreamCluster(seed);
@@ -44,7 +45,7 @@ export class ClusterRun {
 
   /** Servers that are there from the beginning. */
   get #size(): number {
-    return this.#story === "regions" ? regions.length : 3;
+    return ways[this.#story] === crossings ? regions.length : 3;
   }
 
   async play(): Promise<void> {

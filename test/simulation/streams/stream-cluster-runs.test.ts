@@ -10,6 +10,7 @@ test.each([
   ["servers failed", "faults", 2],
   ["was ordered", "orders", 1],
   ["happened between two clusters", "regions", 1],
+  ["happened between a hub and its leaf node", "leafnodes", 1],
 ] as const)(
   "what was acknowledged is there, and reaches the consumer, whatever %s",
   async (_what, story, usual) => {

@@ -1,9 +1,13 @@
 // Three whole servers whose streams have replicas on each other, and a client that is connected to one of them. More may come later,
-// also in other clusters, which gateways join to the first.
+// also in other clusters, which gateways join to the first, or which are leaf nodes of it.
 
 import type { Gradual } from "../../../src/base/gradual.ts";
 import { defaultClusterOptions } from "../../../src/config/cluster-options.ts";
 import { defaultGatewayOptions } from "../../../src/config/gateway-options.ts";
+import {
+  defaultLeafnodeOptions,
+  defaultLeafnodeRemote,
+} from "../../../src/config/leafnode-options.ts";
 import type { LinkUrl } from "../../../src/config/link-options.ts";
 import { defaultOptions, emptyAccount, type Options } from "../../../src/config/options.ts";
 import { Server } from "../../../src/server/server.ts";
@@ -13,6 +17,7 @@ import { Simulation } from "../host/simulation.ts";
 const clientPort = 4222;
 const routePort = 6222;
 const gatewayPort = 7222;
+const leafnodePort = 7422;
 const names = ["one", "two", "three", "four", "five", "six"] as const;
 const founders = 3;
 const administrator = "sys";
@@ -21,6 +26,9 @@ const mostMillis = 300_000;
 /** Of each server the cluster that it is in. */
 type Regions = readonly string[];
 const oneRegion: Regions = names.map(() => "C");
+
+/** How the other clusters are joined to the first. */
+type Joint = "gateways" | "leafnodes";
 
 export class StreamCluster {
   readonly simulation: Simulation;
@@ -33,6 +41,7 @@ export class StreamCluster {
   readonly #options: Options[] = [];
   readonly #jetStream: Partial<Options["jetStream"]>;
   readonly #regions: Regions;
+  readonly #joint: Joint;
 
   /** `begun`: the servers that run from the start. `jetStream`: what is different on all of them. */
   constructor(
@@ -40,7 +49,9 @@ export class StreamCluster {
     begun: readonly number[] = [0, 1, 2],
     jetStream: Partial<Options["jetStream"]> = {},
     regions: Regions = oneRegion,
+    joint: Joint = "gateways",
   ) {
+    this.#joint = joint;
     this.simulation = new Simulation(seed);
     this.#jetStream = jetStream;
     this.#regions = regions;
@@ -65,7 +76,11 @@ export class StreamCluster {
 
   options(at: number): Options {
     const options = optionsOf(at, this.#regions);
-    return { ...options, jetStream: { ...options.jetStream, ...this.#jetStream } };
+    const byLeafnodes = { gateway: null, leafnodes: leafnodesOf(at, this.#regions) };
+    return {
+      ...{ ...options, ...(this.#joint === "leafnodes" ? byLeafnodes : {}) },
+      jetStream: { ...options.jetStream, ...this.#jetStream },
+    };
   }
 
   complaintsOf(at: number): readonly string[] {
@@ -101,6 +116,15 @@ export class StreamCluster {
   delay(millis: number): void {
     for (const [from, to] of this.#crossings) {
       this.simulation.network.link(addressOf(from), addressOf(to)).delayMillis = millis;
+    }
+  }
+
+  /** The same between any two servers. */
+  delayAll(millis: number): void {
+    for (const from of names.keys()) {
+      for (const to of names.keys()) {
+        this.simulation.network.link(addressOf(from), addressOf(to)).delayMillis = millis;
+      }
     }
   }
 
@@ -295,6 +319,21 @@ function gatewayOf(at: number, regions: Regions): Options["gateway"] {
           return { name, urls, tls: null };
         }),
       };
+}
+
+/** The global account and that of the system are linked. */
+function leafnodesOf(at: number, regions: Regions): Options["leafnodes"] {
+  const hubs = [...regions.keys()].filter((other) => regions[other] === regions[0]);
+  if (hubs.includes(at)) {
+    return { ...defaultLeafnodeOptions, listen: { host: addressOf(at), port: leafnodePort } };
+  }
+  const urls = hubs.map((hub) => urlOf(hub, leafnodePort));
+  const ofSystem = urls.map((url) => ({ ...url, user: administrator, password: administrator }));
+  const remotes = [
+    { ...defaultLeafnodeRemote, urls: ofSystem, account: "$SYS" },
+    { ...defaultLeafnodeRemote, urls },
+  ];
+  return { ...defaultLeafnodeOptions, remotes };
 }
 
 function urlOf(at: number, port: number): LinkUrl {

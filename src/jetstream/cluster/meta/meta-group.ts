@@ -15,7 +15,7 @@ import {
   MetaFounding,
   type SavedFounding,
 } from "./founding.ts";
-import { encodeMetaEntry, isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
+import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
 import { admit, dropLeft, isDismissal, isMember, isOf, mayTell, promote } from "./meta-members.ts";
 import {
   encodeFounding,
@@ -25,6 +25,7 @@ import {
 } from "./meta-message.ts";
 import { type MembershipListener, MetaReplica } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
+import { OrdersUnderWay } from "./orders-under-way.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
 import { giveBack, returnedServers } from "./returned-servers.ts";
 import { fileName, groupMark, isMetaGroup, savedFounding } from "./saved-founding.ts";
@@ -47,6 +48,8 @@ export interface MetaGroupDeps {
   readonly messages: PeerTransport;
   /** All others that the cluster is known to have; null: somebody of them cannot be reached. */
   readonly others: () => readonly PeerId[] | null;
+  /** Servers of this cluster have a vote; the others learn what is decided, and have replicas like all. */
+  readonly mayDecide: (cluster: string) => boolean;
   /** What others are to know of this server. */
   readonly facts: () => Omit<MetaServer, "peer">;
   readonly listener: MembershipListener;
@@ -58,6 +61,7 @@ export class MetaGroup {
   readonly #founding: MetaFounding;
   readonly #rescue: MetaRescue;
   readonly #file: ReplacedFile;
+  readonly #orders: OrdersUnderWay = new OrdersUnderWay();
   #saved: SavedFounding;
   readonly #duties: FoundingDuty[] = [];
   #isSaving = false;
@@ -108,6 +112,11 @@ export class MetaGroup {
 
   get group(): ReplicaGroup | null {
     return this.#group;
+  }
+
+  /** "": this server belongs to none yet. */
+  get presentGroup(): string {
+    return this.#founding.group;
   }
 
   /** "": this server belongs to none yet, or to one that it gives up when it meets another. */
@@ -167,7 +176,7 @@ export class MetaGroup {
   propose(entry: MetaEntry): boolean {
     const atMillis = this.#deps.storage.clock.wallMillis();
     const dated = entry.kind === "replicas" ? { ...entry, atMillis } : entry;
-    return this.isLeading && typeof this.#group?.propose(encodeMetaEntry(dated)) === "number";
+    return this.isLeading && this.#group !== null && this.#orders.propose(this.#group, dated);
   }
 
   /** Reaches whoever leads, or nobody: it is said again until it is known. */
@@ -438,7 +447,10 @@ export class MetaGroup {
     if (this.isLeading) {
       dropLeft(group, (peer) => this.state?.left.has(peer) === true);
       this.#callBack(group);
-      promote(group);
+      promote(group, (peer) => {
+        const server = this.state?.servers.get(peer);
+        return server !== undefined && this.#deps.mayDecide(server.cluster);
+      });
       this.#lookForReturned(group);
     }
     this.introduce();

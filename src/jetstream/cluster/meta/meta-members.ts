@@ -1,4 +1,5 @@
-// Who belongs to the meta group: servers that ask for it learn everything first, then decide with the others, until they leave.
+// Who belongs to the meta group: servers that ask for it learn everything first, then decide with the others, until they leave. Those of
+// leaf nodes only learn: what is decided must not depend on their lines.
 
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
@@ -17,11 +18,11 @@ export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): vo
 }
 
 /** One after the other: somebody who cannot be reached holds up nobody. The older replica of a server makes room. */
-export function promote(group: ReplicaGroup): void {
+export function promote(group: ReplicaGroup, mayDecide: (peer: PeerId) => boolean): void {
   const { voters, learners } = group.members;
   const hasCaughtUp = (id: ReplicaId): boolean =>
     group.matchOf(id) > 0 && group.matchOf(id) + near > group.log.lastIndex;
-  for (const id of learners.filter(hasCaughtUp)) {
+  for (const id of learners.filter((one) => mayDecide(peerOf(one)) && hasCaughtUp(one))) {
     const staying = voters.filter((voter) => peerOf(voter) !== peerOf(id));
     const others = learners.filter((one) => one !== id);
     if (group.changeMembers([...staying, id], others) === null) {

@@ -49,7 +49,7 @@ export function giveBack(
   }
   const { voters, learners } = group.members;
   if ([...voters, ...learners].some(isOld)) {
-    if (voters.some((voter) => peerOf(voter) === now)) {
+    if (!voters.some(isOld) || voters.some((voter) => peerOf(voter) === now)) {
       const isStaying = (replica: ReplicaId): boolean => !isOld(replica);
       group.changeMembers(voters.filter(isStaying), learners.filter(isStaying));
     }
