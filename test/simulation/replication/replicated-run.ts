@@ -185,9 +185,15 @@ export class ReplicatedRun {
     const files = [...disk.files()].filter(([, content]) => content.length > 0);
     const [path, bytes] = this.#random.pick(files);
     const place = this.#random.below(bytes.length);
+    // A bit flips on a disk that is full or fails, too.
+    const { capacity, fault } = disk;
+    disk.capacity = Number.MAX_SAFE_INTEGER;
+    disk.fault = () => null;
     const file = disk.openFile(path, "update");
     file.write(Uint8Array.of((bytes[place] ?? 0) ^ (1 << this.#random.below(8))), 0, 1, place);
     file.syncNow();
+    disk.capacity = capacity;
+    disk.fault = fault;
     this.#note(`${server.address}: ${path} is damaged at ${place}`);
   }
 

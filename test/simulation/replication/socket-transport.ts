@@ -10,6 +10,8 @@ import type { PeerId } from "../../../src/replication/replica-id.ts";
 const framePort = 7000;
 const redialMillis = 200;
 const dialMillis = 1000;
+/** As routes are pinged: a connection to a machine that lost its power is found dead only by writing to it. */
+const pingMillis = 20_000;
 /** What a connection does not take is lost beyond so much. */
 const waitingMost = 8 * 1024 * 1024;
 
@@ -106,6 +108,11 @@ export class SocketTransport implements PeerTransport {
     for (const address of this.#addresses) {
       this.#dial(address);
     }
+    this.#timers.every(pingMillis, () => {
+      for (const sender of this.#senders.values()) {
+        sender.send(new Uint8Array(0));
+      }
+    });
   }
 
   send(to: PeerId, frame: Uint8Array): void {
@@ -119,7 +126,7 @@ export class SocketTransport implements PeerTransport {
     const reader = new FrameReader((frame) => {
       if (from === null) {
         from = utf8Text(frame) as PeerId;
-      } else {
+      } else if (frame.length > 0) {
         listener.frame(from, frame);
       }
     });
