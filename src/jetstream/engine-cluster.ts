@@ -2,11 +2,7 @@
 // leads it serves it. It joins the accounts of the engine to the meta group's orders, and says which requests are for this server.
 
 import { type Result, refused } from "../base/result.ts";
-import type { PeerTransport } from "../replication/peer-transport.ts";
 import type { ReplicaGroup } from "../replication/replica-group.ts";
-import type { PeerId } from "../replication/replica-id.ts";
-import type { Sealer } from "../storage/crypto/sealing.ts";
-import type { LogDeps } from "../storage/log/log-deps.ts";
 import type { AccountAssets } from "./account/account-assets.ts";
 import { sameStreamConfig } from "./account/account-checks.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
@@ -28,6 +24,7 @@ import type { ClusterAdmin } from "./api/cluster-admin.ts";
 import type { ClusterStatus } from "./api/cluster-status.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
 import { ClusterService } from "./cluster/cluster-service.ts";
+import type { ClusterParts } from "./cluster-parts.ts";
 import { ClusterRequests } from "./cluster-requests.ts";
 import { ClusterRestores } from "./cluster-restores.ts";
 import {
@@ -44,37 +41,13 @@ import { ReplicaMarks } from "./replica-marks.ts";
 import { type SoleReplica, SoleReplicas } from "./sole-replicas.ts";
 import type { FoundStream } from "./store/stores.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
-import { type NearClusters, type PlacementRules, StreamPlacement } from "./stream-placement.ts";
+import { type NearClusters, StreamPlacement } from "./stream-placement.ts";
 
 /** Who asked for a stream hears no answer of this server behind that. */
 const answerMillis = 10_000;
 const tendMillis = 1000;
 /** A server that is alone in its cluster decides for itself before it serves; this long at most it is waited for. */
 const readyMillis = 2000;
-
-/** What a server in a cluster gives to its engine. */
-export interface ClusterParts {
-  readonly clusterName: () => string;
-  /** Of the cluster's own files. */
-  readonly storage: LogDeps;
-  readonly folder: string;
-  /** Null: streams are not encrypted, and what is replicated is not either. */
-  readonly sealer: Sealer | null;
-  readonly frames: PeerTransport & Disposable;
-  readonly messages: PeerTransport & Disposable;
-  readonly others: () => readonly PeerId[] | null;
-  /** Addresses where some of them should be, and nobody was reached. */
-  readonly unanswered: () => readonly string[];
-  /** Of this name another server of the cluster has streams, too. */
-  readonly hasStreams: (serverName: string) => boolean;
-  /** Servers of this cluster have a vote in the meta group. */
-  readonly mayDecide: (cluster: string) => boolean;
-  readonly tags: () => readonly string[];
-  readonly placementRules: () => PlacementRules;
-  readonly systemAccount: string;
-  /** An administrator took this server out of the cluster. */
-  readonly onDismissed: () => void;
-}
 
 export interface EngineClusterDeps extends ClusterParts {
   readonly serverName: string;
@@ -249,6 +222,10 @@ export class EngineCluster implements ApiCluster {
 
   dutyOf(request: AskedRequest): ApiDuty {
     return this.#requests.dutyOf(request);
+  }
+
+  get isHeard(): boolean {
+    return this.#deps.isHeard();
   }
 
   has(account: string, stream: string): boolean {

@@ -4,28 +4,21 @@
 import type { HistogramView } from "../base/histogram.ts";
 import { newNuid } from "../base/ids.ts";
 import { TurnWork } from "../base/turn-work.ts";
-import type { ClientInfo } from "../broker/imports/request-info.ts";
-import type { PassingMessage } from "../broker/message.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Log } from "../ports/log.ts";
-import type { Random } from "../ports/random.ts";
-import type { Timers } from "../ports/timers.ts";
 import { AccountAssets } from "./account/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
 import { serveDomain } from "./account/account-domain.ts";
 import { recoverStream } from "./account/account-recovery.ts";
 import type { AccountStream } from "./account/account-stream.ts";
-import type { AccountClient } from "./account-client.ts";
 import { Advisories } from "./advisories.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api/api-context.ts";
 import { ApiCounts } from "./api/api-counts.ts";
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
 import type { ClusterStatus } from "./api/cluster-status.ts";
-import type { RecorderOf } from "./cluster/entry-recorder.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
 import { TurnQueue } from "./consumer/turn-queue.ts";
-import { type ClusterParts, EngineCluster } from "./engine-cluster.ts";
+import { EngineCluster } from "./engine-cluster.ts";
+import type { EngineDeps } from "./engine-deps.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
 import { FeatureMaker } from "./stream/feature-maker.ts";
@@ -34,43 +27,6 @@ import type { Tenant } from "./tenant.ts";
 
 /** Recovery gives way to other work after so long: monitoring is answered meanwhile. */
 const recoverySliceMillis = 20;
-
-/** Where a turn ends, over the broker's flush list. */
-export interface TurnEnd {
-  want(): void;
-  beforeFlush(action: (isEnd: boolean) => void): Disposable;
-}
-
-export interface EngineDeps {
-  readonly settings: EngineSettings;
-  /** `wake` asks for an end of turn. Throws when the folder cannot be had. */
-  readonly openStores: (wake: () => void) => Stores;
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly random: Random;
-  readonly log: Log;
-  readonly serverName: string;
-  readonly serverId: string;
-  readonly version: string;
-  readonly tenants: readonly Tenant[];
-  readonly systemClient: AccountClient;
-  /** Somebody is connected to the system account. */
-  readonly hasWatchers: () => boolean;
-  readonly turnEnd: TurnEnd;
-  readonly hashOf: (name: string) => string;
-  readonly sha256: (bytes: Uint8Array) => Uint8Array;
-  readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
-  /** One that is not known here. It may be there when this resolves; null: there is nobody to ask. */
-  readonly fetchAccount?: ApiContext["fetchAccount"];
-  /** The disk is full: JetStream stopped itself. */
-  readonly onOutOfStorage: () => void;
-  /** Whether the volume of the streams has no room, for whichever of them. */
-  readonly isStorageFull: () => boolean;
-  /** Left out: nobody keeps entries. */
-  readonly recorderOf?: RecorderOf;
-  /** Asked when the stores are open. Null: the server's streams have no replicas elsewhere. */
-  readonly openCluster?: () => ClusterParts | null;
-}
 
 export class Engine {
   readonly context: ApiContext;

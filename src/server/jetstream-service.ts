@@ -17,8 +17,8 @@ import {
   messagesPrefix,
   SystemTransport,
 } from "../jetstream/cluster/system-transport.ts";
+import type { ClusterParts } from "../jetstream/cluster-parts.ts";
 import { Engine } from "../jetstream/engine.ts";
-import type { ClusterParts } from "../jetstream/engine-cluster.ts";
 import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
 import { NullAccountClient } from "../jetstream/null-account-client.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
@@ -310,6 +310,7 @@ export class JetStreamService {
       frames: new SystemTransport(client, framesPrefix, host.timers, isNear),
       messages,
       others: () => others(messages.reached),
+      isHeard: () => messages.reached.length > 0,
       unanswered: this.#deps.unanswered,
       hasStreams: this.#deps.hasStreams,
       mayDecide: this.#deps.mayDecide,

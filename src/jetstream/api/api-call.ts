@@ -223,6 +223,19 @@ export class ApiCall {
     this.context.timers.after(offlineDelayMillis, () => this.refuse(error));
   }
 
+  /** Of a client of this server, by way of the system account: so it can be asked again in his name. */
+  get isOfOwnClient(): boolean {
+    return this.#relay?.client?.server === this.context.serverName;
+  }
+
+  /** All servers that are there now hear it, as if it came only now; this is done with. */
+  askAgain(): void {
+    if (this.#leave()) {
+      const options = { reply: this.#reply, headers: this.#headers ?? new Uint8Array(0) };
+      this.#relay?.answers.publish(this.subject, this.text, options);
+    }
+  }
+
   /** No answer. */
   drop(): void {
     this.#leave();

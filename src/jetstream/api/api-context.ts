@@ -93,6 +93,8 @@ export interface AskedRequest {
 /** Who does what, where streams are on several servers, each of which hears every request. */
 export interface ApiCluster {
   dutyOf(request: AskedRequest): ApiDuty;
+  /** Some other server hears what is asked here now. */
+  readonly isHeard: boolean;
   /** As those of ApiAccount. Neither failure nor stream: somebody else answers. `near`: clusters, the nearest to who asks first. */
   createStream(
     account: ApiAccount,

@@ -218,11 +218,15 @@ export class ApiRouter {
   }
 
   #wait(route: Route, call: ApiCall, request: AskedRequest): void {
-    const { clock } = this.#context;
+    const { clock, cluster } = this.#context;
     const since = clock.monotonicMillis();
+    // It came before this server had met any other: whoever leads next has never heard it.
+    const isUnheard = call.isOfOwnClient && cluster?.isHeard === false;
     const isHeld = this.#leaderless.add(() => {
       const duty = this.#dutyOf({ ...request, waitedMillis: clock.monotonicMillis() - since });
-      if (duty !== "wait") {
+      if (duty !== "wait" && duty !== "unavailable" && isUnheard && cluster.isHeard) {
+        call.askAgain();
+      } else if (duty !== "wait") {
         this.#act(duty, route, call, request);
       }
       return duty !== "wait";

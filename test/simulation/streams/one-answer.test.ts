@@ -111,3 +111,24 @@ test("each request has one answer at most while leaders change", async () => {
     expect(named.every(({ streams }) => streams?.includes("S"))).toBe(true);
   });
 }, 60_000);
+
+test.each([0, 1, 2])(
+  "who asks server %i before it has met the others gets one answer when it has",
+  async (first) => {
+    const cluster = new StreamCluster(24, [first]);
+    await cluster.play(async () => {
+      await cluster.pause(500);
+      const client = cluster.client(first);
+      const answers: string[] = [];
+      client.subscribe("answers", ({ body }) => answers.push(body));
+      client.publish("$JS.API.STREAM.CREATE.S", '{"name":"S","num_replicas":3}', "answers");
+      await cluster.pause(500);
+      for (const at of [0, 1, 2].filter((one) => one !== first)) {
+        cluster.start(at);
+      }
+      await cluster.pause(3500);
+      expect(answers).toEqual([expect.stringContaining('"did_create":true')]);
+    });
+  },
+  60_000,
+);
