@@ -19,6 +19,11 @@ const projects: Readonly<Record<string, Project>> = {
     version: "v2.1.3",
     test: ["-short", "-parallel=20", "./pkg/nats", "./pkg/jetstream"],
   },
+  centrifugo: {
+    module: "github.com/centrifugal/centrifugo/v6",
+    version: "v6.9.1",
+    test: ["-tags=integration", "-run=Nats", "./internal/natsbroker", "./internal/consuming"],
+  },
 };
 
 interface TestEvent {
