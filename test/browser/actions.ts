@@ -197,7 +197,10 @@ async function checkLeaders(checks: BrowserChecks): Promise<void> {
   const member = { config: `${accounts}\njetstream { store_dir: "streams" }` };
   await using mesh = await ServerMesh.start([member, member, member]);
   const connection = await connect({ port: mesh.at(0).port, user: "app", pass: "secret" });
-  const manager = await waitUntil("streams", () => jetstreamManager(connection).catch(() => null));
+  // What is asked at the very moment in which another server takes over gets no answer, and is asked again.
+  const manager = await waitUntil("streams", () =>
+    jetstreamManager(connection, { timeout: 1000 }).catch(() => null),
+  );
   await waitUntil("a stream with three replicas", () =>
     manager.streams.add({ name: "ORDERS", num_replicas: 3 }).catch(() => null),
   );
