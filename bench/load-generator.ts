@@ -84,6 +84,11 @@ class Worker {
   }
 }
 
+export function residentBytes(pid: number): number {
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1] ?? 0) * 1024;
+}
+
 /** Processor time of a process in microseconds, from its threads' nanoseconds; NaN where the system has no /proc. */
 export function processMicros(pid: number): number {
   try {

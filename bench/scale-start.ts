@@ -1,9 +1,8 @@
 // How long a start takes with many streams and consumers: from the command until the account's figures are all there and
 // the last stream answers. The store is made by the same server before, and ended in good order.
 
-import { readFileSync } from "node:fs";
 import { createServer } from "node:net";
-import { processMicros } from "./load-generator.ts";
+import { processMicros, residentBytes } from "./load-generator.ts";
 import type { Figures, ScaleRow } from "./scale-rows.ts";
 import { JetStreamClient } from "./wire.ts";
 
@@ -65,8 +64,7 @@ class Program implements AsyncDisposable {
   }
 
   memoryBytes(): number {
-    const status = readFileSync(`/proc/${this.pid}/status`, "utf8");
-    return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1] ?? 0) * 1024;
+    return residentBytes(this.pid);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,0 +1,83 @@
+// What a thousand streams with three replicas cost three servers: `bun bench/many-replicated.ts PATH` with the command of a server.
+// Processor time and memory are those of all three.
+
+import { jetstream, jetstreamManager } from "@nats-io/jetstream";
+import { connect, type NatsConnection } from "@nats-io/transport-node";
+import { processMicros, residentBytes } from "./load-generator.ts";
+import { serverNames, ThreeServers, until } from "./three-servers.ts";
+
+const streams = 1000;
+const settleMillis = 15_000;
+const idleMillis = 10_000;
+
+await using servers = new ThreeServers(process.argv.slice(2));
+
+function sumOf(of: (pid: number) => number): number {
+  return servers.pids.reduce((sum, pid) => sum + of(pid), 0);
+}
+
+/** `isFromStart`: of processes that begin with it. */
+async function measure(
+  what: string,
+  work: () => Promise<void>,
+  isFromStart = false,
+): Promise<void> {
+  const [began, before] = [performance.now(), isFromStart ? 0 : sumOf(processMicros)];
+  await work();
+  const figures = [
+    `${(performance.now() - began).toFixed(0)} ms`,
+    `${((sumOf(processMicros) - before) / 1000).toFixed(0)} ms of processor`,
+    `${(sumOf(residentBytes) / 2 ** 20).toFixed(0)} MiB`,
+  ];
+  process.stdout.write(`${what}: ${figures.join(", ")}\n`);
+}
+
+/** For each stream, so many at a time. */
+async function forEach(atOnce: number, act: (name: string) => Promise<unknown>): Promise<void> {
+  let next = 0;
+  const work = async (): Promise<void> => {
+    while (next < streams) {
+      const name = `S${next++}`;
+      await until(() => act(name));
+    }
+  };
+  await Promise.all(Array.from({ length: atOnce }, work));
+}
+
+function publishToAll(connection: NatsConnection): Promise<void> {
+  const client = jetstream(connection, { timeout: 2000 });
+  return forEach(100, (name) => client.publish(name, new Uint8Array(128)));
+}
+
+async function idle(what: string): Promise<void> {
+  await Bun.sleep(settleMillis);
+  await measure(what, () => Bun.sleep(idleMillis));
+}
+
+servers.startAll();
+await servers.areHealthy();
+await idle("idle without streams");
+const first = await connect({ servers: servers.urls });
+const manager = await until(() => jetstreamManager(first));
+await measure("making all", () =>
+  forEach(10, (name) => manager.streams.add({ name, num_replicas: serverNames.length })),
+);
+await measure("one message to each", () => publishToAll(first));
+await measure("twenty more to each", async () => {
+  for (let round = 0; round < 20; round++) {
+    await publishToAll(first);
+  }
+});
+await idle("idle");
+await first.close();
+await servers.stopAll();
+await measure(
+  "start, until each took a message",
+  async () => {
+    servers.startAll();
+    const second = await until(() => connect({ servers: servers.urls }));
+    await publishToAll(second);
+    await second.close();
+  },
+  true,
+);

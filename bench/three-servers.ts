@@ -1,0 +1,96 @@
+// A cluster of three servers with streams on loopback, of whichever command: for benches that stop and start them.
+
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Subprocess } from "bun";
+
+export const serverNames: readonly string[] = ["n1", "n2", "n3"];
+export const pauseMillis = 10;
+const patienceMillis = 300_000;
+
+export class ThreeServers implements AsyncDisposable {
+  readonly #command: readonly string[];
+  readonly #folder: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
+  readonly #ports: readonly Record<"client" | "route" | "monitor", number>[] = serverNames.map(
+    () => ({ client: freePort(), route: freePort(), monitor: freePort() }),
+  );
+  readonly #servers: Subprocess[] = [];
+
+  constructor(command: readonly string[]) {
+    this.#command = command;
+  }
+
+  get urls(): string[] {
+    return this.#ports.map(({ client }) => `127.0.0.1:${client}`);
+  }
+
+  get pids(): readonly number[] {
+    return this.#servers.map(({ pid }) => pid);
+  }
+
+  start(at: number): void {
+    const { client = 0, route = 0, monitor = 0 } = this.#ports[at] ?? {};
+    const others = this.#ports.filter((_, other) => other !== at);
+    const words = [
+      ...["-js", "-a", "127.0.0.1", "-p", `${client}`, "-m", `${monitor}`],
+      ...["-n", `${serverNames[at]}`, "-sd", join(this.#folder, `${at}`)],
+      ...["--cluster_name", "C", "--cluster", `nats://127.0.0.1:${route}`],
+      ...["--routes", others.map((one) => `nats://127.0.0.1:${one.route}`).join(",")],
+    ];
+    this.#servers[at] = Bun.spawn([...this.#command, ...words], {
+      stdout: "ignore",
+      stderr: "ignore",
+    });
+  }
+
+  startAll(): void {
+    for (const at of serverNames.keys()) {
+      this.start(at);
+    }
+  }
+
+  async end(at: number, signal: "SIGTERM" | "SIGKILL"): Promise<void> {
+    this.#servers[at]?.kill(signal);
+    await this.#servers[at]?.exited;
+  }
+
+  async stopAll(): Promise<void> {
+    await Promise.all(serverNames.map((_, at) => this.end(at, "SIGTERM")));
+  }
+
+  async areHealthy(): Promise<void> {
+    for (const { monitor } of this.#ports) {
+      await until(async () => (await fetch(`http://127.0.0.1:${monitor}/healthz`)).ok || null);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.stopAll();
+    rmSync(this.#folder, { recursive: true });
+  }
+}
+
+/** Asks again while it fails, or gives null. */
+export async function until<T>(ask: () => Promise<T | null>): Promise<T> {
+  const end = performance.now() + patienceMillis;
+  while (performance.now() < end) {
+    const answer = await ask().catch(() => null);
+    if (answer !== null) {
+      return answer;
+    }
+    await Bun.sleep(pauseMillis);
+  }
+  throw new Error("the cluster does not answer");
+}
+
+function freePort(): number {
+  const listener = Bun.listen({
+    hostname: "127.0.0.1",
+    port: 0,
+    socket: { data: () => undefined },
+  });
+  const { port } = listener;
+  listener.stop();
+  return port;
+}
