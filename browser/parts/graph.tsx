@@ -45,7 +45,11 @@ function optionsOf(
     legend: { show: false },
     hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? null)] },
     cursor: { sync: { key: "hour" }, points: { size: 5 }, drag: { x: false, y: false } },
-    scales: { y: { range: (_plot, _low, high) => [0, high > 0 ? high * 1.1 : 1] } },
+    scales: {
+      // Around a single sample uPlot would show years.
+      x: { range: ({ data: [times] }) => spanOf(times[0], times[times.length - 1]) },
+      y: { range: (_plot, _low, high) => [0, high > 0 ? high * 1.1 : 1] },
+    },
     axes: [
       { ...axis, size: 24, space: 70, values: (_plot, splits) => timesOf(splits) },
       {
@@ -65,6 +69,11 @@ function optionsOf(
       })),
     ],
   };
+}
+
+/** A minute at least. */
+function spanOf(first: number | undefined, last: number = Date.now() / 1000): [number, number] {
+  return [Math.min(first ?? last, last - 60), last];
 }
 
 function clockTime(seconds: number, isExact: boolean): string {
