@@ -27,6 +27,7 @@ const kinds: readonly Kind[] = [
   { name: "replication", share: 8, make: (seed) => new ReplicatedRun(seed) },
   { name: "meta", share: 3, make: (seed) => new MetaRun(seed) },
   { name: "streams", share: 5, make: (seed) => streamsRun(seed, "faults") },
+  { name: "hazards", share: 3, make: (seed) => streamsRun(seed, "hazards") },
   { name: "orders", share: 3, make: (seed) => streamsRun(seed, "orders") },
   { name: "regions", share: 2, make: (seed) => streamsRun(seed, "regions") },
   { name: "leafnodes", share: 2, make: (seed) => streamsRun(seed, "leafnodes") },

@@ -8,15 +8,16 @@ import { StreamCluster } from "./stream-cluster.ts";
 
 const faults = ["kill", "power", "stop", "stepdown", "all", "cut", "damage"] as const;
 const orders = ["move", "scale", "evacuate", "remove", "kill", "power", "stepdown"] as const;
+const hazards = ["wipe", "full", "clock", "damage", "cut", "kill", "power"] as const;
 const crossings = ["migrate", "region", "kill", "power", "stop", "stepdown"] as const;
 const names = ["one", "two", "three", "four"] as const;
 /** Of two clusters the first has most of the servers. */
 const regions = ["east", "east", "east", "west", "west"];
 const farMillis = 40;
 
-/** What happens: servers fail; administrators have replicas come and go, also on a fourth server; or there are two clusters, joined by gateways or as hub and leaf node. */
-export type Story = "faults" | "orders" | "regions" | "leafnodes";
-const ways = { faults, orders, regions: crossings, leafnodes: crossings } as const;
+/** What happens: servers fail, or their disks and clocks; administrators have replicas come and go, also on a fourth server; or there are two clusters, joined by gateways or as hub and leaf node. */
+export type Story = "faults" | "hazards" | "orders" | "regions" | "leafnodes";
+const ways = { faults, hazards, orders, regions: crossings, leafnodes: crossings } as const;
 
 const stream = { name: "S", subjects: ["s.*"], num_replicas: 3, storage: "file" };
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
@@ -86,6 +87,8 @@ export class ClusterRun {
         await this.#cluster.pause(random.below(6000));
         this.#cluster.simulation.network.healAll();
         await this.#cluster.pause(4000);
+      } else if (way === "wipe" || way === "full" || way === "clock") {
+        await this.#harm(way, at);
       } else if (way === "all") {
         await this.#endAll();
       } else if (way === "damage") {
@@ -110,6 +113,30 @@ export class ClusterRun {
     cluster.start(at);
     await cluster.pause(4000);
     await untilNothingIsLost(cluster, "S");
+  }
+
+  async #harm(way: "wipe" | "full" | "clock", at: number): Promise<void> {
+    const cluster = this.#cluster;
+    const { random } = cluster.simulation;
+    const machine = cluster.machine(at);
+    if (way === "clock") {
+      // Within the window of duplicates, which goes by this clock.
+      machine.wallOffsetMillis = random.below(40_000) - 20_000;
+      return;
+    }
+    await untilNothingIsLost(cluster, "S");
+    if (way === "wipe") {
+      cluster.wipe(at);
+    } else {
+      const { total, free } = machine.disk.space();
+      machine.disk.capacity = total - free + random.below(3000);
+      await cluster.pause(random.below(9000));
+      // As its administrator would.
+      cluster.kill(at);
+      machine.disk.capacity = Number.MAX_SAFE_INTEGER;
+    }
+    cluster.start(at);
+    await cluster.pause(12_000);
   }
 
   /** Whatever only memory had, or a disk that was not synced, is nowhere. */

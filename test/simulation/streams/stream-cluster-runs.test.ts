@@ -8,6 +8,7 @@ const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 test.each([
   ["servers failed", "faults", 2],
+  ["happened to disks and clocks", "hazards", 1],
   ["was ordered", "orders", 1],
   ["happened between two clusters", "regions", 1],
   ["happened between a hub and its leaf node", "leafnodes", 1],

@@ -12,7 +12,7 @@ import type { LinkUrl } from "../../../src/config/link-options.ts";
 import { defaultOptions, emptyAccount, type Options } from "../../../src/config/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { type Received, SimulatedClient } from "../host/simulated-client.ts";
-import { Simulation } from "../host/simulation.ts";
+import { type SimulatedMachine, Simulation } from "../host/simulation.ts";
 
 const clientPort = 4222;
 const routePort = 6222;
@@ -91,6 +91,10 @@ export class StreamCluster {
   reload(at: number, change: Partial<Options>): void {
     this.#options[at] = { ...this.options(at), ...change };
     this.#servers[at]?.reloads.now();
+  }
+
+  machine(at: number): SimulatedMachine {
+    return this.simulation.machine(addressOf(at));
   }
 
   kill(at: number): void {
