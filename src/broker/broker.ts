@@ -21,6 +21,7 @@ import type { ConnectionDeps } from "./connection/connection-deps.ts";
 import { logClosing } from "./connection/connection-label.ts";
 import { ConnectionOpener, deafHandlers } from "./connection/connection-opener.ts";
 import type { ConnectionOrigin } from "./connection/connection-origin.ts";
+import { closedRecordOf, wallNanos } from "./connection/connection-record.ts";
 import { type ConnectionListener, ConnectionRegistry } from "./connection/connection-registry.ts";
 import { DeadlineWheel } from "./connection/deadline-wheel.ts";
 import { FlushList } from "./connection/flush-list.ts";
@@ -396,6 +397,10 @@ export class Broker implements AccountIndexes {
     this.requesters.forget(connection.slot);
     this.interests.forgetLink(connection.slot);
     const client = this.connections.clientAt(connection.slot);
+    if (opened.session.kind === "leafnode") {
+      const stopNanos = wallNanos(this.#deps.clock.wallMillis());
+      this.connections.keepClosed(closedRecordOf(opened.session.record(), [], stopNanos, reason));
+    }
     const onClientClosed = client && this.#clients.onClosing(client, reason);
     return () => {
       this.connections.remove(opened);

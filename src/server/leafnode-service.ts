@@ -20,7 +20,7 @@ import { remoteIdentity } from "../config/remote-name.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { LinkCompression } from "../links/compression/link-compression.ts";
 import { DialSecurity } from "../links/dial-security.ts";
-import { AcceptedLeafnode } from "../links/leafnode/accepted-leafnode.ts";
+import { type AcceptedDeps, AcceptedLeafnode } from "../links/leafnode/accepted-leafnode.ts";
 import { ConfiguredHub, type HubDeps, uncompressed } from "../links/leafnode/configured-hub.ts";
 import { ImportedStreams } from "../links/leafnode/imported-streams.ts";
 import { LeafnodeLogin } from "../links/leafnode/leafnode-login.ts";
@@ -310,10 +310,12 @@ export class LeafnodeService implements Disposable {
       crypto,
       authenticator: () => broker.authenticator,
     });
-    const deps = {
+    const deps: AcceptedDeps = {
       ...this.#deps,
       ...{ login, minVersion, isolatesInterest },
       makeNonce: () => makeNonce(random),
+      refused: (record, reason) =>
+        this.#server.system?.events.onAuthenticationFailed(record, reason),
     };
     const { clock, log } = host;
     const security = this.#server.tls.leafnodes;

@@ -119,7 +119,7 @@ function clientBody(connection: ConnectionRecord, stopNanos: bigint | null): obj
     issuer_key: omitEmpty(connection.token?.issuer),
     name_tag: omitEmpty(connection.token?.accountName || connection.account),
     tags: omitEmpty(connection.token?.tags),
-    kind: "Client",
+    kind: connection.kind ?? "Client",
     client_type: connection.type,
     client_id: omitEmpty(connection.mqttClient),
   };

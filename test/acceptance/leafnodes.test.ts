@@ -152,3 +152,26 @@ test("a leaf node outside any cluster is one by itself, and tells its clients", 
   expect(await server.page("/varz")).toMatchObject({ cluster: {} });
   expect(server.log()).not.toContain("Cluster:");
 });
+
+test("a leaf node that is refused is announced, and is among the closed connections", async () => {
+  await using hub = await ServerProcess.start({
+    monitoring: true,
+    config: `accounts { SYS { users: [{ user: admin, password: secret }] } }
+      system_account: SYS
+      leafnodes { listen: "127.0.0.1:-1", authorization { user: edge, password: right } }`,
+  });
+  const admin = await connect({ port: hub.port, user: "admin", pass: "secret" });
+  const events = admin.subscribe("$SYS.SERVER.*.CLIENT.AUTH.ERR", { max: 1 });
+  await admin.flush();
+  const url = `nats://edge:wrong@127.0.0.1:${await leafnodePortOf(hub)}`;
+  await using _leaf = await ServerProcess.start({
+    config: `server_name: edge, leafnodes { remotes: [{ url: "${url}" }] }`,
+  });
+  const reason = "Authentication Failure";
+  for await (const event of events) {
+    expect(event.json()).toMatchObject({ client: { kind: "Leafnode", name: "edge" }, reason });
+  }
+  const { connections } = await hub.page("/connz?state=closed");
+  expect(connections).toContainEqual(expect.objectContaining({ kind: "Leafnode", reason }));
+  await admin.close();
+});

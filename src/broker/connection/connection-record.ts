@@ -13,6 +13,8 @@ export interface MessageCount {
 /** Received and sent are seen from the server. */
 export interface ConnectionRecord {
   readonly id: number;
+  /** Left out: a client. */
+  readonly kind?: "Leafnode";
   readonly type: "nats" | "websocket" | "mqtt";
   /** "" and 0 for a connection inside the process. */
   readonly address: string;

@@ -23,6 +23,8 @@ export interface AcceptedDeps extends LeafnodeDeps {
   readonly minVersion: string;
   readonly isolatesInterest: boolean;
   makeNonce(): string;
+  /** Its login was not taken. */
+  refused(record: ConnectionRecord, reason: ClosedReason): void;
 }
 
 export class AcceptedLeafnode extends LeafnodeSession {
@@ -102,6 +104,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
   #act(admission: Admission, connect: LinkConnect): void {
     if (!admission.ok) {
       this.log("error", admission.refusal);
+      this.#deps.refused({ ...this.record(), name: connect.name }, violation.authorization.reason);
       this.end(violation.authorization);
       return;
     }

@@ -5,7 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
-import { wallNanos } from "../../broker/connection/connection-record.ts";
+import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
 import type { Requester } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { mappedSubject } from "../../broker/session/mapped-publish.ts";
@@ -95,6 +95,10 @@ export abstract class LeafnodeSession extends LinkSession {
     this.own = deps;
     this.isSpoke = isDialled;
     this.#openLink();
+  }
+
+  override record(): ConnectionRecord {
+    return { ...super.record(), kind: "Leafnode" };
   }
 
   /** The slot speaks the link grammar from the beginning. */

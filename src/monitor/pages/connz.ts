@@ -157,7 +157,7 @@ function connectionBody(
   const isAccountShown = options.auth && account !== globalAccountName && account !== "";
   return {
     cid: connection.id,
-    kind: "Client",
+    kind: connection.kind ?? "Client",
     type: connection.type,
     ip: connection.address,
     port: connection.port,
