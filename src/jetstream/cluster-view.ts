@@ -156,12 +156,14 @@ export class ClusterView implements ClusterStatus {
     };
   }
 
-  groups(): Readonly<Record<string, object>> {
-    const { replicator, meta } = this.#deps;
+  groups(account: string): Readonly<Record<string, object>> {
+    const { replicator, meta, systemAccount } = this.#deps;
     const shown = replicator.names.flatMap((name) => {
       const group = replicator.group(name);
       const isMeta = meta.group?.name === name;
-      return group === undefined ? [] : [[isMeta ? metaName : name, this.#body(group)] as const];
+      const owner = isMeta ? systemAccount : meta.state?.streams.get(name)?.stream.account;
+      const isShown = group !== undefined && owner === account;
+      return isShown ? [[isMeta ? metaName : name, this.#body(group)] as const] : [];
     });
     return Object.fromEntries(shown);
   }

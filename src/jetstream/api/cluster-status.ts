@@ -32,8 +32,8 @@ export interface ClusterStatus {
   leads(account: string, stream: string): boolean;
   /** The group of all servers, as `meta_cluster` has it. */
   meta(): object;
-  /** By name, as /raftz has them. */
-  groups(): Readonly<Record<string, object>>;
+  /** Those of an account by name, as /raftz has them; the group of all servers is the system account's. */
+  groups(account: string): Readonly<Record<string, object>>;
   /** Why this server may not know what the cluster decided; null: it does. */
   trouble(): string | null;
   /** Replicas here that are not up to date. */

@@ -257,3 +257,16 @@ test("a stream gets its replicas when several ask for them at the same time", as
     await isAt(cluster, "S", ["one", "two", "three"]);
   });
 }, 60_000);
+
+test("groups are shown under the account whose streams they are", async () => {
+  const cluster = new StreamCluster(30);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
+    const groupsOf = (account: string): Promise<readonly string[]> =>
+      cluster.ask(cluster.administrator(0), "$SYS.REQ.SERVER.PING.RAFTZ", { account }, ({ body }) =>
+        Object.keys(JSON.parse(body).data[account] ?? {}),
+      );
+    expect(await groupsOf("$SYS")).toEqual(["_meta_"]);
+    expect(await groupsOf("$G")).toEqual([expect.stringMatching(/^S-R3F-/)]);
+  });
+}, 60_000);
