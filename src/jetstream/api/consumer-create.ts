@@ -9,6 +9,7 @@ import {
   decodeConsumerRequest,
 } from "../consumer/config/consumer-config-json.ts";
 import { checkDeadLetters, deadLetterSubjectOf } from "../consumer/config/dead-letter-config.ts";
+import { isReservedDestination } from "../reserved-destination.ts";
 import { identityHeader, lastSequenceHeader } from "../stream/source/stream-identity.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
@@ -73,7 +74,10 @@ function create(call: ApiCall, named: Named): void {
     return;
   }
   const wanted = former === null ? config : keeping(config, former.config);
-  const fault = deadLetterFault(call, stream, wanted, former?.config ?? null);
+  // Not among the checks of a configuration: what a backup holds is taken, and delivers nothing.
+  const fault = isReservedDestination(wanted.deliverSubject)
+    ? apiErrors.consumerInvalidDeliverSubject
+    : deadLetterFault(call, stream, wanted, former?.config ?? null);
   if (fault !== null) {
     call.refuse(fault);
     return;

@@ -3,7 +3,7 @@
 
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
-import { isValidLiteral } from "../../subjects/subject.ts";
+import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { keptMetadata, levelOfStream } from "../asset-level.ts";
 import type { JsonValue } from "../exact-json.ts";
@@ -18,6 +18,7 @@ import {
   subjectText,
   timeNanos,
 } from "../json-kinds.ts";
+import { isReservedDestination } from "../reserved-destination.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
@@ -77,13 +78,14 @@ export function snapshotStream(call: ApiCall): void {
   if (stream === null || wanted === null) {
     return;
   }
-  if (!isValidLiteral(wanted.deliver_subject)) {
+  const to = wanted.deliver_subject;
+  if (!isValidSubject(to) || hasWildcard(to) || isReservedDestination(to)) {
     call.refuse(apiErrors.snapshotDeliverSubjectInvalid);
     return;
   }
   const chunkBytes = within(chunkBounds, wanted.chunk_size);
   sendSnapshot(call, stream, {
-    deliverSubject: wanted.deliver_subject,
+    deliverSubject: to,
     hasConsumers: !wanted.no_consumers,
     chunkBytes,
     windowBytes: Math.max(chunkBytes, within(windowBounds, wanted.window_size)),

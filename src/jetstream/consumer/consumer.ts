@@ -240,8 +240,8 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Why the consumer cannot be changed to this; null is it can. */
   mayBecome(config: ConsumerConfig): ApiError | null {
-    const { deliverSubject } = this.config;
-    const isBound = deliverSubject !== "" && this.#core.hasInterest(deliverSubject);
+    const mayDeliver = this.#push !== null && !this.#push.isBarred;
+    const isBound = mayDeliver && this.#core.hasInterest(this.config.deliverSubject);
     return checkConsumerUpdate(this.config, config, isBound);
   }
 
@@ -361,9 +361,9 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** When somebody was last there; Infinity is now. */
   get lastUsed(): number {
-    const { pull, push, ledger } = this.#core;
-    if (push !== null) {
-      return push.isActive ? Number.POSITIVE_INFINITY : this.#inactiveSince;
+    const { pull, ledger } = this.#core;
+    if (this.#push !== null) {
+      return this.isActive || this.#push.isBarred ? Number.POSITIVE_INFINITY : this.#inactiveSince;
     }
     pull?.dropDead(this.now);
     let last = (pull?.waiting ?? 0) > 0 ? Number.POSITIVE_INFINITY : (pull?.lastUsed ?? 0);

@@ -4,6 +4,7 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import type { PassingMessage } from "../../broker/message.ts";
+import { isReservedDestination } from "../reserved-destination.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { MessageView } from "../store/message-view.ts";
 import type { Keeper } from "../stream/held-messages.ts";
@@ -30,6 +31,7 @@ const tellEveryMillis = 60_000;
 const nanosPerMicro = 1000n;
 const microsPerMilli = 1000;
 const noAnswer = "no stream answers";
+const reserved = "the subject is reserved by the server";
 const nothing: Disposable = { [Symbol.dispose]: (): void => undefined };
 
 interface Given {
@@ -152,6 +154,10 @@ export class DeadLetters implements Keeper {
     if (this.#hasEnded || this.#failuresInRow >= onTheirWayMost || room <= 0) {
       return;
     }
+    if (isReservedDestination(this.#subject)) {
+      this.#tellOfReserved();
+      return;
+    }
     if (this.#stored === null && this.#due.length > 0) {
       this.#lookBack();
       return;
@@ -166,6 +172,19 @@ export class DeadLetters implements Keeper {
         this.#core.parts.turns.add(() => this.#sendAll(taken, failure));
       }
     });
+  }
+
+  /** Of a subject that was stored unchecked. What is due waits for another one. */
+  #tellOfReserved(): void {
+    if (this.#problem !== reserved) {
+      const { where, parts } = this.#core;
+      const subject = JSON.stringify(readableText(this.#subject));
+      this.#problem = reserved;
+      parts.log.warn(
+        `JetStream consumer ${where}: dead letters cannot be stored on ${subject}: ${reserved}. ` +
+          "The messages are kept until the consumer names another one",
+      );
+    }
   }
 
   /** Before the first letter leaves. */

@@ -5,6 +5,7 @@ import { byteTextOf } from "../../../base/byte-text.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import { isReservedDestination } from "../../reserved-destination.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { filtersOf } from "./consumer-config-check.ts";
@@ -38,6 +39,9 @@ export function checkDeadLetters(
     apiErrors.consumerInvalidPolicy(`consumer dead letter subject ${why}`);
   if (!isValidSubject(subject) || hasWildcard(subject)) {
     return refused("must be a valid subject without wildcards");
+  }
+  if (isReservedDestination(subject)) {
+    return refused("is reserved by the server");
   }
   if (config.ackPolicy !== "explicit" && config.ackPolicy !== "all") {
     return refused("requires ack policy explicit or all");

@@ -1,9 +1,11 @@
 // What a push consumer does beside delivering: looks whether anybody listens, sends heartbeats when it is quiet, and
 // hears the answers to flow control.
 
+import { readableText } from "../../../base/byte-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
+import { isReservedDestination } from "../../reserved-destination.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { PushReceiver } from "./push-receiver.ts";
 
@@ -33,6 +35,11 @@ export class PushLife implements Subscriber {
     this.#core = core;
     this.#events = events;
     this.receiver = new PushReceiver(core, false);
+  }
+
+  /** Its subject is the server's own, and was stored unchecked: nobody counts as listening there. */
+  get isBarred(): boolean {
+    return isReservedDestination(this.#core.config.deliverSubject);
   }
 
   start(): void {
@@ -102,7 +109,8 @@ export class PushLife implements Subscriber {
   /** Who listens to a pattern, or in another group, hears what is delivered but is nobody to deliver for. */
   get #hasListener(): boolean {
     const { config, parts } = this.#core;
-    return parts.stream.accountClient.hasListener(config.deliverSubject, config.deliverGroup);
+    const { accountClient } = parts.stream;
+    return !this.isBarred && accountClient.hasListener(config.deliverSubject, config.deliverGroup);
   }
 
   #watchInterest(): void {
@@ -110,6 +118,14 @@ export class PushLife implements Subscriber {
     const { interests, stream } = core.parts;
     const { deliverSubject, deliverGroup } = core.config;
     this.#watch?.[Symbol.dispose]();
+    if (this.isBarred) {
+      this.#watch = null;
+      core.parts.log.warn(
+        `JetStream consumer ${core.where} delivers nothing: ${JSON.stringify(readableText(deliverSubject))} is reserved by the server. ` +
+          "Give it another deliver subject",
+      );
+      return;
+    }
     this.#watch = interests.watch(
       stream.accountClient,
       deliverSubject,

@@ -20,10 +20,10 @@ import type { MessageDraft } from "./message-draft.ts";
 import { expiryOf } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
 import type { AckQueue } from "./publish-ack.ts";
-import { Republisher } from "./republish.ts";
+import { Republisher, type RepublishingStream } from "./republish.ts";
 
 /** The stream, as this path sees it. */
-export interface PublishedStream {
+export interface PublishedStream extends RepublishingStream {
   readonly config: StreamConfig;
   readonly settings: StreamSettings;
   readonly failure: string | null;
@@ -68,13 +68,13 @@ export class Publishing {
   }
 
   /** How the configuration names what is stored, and published once more. */
-  configure({ subjectTransform, republish, name }: StreamConfig, random: RandomNumbers): void {
+  configure({ subjectTransform, republish }: StreamConfig, random: RandomNumbers): void {
     const parsed =
       subjectTransform === null
         ? null
         : SubjectTransform.parse(subjectTransform.src, subjectTransform.dest, random);
     this.transform = parsed?.ok === true ? parsed.value : null;
-    this.republisher = republish === null ? null : new Republisher(name, republish, random);
+    this.republisher = republish === null ? null : new Republisher(this.#stream, republish, random);
   }
 
   // --- what the rules ask

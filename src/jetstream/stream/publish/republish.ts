@@ -1,9 +1,12 @@
 // What was stored is published once more under another subject (ADR-28), with headers that tell where it stands; those
 // who only listen find gaps by Nats-Last-Sequence.
 
+import { readableText } from "../../../base/byte-text.ts";
+import type { Log } from "../../../ports/log.ts";
 import { isValidLiteral } from "../../../subjects/subject.ts";
 import type { RandomNumbers } from "../../../subjects/transform.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
+import { isReservedDestination } from "../../reserved-destination.ts";
 import type { RepublishConfig } from "../config/stream-config.ts";
 import { MessageFacts } from "../read/message-facts.ts";
 import type { MessageDraft } from "./message-draft.ts";
@@ -11,17 +14,30 @@ import type { AckQueue } from "./publish-ack.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 const blank = /[\t\n\f\r ]/;
+/** No reserved subject begins so, and no wildcard or function does. */
+const plainBeginning = /^[A-Za-z0-9]/;
+
+export interface RepublishingStream {
+  readonly account: string;
+  readonly name: string;
+  readonly log: Log;
+}
 
 export class Republisher {
   readonly #transform: SubjectTransform | null;
   readonly #isHeadersOnly: boolean;
   readonly #facts: MessageFacts;
+  readonly #stream: RepublishingStream;
+  readonly #mayBeReserved: boolean;
+  #hasWarned = false;
 
-  constructor(stream: string, config: RepublishConfig, random: RandomNumbers) {
+  constructor(stream: RepublishingStream, config: RepublishConfig, random: RandomNumbers) {
     const parsed = SubjectTransform.parse(config.src, config.dest, random);
     this.#transform = parsed.ok ? parsed.value : null;
     this.#isHeadersOnly = config.headersOnly;
-    this.#facts = new MessageFacts(stream);
+    this.#facts = new MessageFacts(stream.name);
+    this.#stream = stream;
+    this.#mayBeReserved = !plainBeginning.test(config.dest);
   }
 
   /** Where the message goes; null is nowhere. Asked before it is stored. */
@@ -29,7 +45,22 @@ export class Republisher {
     const destination = this.#transform?.apply(subject) ?? null;
     const isUsable =
       destination !== null && isValidLiteral(destination) && !blank.test(destination);
+    if (isUsable && this.#mayBeReserved && isReservedDestination(destination)) {
+      this.#warn(destination);
+      return null;
+    }
     return isUsable ? destination : null;
+  }
+
+  #warn(destination: string): void {
+    if (!this.#hasWarned) {
+      const { account, name, log } = this.#stream;
+      this.#hasWarned = true;
+      log.warn(
+        `JetStream: stream ${name} of account ${account} republishes nothing to subjects that are reserved by the server, ` +
+          `such as ${JSON.stringify(readableText(destination))}`,
+      );
+    }
   }
 
   /** `lastOfSubject` is the sequence that this subject had before; 0 is none. */

@@ -15,6 +15,7 @@ import {
   createRequest,
   deleteRequest,
   expectation,
+  mayAsk,
   type OriginAnswer,
   type OriginConsumer,
   type OriginRequest,
@@ -118,6 +119,11 @@ export class SourceReader implements Subscriber {
   }
 
   start(): void {
+    if (!mayAsk(this.#sink.source)) {
+      // It is not open, so it is not tried again.
+      this.#failed(this.#setupError("the subject of its api is invalid or reserved by the server"));
+      return;
+    }
     this.#isOpen = true;
     this.#retryIn(firstWaitMillis);
   }
@@ -135,7 +141,7 @@ export class SourceReader implements Subscriber {
     // One that was made before a restart may stand there under the name that it was asked for.
     const consumer = readableText(this.#consumer) || consumerName;
     this.stop();
-    if (source.consumer === null) {
+    if (source.consumer === null && mayAsk(source)) {
       const { subject, body } = deleteRequest(source, consumer);
       this.#core.accountClient.request(byteTextOf(subject), body, answerMillis, () => {});
     }

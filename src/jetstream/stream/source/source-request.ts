@@ -5,8 +5,10 @@ import { utf8Text } from "../../../base/bytes.ts";
 import { Fields, parseJsonObject } from "../../../base/decode.ts";
 import { goTime } from "../../../base/go-time.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
+import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
 import { exactInteger } from "../../exact-json.ts";
+import { isReservedBesideApi } from "../../reserved-destination.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";
 
@@ -111,6 +113,12 @@ export function resetRequest(source: StreamSourceConfig, consumer: string): Orig
 
 export function deleteRequest(source: StreamSourceConfig, consumer: string): OriginRequest {
   return { subject: apiSubject(source, `CONSUMER.DELETE.${source.name}.${consumer}`), body: "" };
+}
+
+/** False: prefix and name, which a user chose, make a subject on which a request would be something else. */
+export function mayAsk(source: StreamSourceConfig): boolean {
+  const subject = apiSubject(source, `CONSUMER.CREATE.${source.name}`);
+  return isValidSubject(subject) && !isReservedBesideApi(subject);
 }
 
 /** Which stream is expected, "" any, and what is here of it: an origin that has neither refuses. */
