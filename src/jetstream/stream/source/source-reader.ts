@@ -6,6 +6,7 @@ import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
+import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
@@ -46,6 +47,7 @@ const longestRetryMillis = 60_000;
 const jitterMillis = 100;
 const inboxLetters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const inboxLength = 14;
+const flowControlPrefix = "$JS.FC.";
 const noBytes: Uint8Array = new Uint8Array(0);
 const controlStatus: readonly number[] = [..."NATS/1.0 100 "].map((letter) => letter.charCodeAt(0));
 const refusedByOlder: ReadonlySet<number> = new Set([
@@ -420,6 +422,10 @@ export class SourceReader implements Subscriber {
 
   /** The origin may forget what we say we have: it must not go when the power does. */
   #answerFlow(reply: string): void {
+    // Whoever may publish to the deliver subject chooses it, and the answer passes no permissions.
+    if (!reply.startsWith(flowControlPrefix) || !isValidSubject(reply) || hasWildcard(reply)) {
+      return;
+    }
     const headers = headerBlock([
       ["Nats-Last-Consumer", String(this.#delivered)],
       ["Nats-Last-Stream", String(this.#position)],

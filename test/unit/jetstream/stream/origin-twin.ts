@@ -52,7 +52,7 @@ export class OriginTwin {
     rig.client.subscribe(`${api}.CONSUMER.>`, {
       deliver: (message) => this.#answer(message.keep()),
     });
-    rig.client.subscribe("flow", { deliver: (message) => this.flow.push(message.keep()) });
+    rig.client.subscribe("$JS.FC.>", { deliver: (message) => this.flow.push(message.keep()) });
   }
 
   get last(): ConsumerRequest {
@@ -90,10 +90,10 @@ export class OriginTwin {
     this.#send(this.deliverSubject, "", headers, "");
   }
 
-  flowControl(): void {
+  flowControl(reply = "$JS.FC.O.c.x"): void {
     this.#send(
       this.deliverSubject,
-      "flow",
+      reply,
       encoder.encode(`${statusLine}FlowControl Request\r\n\r\n`),
       "",
     );

@@ -205,7 +205,7 @@ test("flow control is answered when what came is durable, with how far it is", (
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 5, consumerSequence: 1 });
   rig.origin.flowControl();
-  rig.origin.heartbeat(1, 5, { "Nats-Consumer-Stalled": "flow" });
+  rig.origin.heartbeat(1, 5, { "Nats-Consumer-Stalled": "$JS.FC.O.c.x" });
   const expected = [
     ["Nats-Last-Consumer", "1"],
     ["Nats-Last-Stream", "5"],
@@ -215,6 +215,19 @@ test("flow control is answered when what came is durable, with how far it is", (
     expected as never,
   ]);
 });
+
+test.each(["$JS.API.STREAM.PURGE.V", "orders.new", "$JS.FCX.a", "$JS.FC.a b", "$JS.FC.*"])(
+  "flow control is not answered on %s",
+  (subject) => {
+    const rig = new MirrorRig();
+    const heard: string[] = [];
+    rig.client.subscribe(">", { deliver: (message) => heard.push(message.subject) });
+    rig.origin.flowControl(subject);
+    rig.origin.heartbeat(0, 0, { "Nats-Consumer-Stalled": subject });
+    rig.origin.flowControl();
+    expect(heard.filter((one) => one !== rig.origin.deliverSubject)).toEqual(["$JS.FC.O.c.x"]);
+  },
+);
 
 test("a refusal is reported, and asked about again later and later", () => {
   const refusal = { code: 404, err_code: 10059, description: "stream not found" };
