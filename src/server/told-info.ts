@@ -29,7 +29,7 @@ export function toldInfo(server: Server): ServerInfo {
     ...server.tls.info,
     jetstream: engine !== null,
     domain: engine?.settings.domain ?? "",
-    apiLevel: engine === null ? 0 : apiLevel,
+    apiLevel,
   };
 }
 
