@@ -163,6 +163,10 @@ export class EngineCluster implements ApiCluster {
     this.#hosting.leave(account);
   }
 
+  handOverOf(account: string): void {
+    this.#hosting.handOverOf(account);
+  }
+
   adopt(account: AccountAssets, hosted: AccountStream): void {
     this.#soles.adopt(account, hosted);
   }

@@ -355,6 +355,11 @@ export class Engine {
     }
   }
 
+  /** Its hub cannot be reached from here: other servers are to lead its streams. Said again and again. */
+  unlinked(account: string): void {
+    this.#cluster?.handOverOf(account);
+  }
+
   // --- what others ask
 
   #makeAccountDeps(): AccountDeps {

@@ -34,6 +34,7 @@ const lastMessagesMillis = 60;
 /** Another member leads by then, or does not want to. */
 const handOverMillis = 1500;
 const handedLookMillis = 20;
+const keptMillis = 30_000;
 /** Of the state that a log begins with. */
 const firstIndex = 1;
 
@@ -63,6 +64,7 @@ export interface Replica extends HostedReplica {
 }
 
 export class ReplicaHosting implements ReplicaHost {
+  readonly #keptUntil: WeakMap<object, number> = new WeakMap();
   readonly #deps: ReplicaHostingDeps;
   readonly #replicas: Map<ReplicaId, Replica> = new Map();
   /** They have what was in memory, and wait for their place in the group. */
@@ -187,6 +189,20 @@ export class ReplicaHosting implements ReplicaHost {
       }
     });
     return true;
+  }
+
+  /**
+   * The same for what is led here of this account, again and again while others are to lead it. What comes back stays for a while: the
+   * others may be no better off.
+   */
+  handOverOf(account: string): void {
+    const now = this.#deps.storage.clock.monotonicMillis();
+    for (const [id, replica] of this.#replicas) {
+      const isDue = now >= (this.#keptUntil.get(replica) ?? 0) && replica.replicated.isLeading;
+      if (replica.account.name === account && isDue && this.handOver(id)) {
+        this.#keptUntil.set(replica, now + keptMillis);
+      }
+    }
   }
 
   /** The same for all that is led here, `meta` too. Resolves when others lead, or do not for long. */

@@ -45,8 +45,8 @@ import { websocketDialling } from "./websocket-dialling.ts";
 /** Of messages that websockets compress: each must be whole to be read. */
 const compressedMost = 64 * 1024 * 1024;
 
-/** So often it is looked whether who decides about streams is known, here and at hubs. */
-const extensionMillis = 500;
+/** So often it is looked whether who decides about streams is known, here and at hubs, and whether streams miss a hub. */
+const tendMillis = 500;
 
 const insecureWarning =
   "TLS certificate chain and hostname of solicited leafnodes will not be verified. DO NOT USE IN PRODUCTION!";
@@ -149,13 +149,17 @@ export class LeafnodeService implements Disposable {
     return extensionOf(own, hub, !isBarred && ofSystem.some((one) => haveSameHub(one, remote)));
   }
 
-  #judgeExtensions(): void {
+  #tendStreams(): void {
     if (this.#group !== this.#lastGroup) {
       this.#lastGroup = this.#group;
       this.#tellAgain();
     }
     for (const hub of this.#hubs.values()) {
       hub.judgeExtension();
+      if (hub.isMissedByStreams) {
+        const { jetStream, accounts } = this.#server;
+        jetStream.engine?.unlinked(hub.remote.account ?? accounts.global.name);
+      }
     }
   }
 
@@ -237,7 +241,7 @@ export class LeafnodeService implements Disposable {
       this.#dial(remote);
     }
     if (listen !== null || remotes.length > 0) {
-      this.#ticker = timers.every(extensionMillis, () => this.#judgeExtensions());
+      this.#ticker = timers.every(tendMillis, () => this.#tendStreams());
     }
   }
 

@@ -56,11 +56,14 @@ export class ConfiguredHub implements Disposable {
   #told: LinkInfo | null = null;
   /** Our system account is linked to another one there, or by a user who may not do what it takes. */
   #isBarred = false;
+  /** Of the monotonic clock: when it was linked last, or first dialled. */
+  #lostMillis: number;
   #isDisposed = false;
 
   constructor(deps: HubDeps, remote: LeafnodeRemote) {
     this.#deps = deps;
     this.#remote = remote;
+    this.#lostMillis = deps.sessions.clock.monotonicMillis();
     this.#urls = remote.noRandomize ? remote.urls : shuffled(remote.urls, deps);
     this.#security = deps.securityOf(remote);
     const line = remote.proxy === null ? deps.network : throughProxy(deps.network, remote.proxy);
@@ -89,6 +92,14 @@ export class ConfiguredHub implements Disposable {
 
   get isJoined(): boolean {
     return this.#session?.isRegistered === true;
+  }
+
+  /** For so long that streams are to be led by other servers, if that is wanted: one try to come back is waited for. */
+  get isMissedByStreams(): boolean {
+    const { migratesLeaders, migrateDelayMillis } = this.#remote;
+    const { sessions, reconnectMillis } = this.#deps;
+    const millis = sessions.clock.monotonicMillis() - this.#lostMillis;
+    return migratesLeaders && !this.isJoined && millis > 2 * reconnectMillis + migrateDelayMillis;
   }
 
   /** As far as the hub has told, also when it is not linked just now. */
@@ -177,7 +188,12 @@ export class ConfiguredHub implements Disposable {
         this.#isBarred = true;
       },
       joined: () => this.#dialler.succeeded(),
-      ended: (pauseMillis) => this.#comeBack(pauseMillis),
+      ended: (pauseMillis) => {
+        this.#lostMillis = this.isJoined
+          ? this.#deps.sessions.clock.monotonicMillis()
+          : this.#lostMillis;
+        this.#comeBack(pauseMillis);
+      },
     };
   }
 
