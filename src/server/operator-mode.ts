@@ -7,7 +7,7 @@ import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claim
 import { definitionAt } from "../auth/jwt/account-definition.ts";
 import type { AccountTokens } from "../auth/jwt/account-tokens.ts";
 import { sentinelFault } from "../auth/jwt/sentinel.ts";
-import { decodeTokenOf, timeFault } from "../auth/jwt/token.ts";
+import { decodeTokenOf, issueTimeOf, timeFault } from "../auth/jwt/token.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/token-users.ts";
 import { Trust } from "../auth/jwt/trust.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
@@ -19,7 +19,7 @@ import type { TlsSettings } from "../ports/tls.ts";
 import { goQuote } from "../protocol/go-quote.ts";
 import { inDefaultDomain } from "./default-domains.ts";
 import { Expiries } from "./expiries.ts";
-import type { PushTarget } from "./pushed-tokens.ts";
+import { olderTokenFault, type PushTarget } from "./pushed-tokens.ts";
 import type { TokenFolder } from "./token-folder.ts";
 import { TokenSources } from "./token-sources.ts";
 import { serverVersion } from "./version.ts";
@@ -324,7 +324,13 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   async #take(publicKey: string, text: string): Promise<Lookup> {
     const claims = this.#read(publicKey, text);
-    return claims.ok ? await this.#install(claims.value, text) : claims;
+    if (!claims.ok) {
+      return claims;
+    }
+    const { crypto } = this.#host;
+    const former = this.#known.get(publicKey)?.text ?? "";
+    const isOlder = former !== "" && issueTimeOf(former, crypto) > issueTimeOf(text, crypto);
+    return isOlder ? refused(olderTokenFault) : await this.#install(claims.value, text);
   }
 
   #read(publicKey: string, text: string): Result<AccountClaims, string> {

@@ -1,6 +1,6 @@
 // Judges the tokens of accounts that are pushed and deleted over the system account, and answers for what became of them.
 
-import { decodeToken, decodeTokenOf, issueTimeOf } from "../auth/jwt/token.ts";
+import { decodeToken, decodeTokenOf, issueTimeOf, type Token } from "../auth/jwt/token.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import { Fields } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -20,6 +20,17 @@ export interface PushTarget {
   exchange(publicKey: string, text: string, keep: () => Promise<void>): Promise<string | null>;
   drop(publicKey: string): Promise<void>;
 }
+
+/** What the operator asks for, and when it did, in seconds. */
+interface Removal {
+  readonly names: readonly string[];
+  readonly issuedAt: number;
+}
+
+/** An older token would undo what was revoked since. */
+export const olderTokenFault = "jwt is older than the stored jwt, it must be re-issued";
+const deletedTokenFault = "jwt was deleted, it must be re-issued";
+const olderRemovalFault = "jwt was re-issued after the delete";
 
 /** Tokens of other servers that wait to be taken; what is more comes again at the next time. */
 const mergesMost = 10_000;
@@ -91,7 +102,12 @@ export class PushedTokens implements ClaimsKeeper {
     const { folder } = this.#target;
     const there = this.lookup(account);
     const isVain = there === text || folder?.wasJustDeleted(account) === true;
-    if (folder === null || isVain || !this.#isNewer(text, there)) {
+    if (
+      folder === null ||
+      isVain ||
+      !this.#isNewer(text, there) ||
+      this.#isDeleted(account, text)
+    ) {
       return;
     }
     const unfit = this.#target.faultOf(account, text);
@@ -110,6 +126,23 @@ export class PushedTokens implements ClaimsKeeper {
     const { crypto } = this.#host;
     const later = there === null ? 1 : issueTimeOf(text, crypto) - issueTimeOf(there, crypto);
     return later > 0 || (later === 0 && text > (there ?? ""));
+  }
+
+  #isDeleted(account: string, text: string): boolean {
+    return this.#tolerating(false, () => this.#target.folder?.isDeleted(account, text) ?? false);
+  }
+
+  /** One that nobody believes any more stands in nobody's way; one that ran out does. */
+  #keepsLater(account: string, issuedAt: number): boolean {
+    const kept = decodeTokenOf("account", this.lookup(account) ?? "", this.#host.crypto);
+    return kept.ok && kept.value.issuedAt > issuedAt && this.#target.trusts(kept.value.issuer);
+  }
+
+  #staleFault({ subject, issuedAt }: Token, text: string): string | null {
+    if (this.#keepsLater(subject, issuedAt)) {
+      return olderTokenFault;
+    }
+    return this.#isDeleted(subject, text) ? deletedTokenFault : null;
   }
 
   /** The token that came last is the one in force, and the one on disk. */
@@ -138,7 +171,8 @@ export class PushedTokens implements ClaimsKeeper {
       return { isDone: true, account: subject, text: "jwt update skipped" };
     }
     const keep = async (): Promise<void> => folder?.save(subject, text);
-    return this.#answer(subject, await target.exchange(subject, text, keep));
+    const stale = this.#staleFault(token.value, text);
+    return this.#answer(subject, stale ?? (await target.exchange(subject, text, keep)));
   }
 
   #answer(
@@ -158,15 +192,21 @@ export class PushedTokens implements ClaimsKeeper {
       return { isDone: false, account: "", text };
     }
     const faults: string[] = [];
-    for (const name of wanted.value) {
+    const { names, issuedAt } = wanted.value;
+    for (const name of names) {
+      if (this.#keepsLater(name, issuedAt)) {
+        faults.push(olderRemovalFault);
+        continue;
+      }
       try {
         await this.#target.folder?.delete(name);
         await this.#target.drop(name);
+        await this.#target.folder?.keepDeletion(name, request, issuedAt);
       } catch (failure) {
         faults.push(messageOf(failure));
       }
     }
-    const text = `deleted ${wanted.value.length - faults.length} accounts`;
+    const text = `deleted ${names.length - faults.length} accounts`;
     return faults.length === 0
       ? { isDone: true, account: "", text }
       : {
@@ -177,7 +217,7 @@ export class PushedTokens implements ClaimsKeeper {
   }
 
   /** Only the operator may ask for it, by a token of its own. */
-  #readRemoval(request: string): Result<readonly string[], string> {
+  #readRemoval(request: string): Result<Removal, string> {
     const { folder, systemAccount } = this.#target;
     if (folder?.mayDelete !== true) {
       return refused("delete must be enabled in server config");
@@ -186,7 +226,7 @@ export class PushedTokens implements ClaimsKeeper {
     if (!token.ok) {
       return token;
     }
-    const { subject, issuer, nats } = token.value;
+    const { subject, issuer, issuedAt, nats } = token.value;
     const fields = new Fields(nats);
     const names = fields.strings("accounts");
     if (subject !== issuer) {
@@ -200,7 +240,7 @@ export class PushedTokens implements ClaimsKeeper {
     }
     return names.includes(systemAccount)
       ? refused("not allowed to delete system account")
-      : accepted(names);
+      : accepted({ names, issuedAt });
   }
 }
 

@@ -2,6 +2,7 @@
 // durable before whoever pushed it is told so.
 
 import type { AccountTokens } from "../auth/jwt/account-tokens.ts";
+import { decodeToken, issueTimeOf } from "../auth/jwt/token.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import type { ResolverOptions } from "../config/operator-mode-options.ts";
 import type { Disk } from "../ports/disk.ts";
@@ -11,6 +12,9 @@ import { TokenDigest } from "./token-digest.ts";
 export type TokenFolderOptions = Extract<ResolverOptions, { readonly kind: "full" | "cache" }>;
 
 const ending = ".jwt";
+/** Behind the name of an account's file: the token that it had when it was deleted, and the request that deleted it. */
+const deletedEnding = ".deleted";
+const requestEnding = ".deletion";
 /** So long after a deletion other servers may still have the token. */
 const deletionMillis = 10_000;
 /** Owner and group read it. */
@@ -110,14 +114,35 @@ export class TokenFolder implements AccountTokens {
     return this.#inTurn(() => this.#write(publicKey, token));
   }
 
-  /** What another server has, unless there is one by now. Gives the one that is there; null: it was just deleted. */
+  /** What another server has, unless there is one by now. Gives the one that is there; null: it was deleted. */
   async add(publicKey: string, token: string): Promise<string | null> {
     await this.#inTurn(async () => {
-      if (this.fetch(publicKey) === null && !this.wasJustDeleted(publicKey)) {
+      const isDeleted = this.wasJustDeleted(publicKey) || this.isDeleted(publicKey, token);
+      if (this.fetch(publicKey) === null && !isDeleted) {
         await this.#write(publicKey, token);
       }
     });
     return this.fetch(publicKey);
+  }
+
+  /** Whether the account is gone by a deletion that is no older than this token. Throws DiskError. */
+  isDeleted(publicKey: string, token: string): boolean {
+    if (!isPublicNkey(publicKey, "account") || this.fetch(publicKey) !== null) {
+      return false;
+    }
+    const path = this.#pathOf(publicKey);
+    const deletedAt = Math.max(
+      this.#issueTimeIn(`${path}${deletedEnding}`),
+      this.#issueTimeIn(`${path}${requestEnding}`),
+    );
+    return deletedAt >= 0 && issueTimeOf(token, this.#crypto) <= deletedAt;
+  }
+
+  /** Of a token of any kind, for other servers keep the request in place of the deleted token; -1 where there is none. */
+  #issueTimeIn(path: string): number {
+    const text = this.#disk.exists(path) ? this.#disk.readText(path).trim() : "";
+    const token = decodeToken(text, this.#crypto);
+    return token.ok ? token.value.issuedAt : -1;
   }
 
   /** What other servers say of it may be older than that. */
@@ -159,6 +184,21 @@ export class TokenFolder implements AccountTokens {
     return this.remove(publicKey);
   }
 
+  /** The request that deleted an account, unless a later one is there or files are to go. */
+  keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
+    return this.#inTurn(async () => {
+      const path = `${this.#pathOf(publicKey)}${requestEnding}`;
+      if (this.#keepsDeleted && issuedAt > this.#issueTimeIn(path)) {
+        await this.#replace(path, request);
+        await this.#syncFolder();
+      }
+    });
+  }
+
+  get #keepsDeleted(): boolean {
+    return this.#options.kind === "full" && this.#options.deletion === "renames";
+  }
+
   /** From this folder alone. */
   remove(publicKey: string): Promise<void> {
     return this.#inTurn(async () => {
@@ -166,8 +206,8 @@ export class TokenFolder implements AccountTokens {
       if (!this.#disk.exists(path)) {
         return;
       }
-      if (this.#options.kind === "full" && this.#options.deletion === "renames") {
-        this.#disk.rename(path, `${path}.deleted`);
+      if (this.#keepsDeleted) {
+        this.#disk.rename(path, `${path}${deletedEnding}`);
       } else {
         this.#disk.remove(path);
       }
@@ -190,16 +230,20 @@ export class TokenFolder implements AccountTokens {
     if (isNew && limit > 0 && this.#count >= limit) {
       throw new Error("jwt store is full");
     }
+    await this.#replace(path, token);
+    this.#digest.set(publicKey, token);
+    this.#deleted.delete(publicKey);
+    this.#count += isNew ? 1 : 0;
+    await this.#syncFolder();
+  }
+
+  async #replace(path: string, token: string): Promise<void> {
     const aside = this.#writeAside(path, token);
     const file = this.#disk.openFile(aside, "update");
     await new Promise<void>((resolve, reject) => {
       file.sync((failure) => (failure === null ? resolve() : reject(failure)));
     }).finally(() => file[Symbol.dispose]());
     this.#disk.rename(aside, path);
-    this.#digest.set(publicKey, token);
-    this.#deleted.delete(publicKey);
-    this.#count += isNew ? 1 : 0;
-    await this.#syncFolder();
   }
 
   #writeAside(path: string, token: string): string {

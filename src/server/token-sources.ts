@@ -42,7 +42,7 @@ export class TokenSources {
     return this.#parts.resolver.kind === "url";
   }
 
-  /** Those of the configuration go into a folder, unless there are newer ones. */
+  /** Those of the configuration go into a folder, unless there are newer ones, or they were deleted since. */
   tokensWith(preload: Readonly<Record<string, string>>): AccountTokens {
     const { resolver } = this.#parts;
     const { folder } = this;
@@ -55,10 +55,11 @@ export class TokenSources {
     }
     for (const [name, text] of Object.entries(preload)) {
       const there = folder.fetch(name);
-      if (
-        there === null ||
-        (there !== text && issueTimeOf(text, crypto) >= issueTimeOf(there, crypto))
-      ) {
+      const isWanted =
+        there === null
+          ? !folder.isDeleted(name, text)
+          : there !== text && issueTimeOf(text, crypto) >= issueTimeOf(there, crypto);
+      if (isWanted) {
         folder.saveNow(name, text);
       }
     }

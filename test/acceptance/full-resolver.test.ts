@@ -1,7 +1,7 @@
 // Accounts that are pushed, changed and deleted while the server runs, as tools do it: requests of the system account.
 
 import { afterAll, expect, test } from "bun:test";
-import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createUser } from "@nats-io/nkeys";
@@ -89,6 +89,88 @@ test("accounts are pushed, changed, listed, revoked and deleted", async () => {
   expect(String(await other.closed())).toMatch(/expired/i);
   await expect(login(server, account.credentials())).rejects.toThrow(/authorization/i);
   await system.close();
+});
+
+const secondsAgo = (seconds: number): { iat: number } => ({
+  iat: Math.floor(Date.now() / 1000) - seconds,
+});
+
+function removalOf({ keys }: TestOperator, { id }: TestAccount, age: number): string {
+  const parts = { kind: "generic", subject: keys.getPublicKey(), nats: { accounts: [id] } };
+  return signToken(keys, { ...parts, more: secondsAgo(age) });
+}
+
+test.each(["full", "memory"])("an older token undoes no revocation: %s", async (type) => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const old = account.token({}, secondsAgo(100));
+  const resolver = type === "full" ? `{ type: full, dir: "${join(home, "older")}" }` : "MEMORY";
+  const config = operator.config({ [account.id]: old }, resolver);
+  await using server = await ServerProcess.start({ config });
+  await using system = await login(server, operator.system.credentials());
+  const credentials = account.credentials({}, secondsAgo(90));
+  await (await login(server, credentials)).close();
+  const update = `$SYS.REQ.ACCOUNT.${account.id}.CLAIMS.UPDATE`;
+  await ask(system, update, account.token({ revocations: { "*": secondsAgo(50).iat } }));
+  expect((await ask(system, update, old)).error?.description).toBe(
+    "jwt update resulted in error - jwt is older than the stored jwt, it must be re-issued",
+  );
+  await expect(login(server, credentials)).rejects.toThrow(/authorization/i);
+});
+
+test("an older token does not replace that of an account which is not in use", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const resolver = `{ type: full, dir: "${join(home, "unused")}" }`;
+  const config = operator.config({ [account.id]: account.token() }, resolver);
+  await using server = await ServerProcess.start({ config });
+  await using system = await login(server, operator.system.credentials());
+  const answer = await push(system, account.token({}, secondsAgo(100)));
+  expect(answer.error?.description).toMatch(/older than the stored/);
+});
+
+test("a deleted account comes back only by a token issued since, also after a start", async () => {
+  const operator = new TestOperator();
+  const account = operator.account("A");
+  const old = account.token({}, secondsAgo(100));
+  const resolver = `{ type: full, dir: "${join(home, "deleted")}", allow_delete: true }`;
+  const config = operator.config({ [account.id]: old }, resolver);
+  const removal = removalOf(operator, account, 50);
+  {
+    await using server = await ServerProcess.start({ config });
+    await using system = await login(server, operator.system.credentials());
+    expect((await ask(system, "$SYS.REQ.CLAIMS.DELETE", removal)).data?.code).toBe(200);
+  }
+  await using server = await ServerProcess.start({ config });
+  await using system = await login(server, operator.system.credentials());
+  for (const token of [old, account.token({}, secondsAgo(70))]) {
+    expect((await push(system, token)).error?.description).toBe(
+      "jwt update resulted in error - jwt was deleted, it must be re-issued",
+    );
+  }
+  await expect(login(server, account.credentials())).rejects.toThrow(/authorization/i);
+  expect((await push(system, account.token())).data?.code).toBe(200);
+  const again = await ask(system, "$SYS.REQ.CLAIMS.DELETE", removal);
+  expect(again.error?.description).toMatch(/re-issued after the delete/);
+  await (await login(server, account.credentials())).close();
+});
+
+test("a deleted token counts without its request, unless it is damaged or its account is back", async () => {
+  const operator = new TestOperator();
+  const [gone, back, odd] = [operator.account("A"), operator.account("B"), operator.account("C")];
+  const [ofGone, ofBack] = [gone.token(), back.token()];
+  const folder = join(home, "former");
+  mkdirSync(folder);
+  writeFileSync(join(folder, `${gone.id}.jwt.deleted`), ofGone);
+  writeFileSync(join(folder, `${back.id}.jwt.deleted`), ofBack);
+  writeFileSync(join(folder, `${back.id}.jwt`), ofBack);
+  writeFileSync(join(folder, `${odd.id}.jwt.deleted`), "damaged");
+  const config = operator.config({}, `{ type: full, dir: "${folder}" }`);
+  await using server = await ServerProcess.start({ config });
+  await using system = await login(server, operator.system.credentials());
+  expect((await push(system, ofGone)).error?.description).toMatch(/was deleted/);
+  expect((await push(system, ofBack)).data?.code).toBe(200);
+  expect((await push(system, odd.token())).data?.code).toBe(200);
 });
 
 test("what was pushed is there after a crash, and damaged files harm nobody else", async () => {

@@ -29,10 +29,10 @@ describe("tokens that come from other servers", () => {
     inForce = [];
   });
 
-  function openFolder(): TokenFolder {
+  function openFolder(deletion: "removes" | "renames" = "removes"): TokenFolder {
     const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers: time });
     const waits = { intervalMillis: 60_000, timeoutMillis: 1000 };
-    const options = { kind: "full", directory: "/jwt", deletion: "removes", limit: 0 } as const;
+    const options = { kind: "full", directory: "/jwt", deletion, limit: 0 } as const;
     const opened = new TokenFolder({ disk, crypto, clock: time }, { ...options, ...waits });
     opened.open();
     return opened;
@@ -105,6 +105,21 @@ describe("tokens that come from other servers", () => {
     const found = full.fetch(account.id);
     await settle();
     expect([await found, folder.fetch(account.id)]).toEqual([text, text]);
+  });
+
+  test("never bring back what was deleted, where deletions are kept", async () => {
+    folder = openFolder("renames");
+    tokens = new PushedTokens(targetOf(folder), { crypto, log: new SilentLog() });
+    const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
+    const more = { iat: issuedAt - 5 };
+    const removal = tokens.remove(signToken(operator.keys, { kind: "generic", ...parts, more }));
+    await settle();
+    expect((await removal).isDone).toBe(true);
+    time.advance(10_000);
+    const ask = (): Promise<string> => Promise.resolve(tokenOf(10));
+    const found = new FullTokens(folder, 1000, { ask, isGood: () => true }).fetch(account.id);
+    await merge(tokenOf(10), tokenOf(0));
+    expect([await found, inForce]).toEqual([null, [tokenOf(0)]]);
   });
 
   test("are not asked for where all are the same", async () => {
