@@ -16,8 +16,8 @@ export interface ClusterParts {
   readonly frames: PeerTransport & Disposable;
   readonly messages: PeerTransport & Disposable;
   readonly others: () => readonly PeerId[] | null;
-  /** Some other server with streams is linked. */
-  readonly isHeard: () => boolean;
+  /** Other servers with streams that are linked just now. */
+  readonly linked: () => readonly PeerId[];
   /** Addresses where some of them should be, and nobody was reached. */
   readonly unanswered: () => readonly string[];
   /** Of this name another server of the cluster has streams, too. */

@@ -1,7 +1,7 @@
 // What a server says as a part of its cluster, beside what its streams say: which requests it answers, what administrators want done,
 // what pages show, and what is announced.
 
-import type { ReplicaId } from "../replication/replica-id.ts";
+import type { PeerId, ReplicaId } from "../replication/replica-id.ts";
 import type { AccountAssets } from "./account/account-assets.ts";
 import type { AccountDeps } from "./account/account-deps.ts";
 import type { AccountClient } from "./account-client.ts";
@@ -32,6 +32,7 @@ export interface ClusterRequestsDeps {
   readonly clusterName: () => string;
   /** Of this name another server of the cluster has streams, too. */
   readonly hasStreams: (serverName: string) => boolean;
+  readonly linked: () => readonly PeerId[];
   readonly systemAccount: string;
   readonly systemClient: AccountClient;
   readonly accounts: () => Iterable<AccountAssets>;
@@ -77,6 +78,7 @@ export class ClusterRequests implements Disposable {
     });
     this.#duties = new RequestDuties({
       ...{ ...groups, find, serverName: deps.serverName, hasStreams: deps.hasStreams },
+      linked: deps.linked,
       isServing: (account, stream) => {
         const known = find(account, stream);
         return isSoleHere(account, stream) || (known !== null && deps.isLedHere(known));

@@ -229,7 +229,7 @@ export class EngineCluster implements ApiCluster {
   }
 
   get isHeard(): boolean {
-    return this.#deps.isHeard();
+    return this.#deps.linked().length > 0;
   }
 
   has(account: string, stream: string): boolean {

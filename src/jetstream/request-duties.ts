@@ -2,7 +2,7 @@
 // decides for all; where there is no leader, clients are told by one server.
 
 import type { ReplicaGroup } from "../replication/replica-group.ts";
-import { peerOf, type ReplicaId } from "../replication/replica-id.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../replication/replica-id.ts";
 import type { Replicator } from "../replication/replicator.ts";
 import type { ApiDuty, AskedRequest } from "./api/api-context.ts";
 import type { MetaGroup } from "./cluster/meta/meta-group.ts";
@@ -22,6 +22,8 @@ export interface RequestDutiesDeps {
   readonly serverName: string;
   /** Another server of this name has streams, too, and tells its own clients. */
   readonly hasStreams: (serverName: string) => boolean;
+  /** Other servers with streams that are linked just now. */
+  readonly linked: () => readonly PeerId[];
   readonly find: (account: string, stream: string) => KnownStream | null;
   /** The stream is served here. */
   readonly isServing: (account: string, stream: string) => boolean;
@@ -59,15 +61,24 @@ export class RequestDuties {
   /** What nobody answers now waits for the next leader, but not for long. */
   #withoutLeader(group: ReplicaGroup | null, { waitedMillis }: AskedRequest): ApiDuty {
     const millis = (group?.leaderlessTicks ?? 0) * tickMillis;
-    if (group?.isServed) {
+    const isLost = group !== null && this.#hasLostLeader(group);
+    if (group?.isServed && !isLost) {
       return "silent";
     }
     const isHopeless = millis > leaderlessMillis && group !== null && !this.#mayElect(group);
     if (isHopeless || (waitedMillis ?? 0) > patienceMillis) {
       return "unavailable";
     }
-    const isNew = group === null || !group.hadLeader;
-    return waitedMillis !== undefined || isNew || millis > formerMillis ? "wait" : "silent";
+    const isUnanswered =
+      group === null || group.lastLeader === "" || isLost || millis > formerMillis;
+    return waitedMillis !== undefined || isUnanswered ? "wait" : "silent";
+  }
+
+  /** Its server has gone, which is known before the group has made anything of it: that one answers nothing any more. */
+  #hasLostLeader({ lastLeader, id }: ReplicaGroup): boolean {
+    return (
+      lastLeader !== "" && lastLeader !== id && !this.#deps.linked().includes(peerOf(lastLeader))
+    );
   }
 
   #mayElect({ members: { voters } }: ReplicaGroup): boolean {

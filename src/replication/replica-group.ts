@@ -61,8 +61,8 @@ export class ReplicaGroup {
   #leaderlessTicks = 0;
   /** Until it asks to be elected, if nobody leads. */
   #turnTicks = 0;
-  /** Somebody served since this process began. */
-  hadLeader = false;
+  /** Who served last since this process began; nobody at first. */
+  lastLeader: MemberId = nobody;
   #asked = 0;
   /** It led since this process began: others may still believe that it does. */
   #hasLed = false;
@@ -334,7 +334,7 @@ export class ReplicaGroup {
     }
     if (this.isServed) {
       this.#leaderlessTicks = 0;
-      this.hadLeader = true;
+      this.lastLeader = this.leader;
     }
   }
 

@@ -310,7 +310,7 @@ export class JetStreamService {
       frames: new SystemTransport(client, framesPrefix, host.timers, isNear),
       messages,
       others: () => others(messages.reached),
-      isHeard: () => messages.reached.length > 0,
+      linked: () => messages.reached,
       unanswered: this.#deps.unanswered,
       hasStreams: this.#deps.hasStreams,
       mayDecide: this.#deps.mayDecide,

@@ -132,3 +132,21 @@ test.each([0, 1, 2])(
   },
   60_000,
 );
+
+test("what is asked right after the leader of a stream was killed is answered by the next one", async () => {
+  const cluster = new StreamCluster(25);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S", num_replicas: 3 }, success);
+    const leader = await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", ({ body }) =>
+      cluster.at(JSON.parse(body).cluster.leader),
+    );
+    const questions = new Questions(cluster);
+    await cluster.pause(3000);
+    cluster.kill(leader);
+    await cluster.pause(5);
+    await questions.askFor(1000, 7, ["STREAM.INFO.S"]);
+    await cluster.pause(3000);
+    expect([...questions.answers.values()].filter((all) => all.length !== 1)).toEqual([]);
+    expect(new Set(questions.of("STREAM.INFO.S").map(codeOf))).toEqual(new Set([0]));
+  });
+}, 60_000);
