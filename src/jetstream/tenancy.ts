@@ -116,7 +116,7 @@ export class AccountResources {
     return storage === "memory" ? this.limits.maxMemory : this.limits.maxStorage;
   }
 
-  /** What streams with so many replicas may still store. */
+  /** What streams with so many replicas may still store, all replicas together. */
   roomFor(storage: Storage, replicas: number): number {
     if (this.tierRoom !== null) {
       return this.tierRoom.get(replicas)?.[storage] ?? 0;
@@ -174,15 +174,18 @@ export class StreamBudget implements StorageBudget, Disposable {
     this.#storage = storage;
   }
 
-  mayStore(bytes: number): ApiError | null {
+  mayStore(bytes: number, bytesInLine: number): ApiError | null {
     const storage = this.#storage;
     const account = this.#account;
     const { server } = account;
-    if (server.used[storage] > server.max[storage]) {
+    // What is in line makes the stream no larger than its `max_bytes`: older messages go for it.
+    const mostGrowth = this.#reserved > 0 ? Math.max(this.#reserved - this.#bytes, 0) : bytesInLine;
+    const growth = Math.min(bytesInLine, mostGrowth);
+    if (server.used[storage] + growth > server.max[storage]) {
       server.alert(storage);
       return apiErrors.insufficientResources;
     }
-    if (bytes <= account.roomFor(storage, this.replicas)) {
+    if ((growth + bytes) * this.replicas <= account.roomFor(storage, this.replicas)) {
       return null;
     }
     const isLimited = account.limitsFor(this.replicas) !== null;
@@ -193,7 +196,7 @@ export class StreamBudget implements StorageBudget, Disposable {
     const storage = this.#storage;
     const { server } = this.#account;
     const ofServer = server.max[storage] - server.used[storage];
-    return Math.min(ofServer, this.#account.roomFor(storage, this.replicas));
+    return Math.min(ofServer, this.#account.roomFor(storage, this.replicas) / this.replicas);
   }
 
   changed(_messages: number, bytes: number): void {

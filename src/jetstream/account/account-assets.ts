@@ -369,6 +369,7 @@ export class AccountAssets implements ApiAccount {
     replica: ReplicaParts | null = null,
   ): AccountStream {
     const budget = this.resources.budgetFor(config.storage);
+    budget.replicas = replica === null ? 1 : config.replicas;
     // What a stream tells of later are changes to this.
     budget.changed(store.state.messages, store.state.bytes);
     const stream = makeStream(this, this.#deps, { config, createdNanos, store, budget, replica });

@@ -24,6 +24,7 @@ export class ProposedView implements StagedView {
   lastMessageId: string;
   /** Of the proposed ones alone. */
   proposedMessages = 0;
+  bytesInLine = 0;
   readonly #stored: StreamView;
   readonly #costKind: CostKind;
   readonly #drafts: Map<number, MessageDraft> = new Map();
@@ -33,7 +34,6 @@ export class ProposedView implements StagedView {
   /** Messages of these are not in `#drafts` yet. */
   readonly #runs: DraftRun[] = [];
   #runMessages = 0;
-  #bytes = 0;
 
   constructor(stored: StreamView, costKind: CostKind) {
     this.#stored = stored;
@@ -106,7 +106,7 @@ export class ProposedView implements StagedView {
 
   get bytes(): number {
     const isGone = this.#isPurged("", this.#stored.lastSequence);
-    return (isGone ? 0 : this.#stored.bytes) + this.#bytes;
+    return (isGone ? 0 : this.#stored.bytes) + this.bytesInLine;
   }
 
   /** Most of the time only how many there are counts. */
@@ -114,7 +114,7 @@ export class ProposedView implements StagedView {
     const { total } = run;
     this.proposedMessages += total;
     while (run.next()) {
-      this.#bytes += runCost(this.#costKind, run);
+      this.bytesInLine += runCost(this.#costKind, run);
       this.#count(run.subject, run.lastSequence, run.count);
       this.lastSequence = run.lastSequence;
     }
@@ -169,7 +169,7 @@ export class ProposedView implements StagedView {
       return;
     }
     this.#drafts.set(sequence, draft);
-    this.#bytes += this.#costOf(draft);
+    this.bytesInLine += this.#costOf(draft);
     this.#count(subject, sequence, 1);
   }
 
@@ -184,7 +184,7 @@ export class ProposedView implements StagedView {
       const { subject } = draft;
       if (sequence < purge.below && covers(purge.filter, subject)) {
         this.#drafts.delete(sequence);
-        this.#bytes -= this.#costOf(draft);
+        this.bytesInLine -= this.#costOf(draft);
         const found = this.#subjects.get(subject);
         if (found !== undefined && --found.messages === 0) {
           this.#subjects.delete(subject);

@@ -21,6 +21,7 @@ export class StoredView implements StreamView {
   /** This and the configuration are set by apply.ts alone. */
   lastMessageId = "";
   #config: StreamConfig;
+  readonly bytesInLine = 0;
   #windowMicros = 0;
   readonly duplicates: DuplicateWindow = new DuplicateWindow();
   /** Null: ids end with the process when their messages are gone. */

@@ -16,8 +16,8 @@ import type { StreamCore, StreamFeatures } from "./stream-features.ts";
 
 /** The account's and the server's limits of storage, as the stream meets them. */
 export interface StorageBudget {
-  /** Whether so many bytes more may be stored; asked for every publish. Null is yes. */
-  mayStore(bytes: number): ApiError | null;
+  /** Whether so many bytes more may be stored behind those in line; asked for every publish. Null is yes. */
+  mayStore(bytes: number, bytesInLine: number): ApiError | null;
   /** So many bytes may be stored before anything need be asked. */
   room(): number;
   /** What the stream now holds more, or less. */

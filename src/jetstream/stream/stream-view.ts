@@ -15,4 +15,6 @@ export interface StreamView {
   readonly messages: number;
   /** As the limits count them. */
   readonly bytes: number;
+  /** Those of them that stand in line: no store and no budget knows them yet. */
+  readonly bytesInLine: number;
 }

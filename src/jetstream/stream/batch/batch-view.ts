@@ -23,6 +23,7 @@ interface SubjectInBatch {
 }
 
 export class BatchView implements StagedView {
+  bytesInLine: number;
   readonly #stored: StreamView;
   readonly #costKind: CostKind;
   readonly #before: number;
@@ -35,6 +36,7 @@ export class BatchView implements StagedView {
     this.#stored = stored;
     this.#costKind = costKind;
     this.#before = stored.lastSequence;
+    this.bytesInLine = stored.bytesInLine;
   }
 
   get drafts(): readonly MessageDraft[] {
@@ -44,12 +46,14 @@ export class BatchView implements StagedView {
   /** Admitted: it stands behind all others from now on. */
   add(draft: MessageDraft): void {
     this.#drafts.push(draft);
-    this.#bytes += messageCost(
+    const cost = messageCost(
       this.#costKind,
       draft.subject.length,
       draft.headerLength,
       draft.bodyLength,
     );
+    this.#bytes += cost;
+    this.bytesInLine += draft.isUnwanted ? 0 : cost;
     if (draft.messageId !== "") {
       this.#messageIds.add(draft.messageId);
     }

@@ -145,7 +145,7 @@ export class AdmissionRules implements Admission {
     const cost = costOf(draft, config);
     tag(draft);
     return (
-      budget.mayStore(cost) ??
+      budget.mayStore(cost, view.bytesInLine) ??
       recordSizeRefusal(cost, config) ??
       fullRefusal(draft, config, view, cost)
     );

@@ -113,7 +113,8 @@ export class PublishRuns {
   get #mostBytes(): number {
     const { stream, visibility } = this.#parts;
     const { maxBufferedBytes } = stream.settings;
-    return Math.min(maxBufferedBytes - visibility.waitingBytes, stream.budget.room());
+    const room = stream.budget.room() - stream.view.bytesInLine;
+    return Math.min(maxBufferedBytes - visibility.waitingBytes, room);
   }
 
   #store(run: DraftRun, rows: ReplyRows, firstRow: number, count: number): void {

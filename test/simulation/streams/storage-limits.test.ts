@@ -1,0 +1,110 @@
+// Limits of storage hold for messages that are judged before those in front of them are stored.
+
+import { expect, test } from "bun:test";
+import { emptyAccount, unlimitedJetStream } from "../../../src/config/options.ts";
+import type { Received, SimulatedClient } from "../host/simulated-client.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const body = "x".repeat(1000);
+const success = (answer: Received): string | null =>
+  answer.body === "" || answer.body.includes('"error"') ? null : answer.body;
+
+interface Stage {
+  readonly client: SimulatedClient;
+  /** When nothing is on its way any more. */
+  messages(): Promise<number>;
+}
+
+/** An account with room for 30,000 bytes, and its stream S. */
+async function play(
+  config: object,
+  story: (stage: Stage) => Promise<void>,
+  limits = { account: 30_000, server: 2 ** 30 },
+): Promise<void> {
+  const cluster = new StreamCluster(7, [], { maxStore: limits.server });
+  const user = { name: "u", password: "u", nkey: null, permissions: null };
+  const account = {
+    ...emptyAccount("A"),
+    jetStream: { ...unlimitedJetStream, maxStore: limits.account },
+    users: [{ ...user, allowedConnectionTypes: [] }],
+  };
+  await cluster.play(async () => {
+    for (const at of [0, 1, 2]) {
+      cluster.start(at, { accounts: [...cluster.options(at).accounts, account] });
+    }
+    const client = cluster.user(0, "u");
+    const stream = { name: "S", subjects: ["s"], allow_atomic: true, allow_batched: true };
+    await cluster.ask(client, "$JS.API.STREAM.CREATE.S", { ...stream, ...config }, success);
+    const messages = async (): Promise<number> => {
+      await cluster.pause(500);
+      const info = await cluster.ask(client, "$JS.API.STREAM.INFO.S", "", success);
+      return JSON.parse(info).state.messages;
+    };
+    await story({ client, messages });
+  });
+}
+
+/** The code of the refusal; 0 is none. */
+async function atomicBatch(client: SimulatedClient, count: number): Promise<number> {
+  const headers = (at: number): string =>
+    `Nats-Batch-Id: of${count}\r\nNats-Batch-Sequence: ${at}\r\n`;
+  for (let at = 1; at < count; at++) {
+    client.publish("s", body, "", headers(at));
+  }
+  const answer = await client.request("s", body, `${headers(count)}Nats-Batch-Commit: 1\r\n`);
+  return JSON.parse(answer?.body ?? "").error?.err_code ?? 0;
+}
+
+test.each([
+  [1, 30, 27],
+  [3, 10, 9],
+])(
+  "with %d replicas an atomic batch of %d is refused whole, and one of %d fits",
+  async (replicas, tooMany, most) => {
+    await play({ num_replicas: replicas }, async ({ client, messages }) => {
+      expect(await atomicBatch(client, tooMany)).toBe(10002);
+      expect(await messages()).toBe(0);
+      expect(await atomicBatch(client, most)).toBe(0);
+      expect(await messages()).toBe(most);
+    });
+  },
+);
+
+test.each([1, 3])("with %d replicas an atomic batch meets the server's limit", async (replicas) => {
+  const story = async ({ client, messages }: Stage): Promise<void> => {
+    expect(await atomicBatch(client, 50)).toBe(10023);
+    expect(await messages()).toBe(0);
+  };
+  await play({ num_replicas: replicas }, story, { account: -1, server: 30_000 });
+});
+
+test("a batch is not refused for what max_bytes pushes out again", async () => {
+  await play({ max_bytes: 10_000 }, async ({ client, messages }) => {
+    expect(await atomicBatch(client, 50)).toBe(0);
+    expect(await messages()).toBe(9);
+  });
+});
+
+test.each([
+  [1, 29],
+  [3, 9],
+])("with %d replicas a fast batch ends behind %d messages", async (replicas, most) => {
+  await play({ num_replicas: replicas }, async ({ client, messages }) => {
+    const answers: string[] = [];
+    client.subscribe("inbox.>", (answer) => answers.push(answer.body));
+    for (let at = 1; at <= 50; at++) {
+      client.publish("s", body, `inbox.b.100.fail.${at}.${at === 1 ? 0 : 1}.$FI`);
+    }
+    expect(await messages()).toBe(most);
+    expect(answers.join()).toContain('"err_code":10002');
+  });
+});
+
+test("publishes count while they are on their way to the replicas", async () => {
+  await play({ num_replicas: 3 }, async ({ client, messages }) => {
+    for (let at = 0; at < 50; at++) {
+      client.publish("s", body, "inbox");
+    }
+    expect(await messages()).toBe(9);
+  });
+});
