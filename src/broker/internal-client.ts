@@ -172,16 +172,20 @@ export class InternalClient implements SubscriptionHome, Disposable {
     }
   }
 
-  /** Exactly one call of onReply: with the first answer, or null. Disposing before that cancels it. */
+  /**
+   * Exactly one call of onReply: with the first answer, or null. Disposing before that cancels it. With `replyPrefix` the answer
+   * is awaited on a subject below that, which nobody can guess from those of other requests.
+   */
   request(
     subject: string,
     body: Uint8Array | string,
     timeoutMillis: number,
     onReply: OnReply,
     headers: Uint8Array = noHeaders,
+    replyPrefix = "",
   ): Disposable {
     this.#inbox ??= new Inbox(this, this.#delivery);
-    return this.#inbox.request(subject, body, timeoutMillis, onReply, headers);
+    return this.#inbox.request(subject, body, timeoutMillis, onReply, headers, replyPrefix);
   }
 
   /** Ends its requests, which are not answered any more. Subscriptions are their owners' to end. */
@@ -193,14 +197,17 @@ export class InternalClient implements SubscriptionHome, Disposable {
 
 interface PendingRequest {
   readonly onReply: OnReply;
-  readonly timer: Disposable;
+  /** Its timer, and its subscription if it has one of its own. */
+  readonly waiting: Disposable;
 }
 
-/** The one wildcard subscription under which all requests of a client await their answers. */
+/** The one wildcard subscription under which requests of a client await their answers, unless they want a secret subject. */
 class Inbox implements Subscriber, Disposable {
   readonly #client: InternalClient;
   readonly #timers: Timers;
+  readonly #random: Random;
   readonly #prefix: string;
+  /** By the subject of the answer. */
   readonly #pending: Map<string, PendingRequest> = new Map();
   readonly #subscription: Disposable;
   #next = 0;
@@ -208,14 +215,15 @@ class Inbox implements Subscriber, Disposable {
   constructor(client: InternalClient, delivery: InternalDelivery) {
     this.#client = client;
     this.#timers = delivery.timers;
+    this.#random = delivery.random;
     this.#prefix = `_INBOX.${randomName(delivery.random)}.`;
     this.#subscription = client.subscribe(`${this.#prefix}*`, this);
   }
 
   [Symbol.dispose](): void {
     this.#subscription[Symbol.dispose]();
-    for (const { timer } of this.#pending.values()) {
-      timer[Symbol.dispose]();
+    for (const { waiting } of this.#pending.values()) {
+      waiting[Symbol.dispose]();
     }
     this.#pending.clear();
   }
@@ -226,33 +234,40 @@ class Inbox implements Subscriber, Disposable {
     timeoutMillis: number,
     onReply: OnReply,
     headers: Uint8Array,
+    replyPrefix: string,
   ): Disposable {
     this.#next += 1;
-    const token = this.#next.toString(36);
-    const timer = this.#timers.after(timeoutMillis, () => this.#finish(token, null));
-    this.#pending.set(token, { onReply, timer });
-    const reply = `${this.#prefix}${token}`;
+    const isSecret = replyPrefix !== "";
+    const reply = isSecret
+      ? `${replyPrefix}${randomName(this.#random)}`
+      : `${this.#prefix}${this.#next.toString(36)}`;
+    const waiting = new DisposableStack();
+    waiting.use(this.#timers.after(timeoutMillis, () => this.#finish(reply, null)));
+    if (isSecret) {
+      waiting.use(this.#client.subscribe(reply, this));
+    }
+    this.#pending.set(reply, { onReply, waiting });
     const receivers = this.#client.publish(subject, body, { reply, headers });
     if (receivers <= 0) {
-      this.#finish(token, null);
+      this.#finish(reply, null);
     }
     return {
       [Symbol.dispose]: (): void => {
-        this.#pending.get(token)?.timer[Symbol.dispose]();
-        this.#pending.delete(token);
+        waiting.dispose();
+        this.#pending.delete(reply);
       },
     };
   }
 
   deliver(message: PassingMessage): void {
-    this.#finish(message.subject.slice(this.#prefix.length), message);
+    this.#finish(message.subject, message);
   }
 
-  #finish(token: string, reply: PassingMessage | null): void {
-    const pending = this.#pending.get(token);
+  #finish(subject: string, reply: PassingMessage | null): void {
+    const pending = this.#pending.get(subject);
     if (pending) {
-      this.#pending.delete(token);
-      pending.timer[Symbol.dispose]();
+      this.#pending.delete(subject);
+      pending.waiting[Symbol.dispose]();
       pending.onReply(reply);
     }
   }

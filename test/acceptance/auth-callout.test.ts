@@ -6,10 +6,12 @@ import {
   type ConnectionOptions,
   connect,
   credsAuthenticator,
+  type Msg,
   type NatsConnection,
 } from "@nats-io/transport-node";
 import { ServerProcess } from "../support/server-process.ts";
 import { signToken, TestOperator } from "../support/tokens.ts";
+import { waitUntil } from "../support/wait-until.ts";
 
 interface Request {
   readonly iss: string;
@@ -179,7 +181,57 @@ describe("a callout of the configuration", () => {
     service.publish("later");
     await service.flush();
     await neighbour.flush();
-    expect(heard.filter((one) => !one.startsWith("_INBOX."))).toEqual(["later"]);
+    expect(heard).toEqual(["later"]);
+  });
+
+  test("is answered by the service alone, whoever else knows where", async () => {
+    await using server = await ServerProcess.start({ config: config("", 10) });
+    await using service = await connect({ servers: server.url, user: "auth", pass: "a" });
+    const questions = service.subscribe(subject)[Symbol.asyncIterator]();
+    await service.flush();
+    const entering = connect({ servers: server.url, user: "neighbour", pass: "x" });
+    const first: Msg = (await questions.next()).value;
+    first.respond(decide(claimsOf(first.string())) ?? "");
+    await using neighbour = await entering;
+    const outcome = attempt(server, { user: "ann", pass: "right" });
+    const second: Msg = (await questions.next()).value;
+    neighbour.publish(second.reply ?? "", "no");
+    await neighbour.flush();
+    second.respond(decide(claimsOf(second.string())) ?? "");
+    expect(await outcome).toBe("in");
+    expect(second.reply).toMatch(/^_INBOX\.\$AUTH\.\w{22}$/);
+  });
+
+  test.each(['publish: "_INBOX.>"', "allow_responses: true"])(
+    "may be answered by a service that has only %s",
+    async (permission) => {
+      const limited = config().replace("password: a", `password: a, permissions { ${permission} }`);
+      await using server = await ServerProcess.start({ config: limited });
+      await using service = await connect({ servers: server.url, user: "auth", pass: "a" });
+      service.subscribe(subject, {
+        callback: (_, message) => void message.respond(decide(claimsOf(message.string())) ?? ""),
+      });
+      await service.flush();
+      expect(await attempt(server, { user: "ann", pass: "right" })).toBe("in");
+    },
+  );
+
+  test("reaches a service at another server of the cluster", async () => {
+    const cluster = (routes: string): string =>
+      `${config("", 10)}\ncluster { name: c, listen: "127.0.0.1:-1", routes: [${routes}] }`;
+    await using one = await ServerProcess.start({ config: cluster("") });
+    await using service = await connect({ servers: one.url, user: "auth", pass: "a" });
+    service.subscribe(subject, {
+      callback: (_, message) => void message.respond(decide(claimsOf(message.string())) ?? ""),
+    });
+    await service.flush();
+    const route = `"nats://127.0.0.1:${one.clusterPort}"`;
+    await using other = await ServerProcess.start({ config: cluster(route) });
+    const login = (): Promise<string> => attempt(other, { user: "ann", pass: "right" });
+    await waitUntil("the route", async () => ((await login()) === "in" ? true : null));
+    for (let times = 0; times < 20; times++) {
+      expect(await login()).toBe("in");
+    }
   });
 
   test("is sealed for the service's xkey", async () => {
