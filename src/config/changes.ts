@@ -46,6 +46,7 @@ type SimpleKind =
   | "metadata"
   | "no-auth-user"
   | "operator-mode"
+  | "operators"
   | "ping-interval"
   | "ping-max"
   | "reconnect-error-reports"
@@ -235,7 +236,10 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
   if (old.clusterName !== next.clusterName && next.cluster === null) {
     changes.push({ kind: "cluster-name", text: "Reloaded: cluster" });
   }
-  if (!sameValue(withoutPlace(old.operatorMode), withoutPlace(next.operatorMode))) {
+  if (!sameValue(old.operatorMode?.operators, next.operatorMode?.operators)) {
+    changes.push({ kind: "operators", text: "Reloaded: trusted operators" });
+  }
+  if (!sameValue(resolverPart(old.operatorMode), resolverPart(next.operatorMode))) {
     changes.push({ kind: "operator-mode", text: "Reloaded: account resolver" });
   }
   if (old.pidFile !== next.pidFile) {
@@ -255,10 +259,10 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
   return changes;
 }
 
-/** Where a block stands in the file means nothing. */
-function withoutPlace(mode: OperatorModeOptions | null): OperatorModeOptions | null {
+/** Without the operators. Where a block stands in the file means nothing. */
+function resolverPart(mode: OperatorModeOptions | null): OperatorModeOptions | null {
   const tls = mode?.resolverTls ?? null;
-  return mode === null || tls === null ? mode : { ...mode, resolverTls: { ...tls, place: null } };
+  return mode && { ...mode, operators: [], resolverTls: tls && { ...tls, place: null } };
 }
 
 /** Under the names the reference gives these, in its order. */
@@ -330,7 +334,8 @@ function operatorModeParts(
   mode: OperatorModeOptions | null,
 ): readonly (readonly [string, unknown])[] {
   return [
-    ["TrustedOperators", mode?.operators ?? []],
+    // Whether other tokens only renew the same operators is for who can read them to say.
+    ["TrustedOperators", mode?.operators.length ?? 0],
     ["TrustedKeys", mode?.trustedKeys ?? []],
     ["AccountResolver", mode?.resolver ?? null],
   ];

@@ -228,6 +228,7 @@ export class MonitorServer {
       isServerOnly,
       isMetaOnly,
       needsHubs: query.flag("leaf-remotes-connected"),
+      needsOperator: query.flag("operators-valid"),
     });
     if (isDeprecatedUsed) {
       this.#log.warn("Healthcheck: js-enabled deprecated, use js-enabled-only instead");

@@ -165,6 +165,7 @@ function renderHealthz(view: ServerView, options: OptionReader): PageReply {
     isServerOnly,
     isMetaOnly,
     needsHubs: options.flag("leaf-remotes-connected"),
+    needsOperator: options.flag("operators-valid"),
   });
   const { status, ...rest } = body;
   return shown({ status, status_code: code, ...rest });

@@ -148,6 +148,8 @@ export interface ServerView extends SystemView {
   leafnodes(): readonly LeafnodeRecord[];
   /** Hubs of this leaf node that it has no link to. */
   missedHubs(): readonly LeafnodeRemote[];
+  /** Says so when the JWTs of all operators have run out; else null. */
+  operatorsExpiry(): string | null;
   closedConnections(): readonly ClosedConnectionRecord[];
   /** What it is subscribed to, or was when it closed; in byte texts. May be walked over several turns. */
   subscriptionsOf(

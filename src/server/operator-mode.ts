@@ -6,10 +6,9 @@ import type { AccountChanges, AccountRegistry } from "../accounts/account-regist
 import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
 import { definitionAt } from "../auth/jwt/account-definition.ts";
 import type { AccountTokens } from "../auth/jwt/account-tokens.ts";
-import { sentinelFault } from "../auth/jwt/sentinel.ts";
 import { decodeTokenOf, issueTimeOf, timeFault } from "../auth/jwt/token.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/token-users.ts";
-import { Trust } from "../auth/jwt/trust.ts";
+import type { Trust } from "../auth/jwt/trust.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { OperatorModeOptions } from "../config/operator-mode-options.ts";
@@ -19,10 +18,10 @@ import type { TlsSettings } from "../ports/tls.ts";
 import { goQuote } from "../protocol/go-quote.ts";
 import { inDefaultDomain } from "./default-domains.ts";
 import { Expiries } from "./expiries.ts";
+import { operatorTrustOf, trustContextOf } from "./operator-trust.ts";
 import { olderTokenFault, type PushTarget } from "./pushed-tokens.ts";
 import type { TokenFolder } from "./token-folder.ts";
 import { TokenSources } from "./token-sources.ts";
-import { serverVersion } from "./version.ts";
 
 /** What a changed account must reach. */
 export interface AccountTarget {
@@ -45,7 +44,7 @@ type Lookup = Result<TrustedAccount, string>;
 
 export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   readonly #host: Host;
-  readonly #trust: Trust;
+  #trust: Trust;
   #tokens: AccountTokens;
   readonly #sources: TokenSources;
   readonly #systemAccount: string;
@@ -95,33 +94,13 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     if (operatorMode === null) {
       return null;
     }
-    const { crypto, clock } = host;
-    const nowSeconds = Math.floor(clock.wallMillis() / 1000);
-    const trust = Trust.open(operatorMode, { crypto, nowSeconds, serverVersion });
-    if (!trust.ok) {
-      return trust;
+    const believed = operatorTrustOf(operatorMode, options.systemAccount, host);
+    if (!believed.ok) {
+      return believed;
     }
-    if (operatorMode.resolver === null && trust.value.accountServerUrl === null) {
-      return refused("operators require an account resolver to be configured");
-    }
-    const { defaultSentinel: sentinel } = operatorMode;
-    const sentinelText = sentinel === null ? null : sentinelFault(sentinel, crypto);
-    if (sentinelText !== null) {
-      return refused(sentinelText);
-    }
-    const named = trust.value.systemAccounts;
-    const system = options.systemAccount ?? named[0] ?? "";
-    if (named.length > 0 && !named.includes(system)) {
-      return refused("system_account in config and operator JWT must be identical");
-    }
-    const mode = new OperatorMode(
-      host,
-      operatorMode,
-      options.defaultJetStreamDomains,
-      trust.value,
-      system,
-      resolverTls,
-    );
+    const { trust, systemAccount } = believed.value;
+    const domains = options.defaultJetStreamDomains;
+    const mode = new OperatorMode(host, operatorMode, domains, trust, systemAccount, resolverTls);
     const fault = mode.#openSystemAccount();
     return fault === null ? accepted(mode) : refused(`error resolving system account: ${fault}`);
   }
@@ -171,6 +150,11 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     );
   }
 
+  /** Without `issuer`: whether all operators have run out. */
+  expiryFault(issuer: string | null = null): string | null {
+    return this.#trust.expiryFault(this.#nowSeconds, issuer);
+  }
+
   find(publicKey: string): Lookup | Promise<Lookup> {
     if (!this.isPinned(publicKey)) {
       this.pinnedFailures += 1;
@@ -208,6 +192,17 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
         }
       }
     }
+  }
+
+  /** By a reload: gives what puts the operators' tokens in force. The refusal is for whoever wrote the configuration. */
+  prepareTrust({ operators }: OperatorModeOptions): Result<() => void, string> {
+    const renewed = this.#trust.renewed(operators, trustContextOf(this.#host));
+    if (!renewed.ok) {
+      return renewed;
+    }
+    return accepted(() => {
+      this.#trust = renewed.value;
+    });
   }
 
   /** By a reload: who may come, and what the configuration itself says of accounts. */
@@ -256,7 +251,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   trusts(issuer: string): boolean {
-    return this.#trust.trusts(issuer);
+    return this.#trust.trusts(issuer) && this.expiryFault(issuer) === null;
   }
 
   isKnown(publicKey: string): boolean {
@@ -266,7 +261,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   /** Why a token would not do; null when it would. */
   faultOf(publicKey: string, text: string): string | null {
     const claims = this.#read(publicKey, text);
-    return claims.ok ? null : claims.refusal;
+    return claims.ok ? this.expiryFault(claims.value.issuer) : claims.refusal;
   }
 
   /** Another token takes the place of the one in force, if `keep` can keep it. Gives why not, or null. */

@@ -80,8 +80,12 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
   const { log } = server.host;
   const { next, changes } = prepared;
   const kinds = kindsOf(changes);
-  // All three may refuse: certificates by their files, the log by its own, which then stays as it was, and the accounts by
-  // what they trade.
+  // All four may refuse: operators by their tokens, certificates by their files, the log by its own, which then stays as it
+  // was, and the accounts by what they trade.
+  const operators = server.tenancy.prepareOperators(next);
+  if (!operators.ok) {
+    throw new ReloadRefused("reload", operators.refusal);
+  }
   const tls = server.tls.prepare(next);
   // Accounts that came or went by tokens since are few, or came one by one.
   const isOutdated = prepared.accounts?.ok === true && !prepared.accounts.value.isCurrent;
@@ -94,6 +98,7 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
   }
   const accountChanges = accounts?.value.commit() ?? null;
   adopt();
+  operators.value();
   tls.commit();
   const limits = brokerLimitsOf(next);
   if (!sameValue(limits, server.broker.limits)) {

@@ -64,7 +64,7 @@ export interface RunningState {
   readonly leafnodes: LeafnodeService;
   readonly jetStream: JetStreamService;
   readonly tls: ServerTls;
-  readonly tenancy: Pick<Tenancy, "pinnedFailures">;
+  readonly tenancy: Pick<Tenancy, "pinnedFailures" | "operatorsExpiry">;
 }
 
 export interface FactSources {
@@ -335,6 +335,10 @@ export class ServerFacts implements ServerView {
       isIsolated: session.isIsolated,
       compression: session.compression?.agreed ?? "off",
     }));
+  }
+
+  operatorsExpiry(): string | null {
+    return this.#from.state.tenancy.operatorsExpiry;
   }
 
   missedHubs(): readonly LeafnodeRemote[] {

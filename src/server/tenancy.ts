@@ -10,6 +10,7 @@ import { KnownUsers } from "../auth/known-users.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import type { ServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
+import { accepted, type Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
 import { LogThrottle } from "../broker/log-throttle.ts";
 import type { Options } from "../config/options.ts";
@@ -103,6 +104,18 @@ export class Tenancy implements Disposable {
   /** So that an authenticator for these options is made quickly. */
   prepareUsers(options: Options): Gradual<void> {
     return this.#users.prepare(options);
+  }
+
+  /** Gives what puts renewed tokens of the operators in force, or why a reload cannot. */
+  prepareOperators({ operatorMode }: Options): Result<() => void, string> {
+    return (
+      (operatorMode && this.#operators?.prepareTrust(operatorMode)) ?? accepted(() => undefined)
+    );
+  }
+
+  /** Null while an operator holds, or where there are none. */
+  get operatorsExpiry(): string | null {
+    return this.#operators?.expiryFault() ?? null;
   }
 
   /** By a reload that may change them. */

@@ -19,7 +19,9 @@ export function definitionAt(
   nowSeconds: number,
 ): TimedDefinition {
   const { subject, exports, imports, fixed } = claims;
-  const signers = [...(isStrict ? [] : [subject]), ...claims.signingKeys.keys()];
+  const signers = [subject, ...claims.signingKeys.keys()].filter(
+    (key) => !isStrict || key !== subject,
+  );
   const changes = imports
     .flatMap(({ expires, notBefore }) => [expires, notBefore])
     .filter((seconds) => seconds > nowSeconds);

@@ -32,6 +32,8 @@ export interface TrustedAccounts {
     publicKey: string,
     signal?: AbortSignal,
   ): Result<TrustedAccount, string> | Promise<Result<TrustedAccount, string>>;
+  /** Why nobody new comes into accounts signed with this key: its operator has run out. Null while it holds. */
+  expiryFault(issuer: string): string | null;
 }
 
 /** What is known of a client beside its CONNECT. */
@@ -121,7 +123,19 @@ export class TokenUsers {
         : this.#askService(found.value, service, { request, client, user: user.value });
     };
     const account = this.#deps.accounts.find(user.value.account, signal);
-    return account instanceof Promise ? account.then(decide) : decide(account);
+    return account instanceof Promise
+      ? account.then((found) => decide(this.#forNewcomers(found)))
+      : decide(this.#forNewcomers(account));
+  }
+
+  /** Who is in stays when the operator runs out; nobody else comes. */
+  #forNewcomers(found: Result<TrustedAccount, string>): Result<TrustedAccount, string> {
+    const fault = found.ok ? this.#deps.accounts.expiryFault(found.value.claims.issuer) : null;
+    if (fault === null) {
+      return found;
+    }
+    this.#deps.warn(`Logins are refused: ${fault}`);
+    return refused(fault);
   }
 
   /** The account has a service of its own that says who its users are; the token only leads there. */
@@ -147,7 +161,7 @@ export class TokenUsers {
       return denied(fault ?? "");
     }
     const granted = answer.value.user;
-    const target = await this.#deps.accounts.find(granted.account);
+    const target = this.#forNewcomers(await this.#deps.accounts.find(granted.account));
     if (!target.ok) {
       return denied(`no valid account for auth callout response: ${target.refusal}`);
     }
@@ -283,7 +297,8 @@ function grantedTo(
   isStrict: boolean,
 ): Result<UserGrants, string> {
   const template = account.signingKeys.get(user.issuer);
-  if (template === undefined && (isStrict || user.issuer !== account.subject)) {
+  const isKnown = user.issuer === account.subject ? !isStrict : template !== undefined;
+  if (!isKnown) {
     return refused("User JWT issuer is not known");
   }
   if (template === undefined || template === null) {

@@ -1,6 +1,7 @@
 // Whom the server believes: operators by their tokens, or plain keys. It says which accounts are theirs.
 
 import { Fields } from "../../base/decode.ts";
+import { goTime } from "../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { OperatorModeOptions } from "../../config/operator-mode-options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
@@ -8,7 +9,10 @@ import { isPublicNkey } from "../nkey.ts";
 import { decodeTokenOf, type Token, timeFault } from "./token.ts";
 
 interface OperatorClaims {
+  readonly text: string;
   readonly subject: string;
+  /** In seconds; 0 is never. */
+  readonly expires: number;
   readonly signingKeys: readonly string[];
   /** Only signing keys sign, of the operator and of its accounts. */
   readonly isStrict: boolean;
@@ -23,23 +27,21 @@ export interface TrustContext {
   readonly serverVersion: string;
 }
 
+const nanosPerSecond = 1_000_000_000n;
 const versionForm = /^(\d{1,9})\.(\d{1,9})\.(\d{1,9})$/;
 
 export class Trust {
+  readonly #plainKeys: readonly string[];
   readonly #keys: ReadonlySet<string>;
   readonly #strictKeys: ReadonlySet<string>;
   readonly #operators: readonly OperatorClaims[];
 
   private constructor(operators: readonly OperatorClaims[], keys: readonly string[]) {
     this.#operators = operators;
-    this.#keys = new Set([
-      ...keys,
-      ...operators.flatMap(({ subject, signingKeys, isStrict }) =>
-        isStrict ? signingKeys : [subject, ...signingKeys],
-      ),
-    ]);
+    this.#plainKeys = keys;
+    this.#keys = new Set([...keys, ...operators.flatMap(signersOf)]);
     const strict = operators.filter(({ isStrict }) => isStrict);
-    this.#strictKeys = new Set(strict.flatMap(({ signingKeys }) => signingKeys));
+    this.#strictKeys = new Set(strict.flatMap(signersOf));
   }
 
   /** The refusal is for whoever wrote the configuration. */
@@ -58,7 +60,46 @@ export class Trust {
     return accepted(new Trust(operators, options.trustedKeys));
   }
 
-  /** Whether an account signed with this key is one of ours. */
+  /**
+   * With other tokens of the same operators, in the same order. They may last longer and have more signing keys; what accounts in
+   * use rest on stays. One that is unchanged may have run out. The refusal is for whoever wrote the configuration.
+   */
+  renewed(texts: readonly string[], context: TrustContext): Result<Trust, string> {
+    const operators: OperatorClaims[] = [];
+    for (const [at, former] of this.#operators.entries()) {
+      const text = texts[at] ?? "";
+      const read = text === former.text ? accepted(former) : readOperator(text, context);
+      if (!read.ok) {
+        return refused(`error parsing operator JWT: ${read.refusal}`);
+      }
+      const change = changeBeyondRenewal(former, read.value);
+      if (change !== null) {
+        return refused(`config reload not supported for TrustedOperators: ${change}`);
+      }
+      operators.push(read.value);
+    }
+    return accepted(new Trust(operators, this.#plainKeys));
+  }
+
+  /** Says so when all operators have run out, or with `issuer` all that sign with this key; null while one holds. */
+  expiryFault(nowSeconds: number, issuer: string | null = null): string | null {
+    let last: OperatorClaims | null = null;
+    for (const operator of this.#operators) {
+      if (issuer !== null && !signersOf(operator).includes(issuer)) {
+        continue;
+      }
+      if (operator.expires <= 0 || nowSeconds < operator.expires) {
+        return null;
+      }
+      last = last === null || operator.expires > last.expires ? operator : last;
+    }
+    return (
+      last &&
+      `trusted operator "${last.subject}" JWT expired at ${goTime(BigInt(last.expires) * nanosPerSecond)}`
+    );
+  }
+
+  /** Whether an account signed with this key is one of ours, whatever the time. */
   trusts(issuer: string): boolean {
     return this.#keys.has(issuer);
   }
@@ -81,6 +122,23 @@ export class Trust {
   }
 }
 
+/** A strict operator's own key signs nothing, also where it is listed among the signing keys. */
+function signersOf({ subject, signingKeys, isStrict }: OperatorClaims): readonly string[] {
+  return isStrict ? signingKeys.filter((key) => key !== subject) : [subject, ...signingKeys];
+}
+
+function changeBeyondRenewal(former: OperatorClaims, next: OperatorClaims): string | null {
+  const signers = signersOf(next);
+  const changes = [
+    [former.subject !== next.subject, "it is another operator"],
+    [former.isStrict !== next.isStrict, "strict_signing_key_usage changed"],
+    [former.systemAccount !== next.systemAccount, "system_account changed"],
+    [former.accountServerUrl !== next.accountServerUrl, "account_server_url changed"],
+    [signersOf(former).some((key) => !signers.includes(key)), "a signing key was removed"],
+  ] as const;
+  return changes.find(([isSo]) => isSo)?.[1] ?? null;
+}
+
 function readOperator(text: string, context: TrustContext): Result<OperatorClaims, string> {
   const decoded = decodeTokenOf("operator", text, context.crypto);
   if (!decoded.ok) {
@@ -89,7 +147,9 @@ function readOperator(text: string, context: TrustContext): Result<OperatorClaim
   const token: Token = decoded.value;
   const fields = new Fields(token.nats);
   const claims: OperatorClaims = {
+    text,
     subject: token.subject,
+    expires: token.expires,
     signingKeys: fields.strings("signing_keys"),
     isStrict: fields.boolean("strict_signing_key_usage", false),
     systemAccount: fields.string("system_account", ""),

@@ -18,6 +18,7 @@ const withoutDetails = {
   ...{ account: "", stream: "", consumer: "" },
   ...{ hasDetails: false, isEnabledOnly: false, isServerOnly: false, isMetaOnly: false },
   needsHubs: false,
+  needsOperator: false,
 };
 
 export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generator<string> {

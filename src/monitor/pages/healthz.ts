@@ -27,6 +27,8 @@ export interface HealthzOptions {
   readonly isMetaOnly: boolean;
   /** A leaf node is linked to all its hubs. */
   readonly needsHubs: boolean;
+  /** The JWT of at least one operator has not run out. */
+  readonly needsOperator: boolean;
 }
 
 export interface Health {
@@ -72,6 +74,12 @@ export function healthz(view: ServerView, options: HealthzOptions): Health {
   const missed = options.needsHubs ? view.missedHubs() : [];
   if (missed.length > 0) {
     return unwell(options, serviceUnavailable, unavailable, missed.map(missedHub));
+  }
+  const expiry = options.needsOperator ? view.operatorsExpiry() : null;
+  if (expiry !== null) {
+    return unwell(options, serviceUnavailable, unavailable, [
+      { type: "CONNECTION", error: expiry },
+    ]);
   }
   return options.isServerOnly ? well : jetStreamHealth(view, options);
 }

@@ -105,6 +105,10 @@ export class FakeView implements ServerView {
     return { residentBytes: 1_000_000, cores: 2, cpuPercent: this.percent, cpuSeconds: 12.5 };
   }
 
+  operatorsExpiry(): string | null {
+    return null;
+  }
+
   missedHubs(): readonly LeafnodeRemote[] {
     return this.missed;
   }

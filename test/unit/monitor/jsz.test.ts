@@ -29,6 +29,7 @@ const whole: HealthzOptions = {
   isServerOnly: false,
   isMetaOnly: false,
   needsHubs: false,
+  needsOperator: false,
 };
 
 function running(): { readonly view: FakeView; readonly rig: EngineRig } {

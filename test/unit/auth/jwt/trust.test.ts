@@ -41,6 +41,52 @@ describe("an operator", () => {
     expect(trust.isStrict(signer.getPublicKey())).toBe(true);
   });
 
+  test("that wants signing keys cannot make its own key one", () => {
+    const keys = [signer.getPublicKey(), operator.getPublicKey()];
+    const trust = opened({ signing_keys: keys, strict_signing_key_usage: true });
+    if (!(trust instanceof Trust)) {
+      throw new Error(trust);
+    }
+    expect(keys.map((key) => trust.trusts(key))).toEqual([true, false]);
+  });
+
+  test("that has run out takes no other operator with it", () => {
+    const { nowSeconds } = context;
+    const operators = [operator, signer].map((keys, at) => {
+      const more = { exp: nowSeconds + 10 * (at + 1) };
+      return signToken(keys, { kind: "operator", subject: keys.getPublicKey(), more });
+    });
+    const trust = Trust.open({ ...defaultOperatorMode, operators }, context);
+    const faultsAt = (seconds: number): readonly unknown[] =>
+      [operator.getPublicKey(), signer.getPublicKey(), null].map(
+        (issuer) => trust.ok && trust.value.expiryFault(nowSeconds + seconds, issuer),
+      );
+    const first = `trusted operator "${operator.getPublicKey()}" JWT expired at 2023-11-14T22:13:30Z`;
+    const second = `trusted operator "${signer.getPublicKey()}" JWT expired at 2023-11-14T22:13:40Z`;
+    expect(faultsAt(9)).toEqual([null, null, null]);
+    expect(faultsAt(10)).toEqual([first, null, null]);
+    expect(faultsAt(20)).toEqual([first, second, second]);
+  });
+
+  test.each([
+    [{ signing_keys: [signer.getPublicKey(), createOperator().getPublicKey()] }, /^renewed$/],
+    [{ signing_keys: [] }, /a signing key was removed/],
+    [{ strict_signing_key_usage: true }, /strict_signing_key_usage changed/],
+    [{ system_account: account.getPublicKey() }, /system_account changed/],
+    [{ account_server_url: "http://h" }, /account_server_url changed/],
+    [{ assert_server_version: "3.0.0" }, /expected version/],
+  ] as const)("is renewed only where accounts rest on the same: %#", (change, outcome) => {
+    const nats = { signing_keys: [signer.getPublicKey()] };
+    const trust = opened(nats);
+    if (!(trust instanceof Trust)) {
+      throw new Error(trust);
+    }
+    const parts = { kind: "operator", subject: operator.getPublicKey() };
+    const token = signToken(operator, { ...parts, nats: { ...nats, ...change } });
+    const renewed = trust.renewed([token], context);
+    expect(renewed.ok ? "renewed" : renewed.refusal).toMatch(outcome);
+  });
+
   test("says where its accounts are, and which is the system's", () => {
     const system = account.getPublicKey();
     const url = "https://example.com/jwt/v1";
