@@ -18,6 +18,8 @@ import { type Remark, remarkAt } from "./remark.ts";
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
 const loopback = /^(?:127\.|::1$|localhost$)/i;
 const advisedPayload = 8 * 1024 * 1024;
+/** What follows `$JS.` in subjects that are not those of a domain. */
+const reservedDomains: readonly string[] = ["ACK", "FC", "SNAPSHOT", "EVENT"];
 
 type Doubt = readonly [node: ConfigNode | null, reason: string];
 
@@ -34,6 +36,7 @@ const looks: readonly (readonly [
   ["accounts authorization leafnodes operator system_account", ofAccounts],
   ["authorization accounts", ofUsers],
   ["jetstream store_dir max_payload", ofSizes],
+  ["jetstream", ofDomain],
 ];
 
 /** But of keys that could not be read. */
@@ -196,5 +199,12 @@ function* ofSizes(options: Options, entries: ConfigEntries): Iterable<Doubt> {
       nodeOf(entries, "max_payload"),
       "messages above 8 MB make all others wait: keep them in an object store",
     ];
+  }
+}
+
+function* ofDomain({ jetStream: { domain } }: Options, entries: ConfigEntries): Iterable<Doubt> {
+  if (domain !== null && reservedDomains.includes(domain)) {
+    const reason = `the domain ${quote(domain)} is reserved: subjects below $JS.${domain} mean something else, give it another name`;
+    yield [nodeOf(entries, "jetstream", "domain"), reason];
   }
 }

@@ -20,7 +20,7 @@ const mqtt = block(
 const value: UnbuiltKey = { blockKeys: null, isOffWhenEmpty: false };
 
 export const unbuiltTopKeys: ReadonlyMap<string, UnbuiltKey> = new Map([
-  ...rows(value, "prof_port prof_block_rate"),
+  ...rows(value, "prof_port prof_block_rate max_connect_line allowed_algorithms"),
   ...rows(mqtt, "mqtt"),
 ]);
 

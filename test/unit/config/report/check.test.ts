@@ -55,6 +55,13 @@ describe("what was hardly meant", () => {
     [`${quiet}ping_max: 2\nping_max: 3`, '"ping_max" stands here a second time'],
     [`${quiet}accounts { A {} }`, 'nobody can use account "A"'],
     [`${quiet}jetstream: enabled`, "name a store_dir"],
+    ...["ACK", "FC", "SNAPSHOT", "EVENT"].map(
+      (name) =>
+        [
+          `${quiet}jetstream { store_dir: "/js", domain: ${name} }`,
+          `the domain "${name}" is reserved`,
+        ] as const,
+    ),
     [`${quiet}max_payload: 9MB`, "messages above 8 MB"],
     [`${quiet}authorization { user: a, password: b }`, 'the password of "a" can be read here'],
     [

@@ -2,7 +2,13 @@ import { describe, expect, test } from "bun:test";
 import { errorOf } from "../loading.ts";
 
 describe("keys of features that are not built", () => {
-  const refused: readonly string[] = ["mqtt { port: 1883 }", "prof_port: 1", "prof_block_rate: 1"];
+  const refused: readonly string[] = [
+    "mqtt { port: 1883 }",
+    "prof_port: 1",
+    "prof_block_rate: 1",
+    "max_connect_line: 65536",
+    "allowed_algorithms: [ed25519]",
+  ];
   test.each(refused)("%j is refused by name and place", (text) => {
     const key = text.split(/[: ]/)[0];
     expect(errorOf(text)).toBe(`t.conf:1:0: "${key}" is not supported yet`);
