@@ -15,6 +15,7 @@ import {
 } from "../json-kinds.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { isSurelyLast, nextSure, readSure } from "../store/sure-reads.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 
@@ -136,12 +137,14 @@ function find(access: StreamAccess, wanted: GetRequest, view: MessageView): bool
     wanted.start_time === null
       ? wanted.seq
       : store.sequenceAt(Number(wanted.start_time / nanosPerMicro));
+  if (wanted.next_by_subj === "" && from === 0) {
+    const isAny = store.previous(new SubjectFilter([wanted.last_by_subj]), visibleSequence, view);
+    return isSurelyLast(store, isAny ? view.sequence : 0) && isAny;
+  }
   const isFound =
-    wanted.next_by_subj !== ""
-      ? store.next(new SubjectFilter([wanted.next_by_subj]), Math.max(from, 1), view)
-      : from > 0
-        ? from <= visibleSequence && store.read(from, view)
-        : store.previous(new SubjectFilter([wanted.last_by_subj]), visibleSequence, view);
+    wanted.next_by_subj === ""
+      ? from <= visibleSequence && readSure(store, from, view)
+      : nextSure(store, new SubjectFilter([wanted.next_by_subj]), Math.max(from, 1), view);
   return isFound && view.sequence <= visibleSequence;
 }
 

@@ -4,6 +4,7 @@
 import { ServerError } from "../../base/server-error.ts";
 import { unreadableNow } from "../api-error.ts";
 import type { MessageView } from "../store/message-view.ts";
+import { isSurelyGone } from "../store/sure-reads.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
@@ -82,7 +83,9 @@ export class Cursor {
     const stream = this.#stream;
     const { store } = stream;
     const { failedReads } = store;
-    this.#next = Math.max(this.#next, store.state.firstSequence);
+    if (store.awaits?.(this.#next, store.state.firstSequence) !== true) {
+      this.#next = Math.max(this.#next, store.state.firstSequence);
+    }
     this.#lasts = null;
     this.#lastsLeft = 0;
     if (this.#resume >= this.#next) {
@@ -135,11 +138,15 @@ export class Cursor {
       return false;
     }
     const from = stream.earliestFor(this.#listener, this.#next);
-    if (
+    const isFound =
       from <= visible &&
       stream.store.next(this.#listener.filter, from, view) &&
-      view.sequence <= visible
-    ) {
+      view.sequence <= visible;
+    // What is damaged on the way there may be wanted, too.
+    if (stream.store.awaits?.(this.#next, isFound ? view.sequence : visible + 1) === true) {
+      return false;
+    }
+    if (isFound) {
       return true;
     }
     if (stream.store.failedReads !== failedReads) {
@@ -225,7 +232,7 @@ export class Cursor {
       if (sequence > 0 && store.read(sequence, view)) {
         return true;
       }
-      if (sequence > 0 && store.isPresent(sequence)) {
+      if (sequence > 0 && !isSurelyGone(store, sequence)) {
         return false;
       }
       this.#lastsAt++;

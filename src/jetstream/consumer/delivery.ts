@@ -5,6 +5,7 @@
 import type { AccountClient } from "../account-client.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { MessageView } from "../store/message-view.ts";
+import { isSurelyGone } from "../store/sure-reads.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import type { Receiver } from "./receive/receiver.ts";
 
@@ -136,7 +137,7 @@ export class Delivery {
       const { store } = core.parts.stream;
       const sequence = ledger.pending.sequence(index);
       if (!store.read(sequence, view)) {
-        if (store.isPresent(sequence)) {
+        if (!isSurelyGone(store, sequence)) {
           return outcome.cannotBeRead;
         }
         core.terminateDeleted(index);

@@ -93,9 +93,12 @@ export class FileStore implements MessageStore {
         },
       },
     );
-    this.#restoring = new MessageRestoring({ deps, log: this.#log, index, lost });
     const { recoveredBytes } = recovered;
     this.#checkpoints = new FileCheckpoints(parts, this.#log, index, lost, recoveredBytes);
+    this.#restoring = new MessageRestoring({
+      ...{ deps, log: this.#log, index, lost, checkpoints: this.#checkpoints },
+      ...{ failed: this.#failed, cost: this.#cost, isRetold: parts.isRetold ?? false },
+    });
     if (failure !== null) {
       this.#log.fail(failure);
       return;
@@ -191,13 +194,7 @@ export class FileStore implements MessageStore {
   }
 
   restore(message: NewMessage): boolean {
-    const { subject, headerLength, bodyLength } = message;
-    const cost = messageCost(this.#cost, subject.length, headerLength, bodyLength);
-    const isRestored = this.#restoring.restore(message, cost);
-    if (isRestored) {
-      this.#checkpoints.forbid();
-    }
-    return isRestored;
+    return this.#restoring.restore(message);
   }
 
   remove(sequence: number, erases: boolean): boolean {
@@ -244,6 +241,10 @@ export class FileStore implements MessageStore {
   }
 
   // --- reading
+
+  awaits(from: number, below: number): boolean {
+    return this.#restoring.awaits(from, below);
+  }
 
   read(sequence: number, into: MessageView): boolean {
     try {
@@ -467,7 +468,7 @@ export class FileStore implements MessageStore {
     this.#owesFirstTime = true;
     // One that is damaged is lost, and the next one is the first.
     while (state.messages > 0 && !this.#fill(state.firstSequence, view)) {
-      this.#noteLost(state.firstSequence);
+      this.#restoring.noteLost(state.firstSequence);
     }
     this.#owesFirstTime = false;
     if (state.messages > 0) {
@@ -477,18 +478,9 @@ export class FileStore implements MessageStore {
 
   /** It was stored, and is not there any more: never served, and told. */
   #lose(sequence: number): void {
-    if (this.#noteLost(sequence)) {
+    if (this.#restoring.noteLost(sequence)) {
       this.#readFirstTime();
     }
-  }
-
-  /** True: the first message is another one now. */
-  #noteLost(sequence: number): boolean {
-    this.#lost.add(sequence);
-    this.#checkpoints.forbid();
-    const isMoved = this.#index.vanished(sequence);
-    this.#restoring.noteVanished(sequence);
-    return isMoved;
   }
 }
 

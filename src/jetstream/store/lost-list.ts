@@ -56,6 +56,12 @@ export class LostList implements LostMessages {
     return this.#known.has(sequence);
   }
 
+  hasBetween(from: number, below: number): boolean {
+    return below === from + 1
+      ? this.has(from)
+      : this.sequences.some((sequence) => sequence >= from && sequence < below);
+  }
+
   dump(): Uint8Array {
     const numbers = Float64Array.from([this.bytes, this.sequences.length, ...this.sequences]);
     return new Uint8Array(numbers.buffer);

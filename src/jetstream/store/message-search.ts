@@ -71,7 +71,8 @@ export class MessageSearch {
     const { state } = index;
     let sequence = index.previousPresent(upTo);
     if (filter.literal !== null) {
-      sequence = Math.min(sequence, index.lastOf(filter.literal));
+      // The index does not know the subject of one that was lost, and may still name it.
+      sequence = index.previousPresent(Math.min(sequence, index.lastOf(filter.literal)));
     }
     for (let left = patience; sequence >= state.firstSequence && state.messages > 0; left--) {
       if (left === 0) {

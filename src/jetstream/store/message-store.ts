@@ -143,6 +143,11 @@ export interface MessageStore {
    * nothing is there; a removal takes nothing away. Who must tell the two apart looks before and after, and may try again.
    */
   readonly failedReads: number;
+  /**
+   * Whether a message from `from` on and before `below` is lost, and may yet come back from another replica. Then a read that passed these
+   * says nothing, and counts as one that failed.
+   */
+  awaits?(from: number, below: number): boolean;
   /** Whether there is such a message, by the index alone. */
   isPresent(sequence: number): boolean;
   read(sequence: number, into: MessageView): boolean;

@@ -5,6 +5,7 @@ import { messageCost } from "../store/message-cost.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import { isSurelyLast } from "../store/sure-reads.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { DuplicateWindow } from "./publish/duplicate-window.ts";
 import { GoneIds } from "./publish/gone-ids.ts";
@@ -82,7 +83,14 @@ export class StoredView implements StreamView {
     return this.#inWindow(this.duplicates.findHashed(hash)) > 0;
   }
 
+  /** Where that is not sure it counts as a read that failed. */
   lastSequenceOf(subject: string): number {
+    const last = this.#lastFoundOf(subject);
+    isSurelyLast(this.#store, last);
+    return last;
+  }
+
+  #lastFoundOf(subject: string): number {
     if (!hasWildcard(subject)) {
       return this.#store.subjectTotals(subject)?.last ?? 0;
     }

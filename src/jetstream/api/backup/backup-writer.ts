@@ -9,6 +9,7 @@ import { S2StreamWriter } from "../../../storage/block/s2-stream.ts";
 import { unreadableNow } from "../../api-error.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
+import { nextSure } from "../../store/sure-reads.ts";
 import type { ApiConsumer, ApiStream } from "../api-context.ts";
 import { type ArchiveHead, archiveHead, archiveMagic } from "./archive.ts";
 import { ByteQueue } from "./byte-queue.ts";
@@ -88,7 +89,7 @@ export class BackupWriter {
     const view = this.#view;
     const { store } = this.#stream.access;
     const { failedReads } = store;
-    const isFound = store.next(SubjectFilter.all, this.#next, view);
+    const isFound = nextSure(store, SubjectFilter.all, this.#next, view);
     if (store.failedReads !== failedReads) {
       throw new ServerError("read", unreadableNow);
     }

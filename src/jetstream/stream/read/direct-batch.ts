@@ -4,6 +4,7 @@
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
+import { isSurelyLast, nextSure, readSure } from "../../store/sure-reads.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
 import type { FactsPurpose, MessageFacts } from "./message-facts.ts";
 import { sequenceAtNanos } from "./sequence-at.ts";
@@ -116,7 +117,7 @@ export class BatchRead {
       if (this.#hasSent && this.#sender.answers.mustWait(() => this.run())) {
         return;
       }
-      if (!this.#store.next(this.#filter, this.#next, message)) {
+      if (!nextSure(this.#store, this.#filter, this.#next, message)) {
         break;
       }
       this.#hasSent = true;
@@ -169,7 +170,7 @@ export class LastOfManyRead {
   run(): void {
     this.#upTo = this.#ceiling();
     const found = this.#upTo > 0 ? lastSequences(this.#store, this.#request, this.#upTo) : [];
-    if (this.#isUnread) {
+    if (!isSurelyLast(this.#store, 0) || this.#isUnread) {
       this.#sender.status(missing(this.#store, this.#failedReads));
     } else if (found === null) {
       this.#sender.status("413 Too Many Results");
@@ -203,7 +204,7 @@ export class LastOfManyRead {
         return;
       }
       this.#pending -= 1;
-      if (sequence < seq || !this.#store.read(sequence, message)) {
+      if (sequence < seq || !readSure(this.#store, sequence, message)) {
         continue;
       }
       this.#sent += 1;

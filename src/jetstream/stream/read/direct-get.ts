@@ -12,6 +12,7 @@ import { apiLevel } from "../../engine-settings.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
+import { isSurelyLast, nextSure, readSure } from "../../store/sure-reads.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
 import type { StreamSettings } from "../stream-parts.ts";
@@ -231,9 +232,9 @@ export class DirectGet implements DirectAnswers {
     }
     const from = startOf(store, request);
     if (request.next_by_subj !== "") {
-      return store.next(new SubjectFilter([request.next_by_subj]), from, message);
+      return nextSure(store, new SubjectFilter([request.next_by_subj]), from, message);
     }
-    return from > 0 && store.read(from, message);
+    return from > 0 && readSure(store, from, message);
   }
 
   #sendLast(passing: DirectRequest, subject: string): void {
@@ -248,11 +249,14 @@ export class DirectGet implements DirectAnswers {
 
   #readLast(subject: string, message: MessageView): boolean {
     const { store } = this.#deps;
+    let isFound: boolean;
     if (hasWildcard(subject)) {
-      return store.previous(new SubjectFilter([subject]), store.state.lastSequence, message);
+      isFound = store.previous(new SubjectFilter([subject]), store.state.lastSequence, message);
+    } else {
+      const last = store.subjectTotals(subject)?.last ?? 0;
+      isFound = last > 0 && store.read(last, message);
     }
-    const last = store.subjectTotals(subject)?.last ?? 0;
-    return last > 0 && store.read(last, message);
+    return isSurelyLast(store, isFound ? message.sequence : 0) && isFound;
   }
 
   #sendFound(passing: DirectRequest, message: MessageView, hasFacts: boolean): void {
