@@ -29,6 +29,10 @@ export class CopyOut {
     if (piece === this.#piece + 1) {
       this.#piece = piece;
       this.#bytes = this.#source.next();
+      if (this.#source.isBroken === true) {
+        // Who takes it gives up in time, and asks anew.
+        this.close();
+      }
     }
     return piece !== this.#piece || this.isOver
       ? null

@@ -10,6 +10,8 @@ export interface CommittedEntry {
 export interface CopySource {
   /** Null: that was all. */
   next(): Uint8Array | null;
+  /** Something could not be read: what was given is no copy, and must not be finished. */
+  readonly isBroken?: boolean;
   close(): void;
 }
 

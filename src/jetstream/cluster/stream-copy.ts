@@ -21,6 +21,7 @@ const pieceBytesMost = 256 * 1024;
 const pieceMessagesMost = 500;
 
 export class StreamCopy implements CopySource {
+  isBroken = false;
   readonly #stream: Stream;
   readonly #writer: EntryWriter;
   readonly #piece: VarintWriter = new VarintWriter();
@@ -82,7 +83,13 @@ export class StreamCopy implements CopySource {
   #addMessage(): void {
     const { store } = this.#stream;
     const view = this.#view;
+    const { failedReads } = store;
     const isFound = store.next(SubjectFilter.all, this.#next, view) && view.sequence <= this.#last;
+    if (store.failedReads !== failedReads) {
+      this.isBroken = true;
+      this.close();
+      return;
+    }
     const found = isFound ? view.sequence : this.#last + 1;
     if (found > this.#next) {
       this.#add([...this.#gaps(this.#next, found), ...idsOf(this.#stream, this.#next, found)]);

@@ -7,6 +7,8 @@ import {
   takeBeside,
 } from "../../../../src/jetstream/cluster/stream-copy.ts";
 import { StreamReplica } from "../../../../src/jetstream/cluster/stream-replica.ts";
+import { nobody, noMembers } from "../../../../src/raft/members.ts";
+import { CopyOut } from "../../../../src/replication/copy-out.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
 
@@ -53,4 +55,19 @@ test("a piece has so few messages that nobody waits long while it is made", () =
   }
   expect(Math.max(...sizes)).toBeLessThan(510);
   expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThanOrEqual(520);
+});
+
+test("what the disk does not give now is not told to be gone: no piece is given", () => {
+  const source = rigWith(5);
+  endFollowing(source.stream);
+  const { store } = source;
+  store.next = (): boolean => {
+    Object.defineProperty(store, "failedReads", { value: store.failedReads + 1 });
+    return false;
+  };
+  const marker = { index: 1, term: 1, members: noMembers };
+  const out = new CopyOut(1, marker, new StreamCopy(source.stream, []));
+  const ask = { kind: "askPiece", group: "S", from: nobody, to: nobody, copy: 1 } as const;
+  expect(out.answer({ ...ask, piece: 0 })).toBeNull();
+  expect(out.answer({ ...ask, piece: 1 })).toBeNull();
 });
