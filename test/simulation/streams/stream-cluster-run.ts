@@ -291,7 +291,7 @@ export class ClusterRun {
 
   #ask(subject: string, body: object | string): Promise<string> {
     return this.#cluster.ask(0, subject, body, (one) =>
-      one.body.includes('"err_code":10008') ? null : one.body,
+      /"err_code":10008|try again later/.test(one.body) ? null : one.body,
     );
   }
 
