@@ -274,6 +274,7 @@ const table = {
   consumerStreamIdentityMismatch: "400 10225 consumer's stream identity does not match: {msg}",
   streamReconfigureInProgress: "400 10226 stream reconfiguration already in progress",
   messageSourceHdrNotAllowed: "400 10227 message stream source header is not allowed",
+  sourceFlowControlStalled: "500 10228 stream source consumer stalled on flow control",
 } as const;
 
 type Table = typeof table;

@@ -19,11 +19,11 @@ test("placeholders are filled in order, whatever stands in the values", () => {
   );
 });
 
-test("every number from 10002 to 10227 is there once", () => {
+test("every number from 10002 to 10228 is there once", () => {
   const numbers = Object.values(apiErrors).map((entry) =>
     isApiError(entry) ? entry.errCode : entry("", "").errCode,
   );
-  expect(numbers).toEqual(Array.from({ length: 226 }, (_, index) => 10002 + index));
+  expect(numbers).toEqual(Array.from({ length: 227 }, (_, index) => 10002 + index));
 });
 
 test("statuses are those clients know", () => {

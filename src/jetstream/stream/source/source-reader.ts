@@ -11,6 +11,7 @@ import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamCore } from "../stream-features.ts";
+import { FlowStall } from "./flow-stall.ts";
 import { SourceDelivery } from "./source-delivery.ts";
 import {
   createRequest,
@@ -93,6 +94,7 @@ export class SourceReader implements Subscriber {
   #delivered = 0;
   #lag = 0;
   #error: ApiError | null = null;
+  readonly #stall: FlowStall = new FlowStall();
   /** Times in a row that no consumer could be had, or that a message could not be stored. */
   #fails = 0;
   #refusals = 0;
@@ -159,7 +161,7 @@ export class SourceReader implements Subscriber {
       lag: this.#lag,
       sequence: this.#sink.kind === "source" ? this.#sink.position : 0,
       activeNanos: activeMillis === null ? null : BigInt(Math.round(activeMillis * 1_000_000)),
-      error: this.#error,
+      error: this.#error ?? (this.#stall.isStalled ? apiErrors.sourceFlowControlStalled : null),
       filterSubject: source.filterSubject,
       subjectTransforms: source.subjectTransforms,
     };
@@ -387,6 +389,7 @@ export class SourceReader implements Subscriber {
       return;
     }
     this.#refusals = 0;
+    this.#stall.heard("");
     this.#position = streamSequence;
     this.#delivered = consumerSequence;
   }
@@ -415,6 +418,12 @@ export class SourceReader implements Subscriber {
       return;
     }
     const stalled = headerValue(message.headers, "Nats-Consumer-Stalled") ?? "";
+    if (this.#stall.heard(stalled)) {
+      const { kind, source } = this.#sink;
+      this.#core.log.warn(
+        `JetStream: the ${kind} ${source.name} of stream ${this.#core.name} of account ${this.#core.account} does not get answers to its flow control: is $JS.FC.> exported and imported?`,
+      );
+    }
     if (stalled !== "") {
       this.#answerFlow(stalled);
     }

@@ -229,6 +229,17 @@ test.each(["$JS.API.STREAM.PURGE.V", "orders.new", "$JS.FCX.a", "$JS.FC.a b", "$
   },
 );
 
+test("an origin that gets no answer to its flow control is reported, until it goes on", () => {
+  const rig = new MirrorRig();
+  const errors = [1, 2, 3].map(() => {
+    rig.origin.heartbeat(0, 0, { "Nats-Consumer-Stalled": "$JS.FC.O.c.x" });
+    return rig.status?.error?.errCode;
+  });
+  expect(errors).toEqual([undefined, undefined, 10_228]);
+  rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
+  expect(rig.status?.error).toBeNull();
+});
+
 test("a refusal is reported, and asked about again later and later", () => {
   const refusal = { code: 404, err_code: 10059, description: "stream not found" };
   const rig = new MirrorRig({}, (twin) => {
