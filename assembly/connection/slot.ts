@@ -33,7 +33,7 @@ export const FLAG_COMPLAINED: u32 = 65536;
 export const LINK_NAMES_ACCOUNT: u32 = 1;
 /** This route understands lines that tell from which cluster's leaf node a message came. */
 export const LINK_TAKES_ORIGIN: u32 = 2;
-/** This leaf node, or hub, is not told what other leaf nodes want. */
+/** This leaf node, or hub, is not told what other leaf nodes want, nor sent what they publish. */
 export const LINK_IS_ISOLATED: u32 = 4;
 /** It is told of accounts that have links of their own, too: not with this server. */
 export const LINK_IS_ONLY: u32 = 8;

@@ -1,7 +1,7 @@
 // A message that came from a link, or that a link wants: who may have it says the table of hops. Of a queue group one
 // member gets it, if possible one nearby. Each link is sent the message once, with the names of all groups it was chosen for.
 
-import { FLAG_OPEN, FLAG_STUCK, Slot } from "../connection/slot";
+import { FLAG_OPEN, FLAG_STUCK, LINK_IS_ISOLATED, Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { removeSpent } from "../subject/interest";
 import { tellLinksNow } from "../subject/interest-feed";
@@ -24,6 +24,8 @@ export class Source {
   kind: u32;
   /** The cluster of the leaf node that it first came from: it never goes back there. */
   cluster: QueueName | null;
+  /** A route says that it came from a leaf node, of whose cluster nothing need be known here. */
+  isOfFarLeaf: u32;
   /** Numbers each message that came from a link. */
   count: u32;
   // The subscriptions of links that were chosen.
@@ -76,8 +78,16 @@ function goesBack(subscription: Subscription, slot: Slot): bool {
   return cluster != null && (clusterOf(subscription) == cluster || slot.cluster == cluster);
 }
 
+function isOfLeaf(): bool {
+  const origin = message.origin;
+  return source.isOfFarLeaf != 0 || (origin != null && origin.kind == KIND_LEAF);
+}
+
 function mayHave(subscription: Subscription, slot: Slot): bool {
   if (!(slot.flags & FLAG_OPEN) || slot == message.origin || goesBack(subscription, slot)) {
+    return false;
+  }
+  if (slot.linkFlags & LINK_IS_ISOLATED && isOfLeaf()) {
     return false;
   }
   if (

@@ -6,7 +6,7 @@ import { Slot } from "../connection/slot";
 import { KIND_GATEWAY } from "./hops";
 import { message } from "./message";
 
-const GATEWAY_REPLY: u32 = 0x5f52475f; // _GR_
+export const GATEWAY_REPLY: u32 = 0x5f52475f; // _GR_
 const DOT: u8 = 46;
 export const CLUSTER: usize = 5;
 export const SERVER: usize = 12;

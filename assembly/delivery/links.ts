@@ -14,6 +14,7 @@ import { beginTelling, endTelling } from "../subject/told-links";
 import { deliver } from "./deliver";
 import { chosenAt, deliverWithLinks, source } from "./deliver-links";
 import { countIn } from "./fast-publish";
+import { isForged } from "./forged-replies";
 import {
   forgetPeer,
   judgeReply,
@@ -24,7 +25,7 @@ import {
   unwrapReply,
 } from "./gateway-replies";
 import { hasGateways, isWrapped } from "./gateway-wrap";
-import { KIND_CLIENT, KIND_HUB, KIND_LEAF } from "./hops";
+import { KIND_CLIENT, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { noteAsked } from "./link-answers";
 import { compose, message } from "./message";
 import { beginInternal, route } from "./publish";
@@ -193,6 +194,9 @@ export function deliverFromLink(
 ): u32 {
   const account = message.account;
   countIn(slot, account, message.payloadLength);
+  if (isForged(message.subject, message.subjectLength, message.reply, message.replyLength)) {
+    return 0;
+  }
   if (isWrapped(message.subject, message.subjectLength)) {
     return takeAnswer(slot);
   }
@@ -210,7 +214,9 @@ export function deliverFromLink(
   noteAsked(slot);
   compose();
   const origin = findQueueName(cluster, clusterLength);
+  source.isOfFarLeaf = slot.kind == KIND_ROUTE && clusterLength > 0 ? 1 : 0;
   const receivers = deliverMatch(slot, changetype<Match>(match), queues, queuesLength, origin);
+  source.isOfFarLeaf = 0;
   message.shownLength = 0;
   message.wrapped = 0;
   return receivers;

@@ -1,8 +1,9 @@
 // Who asks is told to services in a header. Its account may have another name at our hub: there the header names that one.
+// What a leaf node or hub says there of itself, its session has to see.
 //
 //   Nats-Request-Info: {...,"acc":"A",...}
 
-import { Slot } from "../connection/slot";
+import { FLAG_SYSTEM, Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { equalBytes } from "../memory/copy";
 import { Account } from "../subject/account";
@@ -13,7 +14,7 @@ import {
   queueBytes,
   takeQueueName,
 } from "../subject/queue-name";
-import { KIND_HUB } from "./hops";
+import { KIND_HUB, KIND_LEAF } from "./hops";
 import { message } from "./message";
 
 const KEY_BYTES: usize = 19;
@@ -65,6 +66,29 @@ function find(start: usize, end: usize, text: usize, length: usize): usize {
     }
   }
   return 0;
+}
+
+/** The rarest letter of the key, and where it stands there. */
+const RARE: u8 = 113;
+const BEFORE_RARE: usize = 8;
+
+/** Whether a request of this link tells who asks; the system account may speak for others. Looks up to 16 bytes behind the block. */
+export function claimsRequester(slot: Slot, block: usize, length: usize): bool {
+  if ((slot.kind != KIND_LEAF && slot.kind != KIND_HUB) || slot.flags & FLAG_SYSTEM) {
+    return false;
+  }
+  const end = block + length;
+  for (let place = block; place + KEY_BYTES <= end; place += 16) {
+    let mask = i8x16.bitmask(i8x16.eq(v128.load(place + BEFORE_RARE), i8x16.splat(RARE)));
+    while (mask != 0) {
+      const at = place + <usize>ctz(mask);
+      if (at + KEY_BYTES <= end && equalBytes(at, key, KEY_BYTES)) {
+        return true;
+      }
+      mask &= mask - 1;
+    }
+  }
+  return false;
 }
 
 /** Where the account's name begins in the header; 0 without one. */

@@ -16,6 +16,7 @@ import { mayCome } from "../delivery/link-answers";
 import { deliverFromLink } from "../delivery/links";
 import { message } from "../delivery/message";
 import { beginInternal } from "../delivery/publish";
+import { claimsRequester } from "../delivery/renamed-accounts";
 import { ROW_INGEST_LIMIT } from "../memory/layout";
 import { Account } from "../subject/account";
 import { contains, PatternSet } from "../subject/permission";
@@ -262,7 +263,8 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
   if (found.header > 0 && wantsTrace(account, payload, <usize>found.header)) {
     return handUp(OP_TRACED, payload);
   }
-  if (isMapped(slot)) {
+  const isRequest = found.header > 0 && found.replyStop > found.reply;
+  if (isMapped(slot) || (isRequest && claimsRequester(slot, payload, <usize>found.header))) {
     return handUp(OP_MAPPED, payload);
   }
   deliverFound(slot, account, payload);

@@ -48,7 +48,6 @@ const lineEnd: usize = marks + 1;
 const LOOP: u64 = 0x2e53444c24; // $LDS.
 const GATEWAY_REPLY: u64 = 0x2e5f52475f; // _GR_.
 const SERVICE_REPLY: u32 = 0x2e5f525f; // _R_.
-const JS_ACK: u64 = 0x2e4b43412e534a24; // $JS.ACK.
 const FIVE_BYTES: u64 = 0xffffffffff;
 
 /** The first of those that are told of all accounts. */
@@ -136,8 +135,7 @@ function isExempt(slot: Slot, subject: usize, length: usize): bool {
   return (
     (first & FIVE_BYTES) == LOOP ||
     (first & FIVE_BYTES) == GATEWAY_REPLY ||
-    <u32>first == SERVICE_REPLY ||
-    (length > 8 && first == JS_ACK)
+    <u32>first == SERVICE_REPLY
   );
 }
 

@@ -49,7 +49,8 @@ export const opKind = {
   replyDenied: 4,
   /**
    * A publish whose subject matches the account's mapped subjects; use publishMapped. subject, reply. Of a leaf node or hub also
-   * queue, with blanks between its groups, headers and body: nothing was done yet; use links.publish.
+   * queue, with blanks between its groups, headers and body: nothing was done yet; use links.publish. So come their requests
+   * with Nats-Request-Info too, unless the slot is the system's.
    */
   mapped: 5,
   /** The bytes broke the protocol: `error` says how. The slot takes no more bytes. body: up to 64 bytes of the offence. */

@@ -25,7 +25,7 @@ export interface LinkOptions {
   readonly namesAccount: boolean;
   /** A route that takes lines which tell from which cluster's leaf node a message or interest came. */
   readonly takesOrigin: boolean;
-  /** A leaf node or hub that is not told what other leaf nodes want. */
+  /** A leaf node or hub that is not told what other leaf nodes want, nor sent what they publish. */
   readonly isIsolated?: boolean;
   /**
    * By what answers across gateways find the other side: six letters, a hash of its server's id for a route, of its cluster's
@@ -128,6 +128,6 @@ export interface Links {
   clusterOf(interest: SubscriptionRef): string;
   /** `send` publishes, or forwards, one message. */
   follow(trace: LinkTrace, send: () => number): LinkedDelivery;
-  /** Gives how many receivers and links got it. */
+  /** Gives how many receivers and links got it: none, where its answer would be a request to streams. */
   publish(message: LinkMessage): number;
 }

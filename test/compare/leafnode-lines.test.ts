@@ -80,9 +80,9 @@ const talks: readonly Talk[] = [
     publishes: "PUB in.a 1\r\nx\r\nPUB other 1\r\nx\r\n",
   },
   {
-    name: "answers to services, and acknowledgements",
+    name: "answers to services",
     connect: { ...login, user: "narrow", pass: "n" },
-    bytes: "LMSG _R_.abc 1\r\nx\r\nLMSG $JS.ACK.S.C.1.1.1.1.0 1\r\nx\r\nPING\r\n",
+    bytes: "LMSG _R_.abc 1\r\nx\r\nPING\r\n",
   },
   { name: "requests to streams", connect: login, bytes: "LS+ $JS.API.INFO\r\n" },
   {

@@ -30,6 +30,7 @@ import {
 } from "./delivery-vocabulary.ts";
 
 const linkCount = 4;
+const ofStreams = ["$JS.API.a", "$JS.d.API.a", "$JS.FC.API.a", "_GR_.cluste.server.$JS.API.a"];
 const interestLine = /(?:[RL]S[+-] |INFO \{"gateway_cmd")[^\r\n]*\r\n/g;
 
 /** One that is not there is opened, with what the step says of it. */
@@ -113,7 +114,7 @@ function action(dice: Dice): LinkStep["act"] {
     does: "arrive",
     subject: literalSubject(dice),
     reply: dice.onceIn(4)
-      ? dice.pick(["$JS.ACK.S.C.1.2.3.4.5@a.b", "$JS.ACK.S@.1.2.3@a", "x@y"])
+      ? dice.pick(["$JS.ACK.S.C.1.2.3.4.5@a.b", "$JS.ACK.S@.1.2.3@a", "x@y", ...ofStreams])
       : reply,
     queues: dice.many(0, 2, () => queueName(dice) || "q"),
     headers: dice.onceIn(3) ? headerBlock(dice) : "",
@@ -210,7 +211,12 @@ export class DeliveryLinks {
     const permissions = spec ? this.#fabric.openPermissions(spec) : noPermissions;
     const plain = { ...plainOptions, account, permissions, noResponders: false };
     const slot = this.#fabric.openSlot({ ...plain, connected: true, echo: false, headers });
-    const options = { kind: of, cluster: isRouted ? "" : cluster, takesOrigin };
+    const options = {
+      kind: of,
+      cluster: isRouted ? "" : cluster,
+      takesOrigin,
+      isIsolated: !isRouted && link === 0,
+    };
     this.#fabric.links.open(slot, { ...options, namesAccount: isRouted });
     this.#slots.set(link, slot);
     this.#permissions.set(link, permissions);

@@ -14,7 +14,7 @@ import {
 } from "../../src/wasm/fabric.ts";
 import type { LinkOptions, Links } from "../../src/wasm/links.ts";
 import { deliver } from "./plain-delivery.ts";
-import { mayCome } from "./plain-link-answers.ts";
+import { claimsRequester, mayCome } from "./plain-link-answers.ts";
 import {
   type RoutedMessage,
   readInterest,
@@ -145,7 +145,10 @@ export class PlainIngress {
           const sid = [cluster, account].filter((word) => word !== "").join(" ");
           return this.#report({ ...message, kind: opKind.traced, queue: queues.join(" "), sid });
         }
-        if (isOfLeaf(link) && isMapped(this.#state, slot, op.message.subject)) {
+        if (
+          isOfLeaf(link) &&
+          (isMapped(this.#state, slot, op.message.subject) || claimsRequester(slot, op.message))
+        ) {
           const { queues, ...message } = op.message;
           return this.#report({ ...message, kind: opKind.mapped, queue: queues.join(" ") });
         }

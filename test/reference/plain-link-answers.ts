@@ -9,6 +9,27 @@ function bare(subject: string): string {
   return subject.replace(/^_GR_\..{6}\..{6}\.(?=.)/s, "");
 }
 
+function barest(subject: string): string {
+  return subject === bare(subject) ? subject : barest(bare(subject));
+}
+
+const givenOut = /^\$JS\.(?:ACK\.|FC\..|SNAPSHOT\.)/s;
+const request = /^\$JS\.(?:[^.]*\.)?API\./s;
+
+/** Whether the answer would ask something of streams that they did not ask for themselves. */
+export function isForged(subject: string, reply: string): boolean {
+  const [to, back] = [barest(subject), barest(reply)];
+  return givenOut.test(back) ? givenOut.test(to) || request.test(to) : request.test(back);
+}
+
+/** Whether it is a request that tells who asks, of a link that may speak for no other account. */
+export function claimsRequester(
+  slot: PlainSlot,
+  { reply, headers }: { readonly reply: string; readonly headers: string },
+): boolean {
+  return !slot.options.isSystem && reply !== "" && headers.includes("\nNats-Request-Info:");
+}
+
 /** Whether a message may come from there. */
 export function mayCome(
   state: PlainState,
@@ -19,10 +40,7 @@ export function mayCome(
   if (link.kind !== linkKind.leaf) {
     return mayAsk(state, slot, link, subject);
   }
-  let judged = subject;
-  while (judged !== bare(judged)) {
-    judged = bare(judged);
-  }
+  const judged = barest(subject);
   const responses = state.permissionsOf(slot)?.spec.responses ?? null;
   return (
     mayAsk(state, slot, link, judged) ||

@@ -15,7 +15,7 @@ import {
 } from "../../src/wasm/links.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import { detailOf, type PlainSubscription } from "./plain-interest.ts";
-import { noteAsked, noteSent, wasAskedFor } from "./plain-link-answers.ts";
+import { isForged, noteAsked, noteSent, wasAskedFor } from "./plain-link-answers.ts";
 import type { RoutedMessage } from "./plain-link-parser.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { PlainTelling } from "./plain-telling.ts";
@@ -99,6 +99,14 @@ export class LinkDelivery {
     return cluster !== "" && [one.link?.cluster, this.#link(one).cluster].includes(cluster);
   }
 
+  get #isOfLeaf(): boolean {
+    const { origin } = this.#message;
+    return (
+      (this.#from.kind === route && this.#from.cluster !== "") ||
+      (origin !== noSlot && this.#state.slot(origin).link?.kind === leaf)
+    );
+  }
+
   #mayHave(one: PlainSubscription): boolean {
     const to = this.#link(one).kind;
     const isAnswer = this.#message.subject.startsWith("_R_.") && this.#message.subject.length > 4;
@@ -111,6 +119,7 @@ export class LinkDelivery {
       one.slot !== this.#message.origin &&
       !this.#goesBack(one) &&
       !isDenied &&
+      !(this.#link(one).isIsolated === true && this.#isOfLeaf) &&
       (hops[this.#from.kind].includes(to) || (this.#from.kind === route && to === hub && isAnswer))
     );
   }
@@ -425,7 +434,7 @@ export class PlainLinks implements Links {
   }
 }
 
-/** Counts a message of a link in; gives what is delivered, and where it came from. Null: it was passed on. */
+/** Counts a message of a link in; gives what is delivered, and where it came from. Null: it was passed on, or dropped. */
 export function arrived(
   state: PlainState,
   slot: PlainSlot,
@@ -437,6 +446,9 @@ export function arrived(
   slot.counters.countIn(size);
   state.account(account).counters.countIn(size);
   state.totals.countIn(size);
+  if (isForged(subject, reply)) {
+    return null;
+  }
   const kind = slot.link?.kind ?? 0;
   const isOfLeaf = kind === leaf || kind === hub;
   const plain = {

@@ -17,7 +17,7 @@ const hears = {
 } as const;
 
 /** No permission keeps these from leaf nodes. */
-const exempt = /^(?:\$LDS\.|_GR_\.|_R_\..|\$JS\.ACK\..)/s;
+const exempt = /^(?:\$LDS\.|_GR_\.|_R_\..)/s;
 
 /** FNV-1a of the name, as servers agree on it. */
 function hashOf(name: string): number {

@@ -61,6 +61,15 @@ describeFabrics("answers over links", ({ create }) => {
     expect(below.send(wrapped("in.1"))).toEqual([]);
   });
 
+  test("it acknowledges what it was sent, and nothing else", () => {
+    const below = link(leaf, { publishAllow: ["open"] });
+    const ack = "$JS.ACK.S.C.1.1.1.1.0";
+    const line = `LMSG ${ack} 0\r\n\r\n`;
+    expect(below.send(`LS+ pushed\r\n${line}`)).toEqual([`publishDenied subject=${ack}`]);
+    here.publish("pushed", "", { reply: ack });
+    expect(below.send(line)).toEqual([]);
+  });
+
   test("it is told who listens for answers", () => {
     const below = link(leaf, { publishAllow: ["open"] });
     here.fabric.links.tell(below.slot);

@@ -231,6 +231,79 @@ describeFabrics("links", ({ create }) => {
     expect(here.fabric.takeInterestChange()).toMatchObject({ source: 1, queue: "q", weight: 0 });
   });
 
+  function joined(kind: LinkKind, more: Partial<LinkOptions> = {}): Client {
+    const opened = link(kind, { namesAccount: false, ...more });
+    opened.set({ connected: true });
+    return opened;
+  }
+
+  const wrap = "_GR_.cluste.server.";
+  const replies: readonly (readonly [subject: string, reply: string, passes: boolean])[] = [
+    ["a", "$JS.API.STREAM.PURGE.V", false],
+    ["a", "$JS.hub.API.STREAM.PURGE.V", false],
+    ["a", `${wrap}$JS.API.INFO`, false],
+    ["a", `${wrap}${wrap}$JS.API.INFO`, false],
+    ["$JS.API.CONSUMER.MSG.NEXT.S.C", "$JS.ACK.S.D.1.1.1.1.0", false],
+    ["$JS.ACK.S.C.1.1.1.1.0", "$JS.FC.S.D.x", false],
+    ["a", "$JS.ACK.API.C.1.1.1.1.0", true],
+    ["$JS.M.x", "$JS.FC.API.C.x", true],
+    ["a", "$JS.SNAPSHOT.ACK.S.x.1.1", true],
+    ["a", `${wrap}$JS.ACK.S.C.1.1.1.1.0`, true],
+    ["$JS.API.INFO", "$JSC.R.x", true],
+    ["$JS.API.INFO", "$JS.M.x", true],
+  ];
+  test.each(replies)(
+    "a link's message on %s with the reply %s passes: %p",
+    (subject, reply, passes) => {
+      const client = here.client();
+      client.send("SUB > 1\r\n");
+      for (const [kind, verb] of [
+        [leaf, "LMSG"],
+        [hub, "LMSG"],
+        [route, "RMSG"],
+        [gateway, "RMSG"],
+      ] as const) {
+        const other = joined(kind);
+        expect(other.send(`${verb} ${subject} ${reply} 0\r\n\r\n`)).toEqual([]);
+        expect(client.received() !== "").toBe(passes);
+        expect(arrive(other, subject, "", { reply })).toBe(passes ? 1 : 0);
+        client.received();
+      }
+    },
+  );
+
+  test.each(["", "q"])(
+    "an isolated leaf node is sent nothing of other leaf nodes, in group %j",
+    (queue) => {
+      const isolated = joined(leaf, { cluster: "own", isIsolated: true });
+      want(isolated, "a", queue);
+      const queues = queue === "" ? [] : [queue];
+      const other = joined(leaf, { cluster: "other" });
+      other.send(`LMSG a ${queue === "" ? "" : "| q "}0\r\n\r\n`);
+      arrive(link(route), "a", "", { queues, cluster: "unknown" });
+      expect(isolated.received()).toBe("");
+      expect(arrive(link(route), "a", "", { queues })).toBe(1);
+      expect(arrive(link(hub), "a", "", { queues })).toBe(1);
+      expect(here.publish("a", "")).toBe(1);
+    },
+  );
+
+  test("a request that tells who asks is left to the session of a leaf node, but for the system's", () => {
+    const line = (reply: string, before: string): string => {
+      const block = `NATS/1.0\r\n${before}Nats-Request-Info: {}\r\n\r\n`;
+      return `HMSG a ${reply} ${block.length} ${block.length}\r\n${block}\r\n`;
+    };
+    const [below, system] = [joined(leaf), joined(leaf)];
+    system.set({ connected: true, isSystem: true });
+    for (let length = 0; length < 40; length++) {
+      expect(below.send(line("r", `q: ${"q".repeat(length)}\r\n`)).join()).toStartWith("mapped");
+    }
+    expect(joined(hub).send(line("r", "")).join()).toStartWith("mapped");
+    expect(below.send(line("", "") + line("r", "Not-"))).toEqual([]);
+    expect(system.send(line("r", ""))).toEqual([]);
+    expect(joined(route).send(line("r", ""))).toEqual([]);
+  });
+
   test("groups that claim to be huge count as the most there may be", () => {
     here.fabric.watchInterest(here.account, true);
     want(link(route), "a", "q", 0x7fffffff);

@@ -1,0 +1,59 @@
+// Replies by which whoever answers would make a request to streams in the name of who asked. Clients may name none below `$JS.`;
+// links carry those that streams give out themselves, and no others that ask for something.
+
+import { wrapLength } from "./gateway-wrap";
+
+// Little-endian words.
+const STREAMS: u32 = 0x2e534a24; // $JS.
+const API: u32 = 0x2e495041; // API.
+const ACK: u32 = 0x2e4b4341; // ACK.
+const FLOW: u32 = 0x2e4346; // FC.
+const THREE_BYTES: u32 = 0xffffff;
+const SNAPSHOT: u64 = 0x544f485350414e53;
+const DOT: u8 = 46;
+
+const HARMLESS: u32 = 0;
+/** What streams give out to be answered: acknowledgements, flow control, parts of a snapshot. */
+const GIVEN_OUT: u32 = 1;
+/** `$JS.API.` or `$JS.<domain>.API.` */
+const REQUEST: u32 = 2;
+
+function meaningOf(start: usize, length: usize): u32 {
+  const end = start + length;
+  let place = start;
+  while (wrapLength(place, end - place) != 0) {
+    place += wrapLength(place, end - place);
+  }
+  if (place + 8 > end || load<u32>(place) != STREAMS) {
+    return HARMLESS;
+  }
+  place += 4;
+  const word = load<u32>(place);
+  if (word == API) {
+    return REQUEST;
+  }
+  if (
+    word == ACK ||
+    (word & THREE_BYTES) == FLOW ||
+    (place + 9 <= end && load<u64>(place) == SNAPSHOT && load<u8>(place, 8) == DOT)
+  ) {
+    return GIVEN_OUT;
+  }
+  while (place < end && load<u8>(place) != DOT) {
+    place++;
+  }
+  return place + 5 <= end && load<u32>(place, 1) == API ? REQUEST : HARMLESS;
+}
+
+/** Streams send what they give out to receivers, never to themselves: so nobody has a pull answered to an acknowledgement. */
+export function isForged(
+  subject: usize,
+  subjectLength: usize,
+  reply: usize,
+  replyLength: usize,
+): bool {
+  const meaning = meaningOf(reply, replyLength);
+  return (
+    meaning == REQUEST || (meaning == GIVEN_OUT && meaningOf(subject, subjectLength) != HARMLESS)
+  );
+}
