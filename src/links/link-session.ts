@@ -83,6 +83,10 @@ export abstract class LinkSession implements Link {
     return null;
   }
 
+  mayOnlyAnswer(_subject: string): boolean {
+    return false;
+  }
+
   get logSuffix(): string {
     return "";
   }
@@ -107,6 +111,11 @@ export abstract class LinkSession implements Link {
   /** A message that its permissions do not let the other side send; it was dropped. */
   protected onDenied(_subject: string): void {
     // Routes and gateways are not told.
+  }
+
+  /** With no more of who asks than the other side is believed. */
+  protected believed(message: LinkMessage, _account: Account): LinkMessage {
+    return message;
   }
 
   /** As it is published here; null is lost. */
@@ -185,7 +194,8 @@ export abstract class LinkSession implements Link {
     if (account === null) {
       return;
     }
-    const message = messageOf(op, this.connection.slot, account.index, named.cluster);
+    const told = messageOf(op, this.connection.slot, account.index, named.cluster);
+    const message = this.believed(told, account);
     const mapped = this.mapped(message, account);
     if (isTraced) {
       broker.traces.passOn(this, { account, message, mapped }, this.#traceLimits);

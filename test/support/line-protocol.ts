@@ -36,6 +36,10 @@ class LineSession implements Link, Decoder, Subscriber {
     this.#greeting = greeting;
   }
 
+  mayOnlyAnswer(): boolean {
+    return false;
+  }
+
   get decoder(): Decoder {
     return this;
   }

@@ -58,6 +58,8 @@ export interface Link extends AnySession {
   readonly takesTraces: boolean;
   /** As services are told who asks, of a leaf node's link. The same object as long as nothing changed. */
   readonly requester: Requester | null;
+  /** Whether it may send on this subject only as the answer to what it was asked. */
+  mayOnlyAnswer(subject: string): boolean;
 }
 
 export type Session = Client | Link;

@@ -13,7 +13,7 @@ import { type LinkInfo, linkInfoLine } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import type { Admission, Admitted, LeafnodeLogin } from "./leafnode-login.ts";
 import { denying, permissionsOfUser, toldLists } from "./leafnode-permissions.ts";
-import { type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
+import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 import { isOlder } from "./version-order.ts";
 
@@ -32,6 +32,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
   readonly #nonce: string;
   readonly #joining: Joining<Admission> = new Joining();
   #admitted: Admitted | null = null;
+  #hasToldInfo = false;
 
   constructor(deps: AcceptedDeps, connection: Connection, timing: LinkTiming) {
     super(deps, connection, false, timing);
@@ -59,11 +60,17 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.#tell({ remoteAccount: this.account?.name ?? "" });
   }
 
-  /** Only the first means something: it may begin compression. */
+  /** One may come before CONNECT, and begin compression; those behind it mean nothing. */
   protected onInfo(info: LinkInfo): void {
-    if (!this.isRegistered) {
-      this.turnsToCompression(info, () => this.#tell({ nonce: this.#nonce }));
+    if (this.isRegistered) {
+      return;
     }
+    if (this.#hasToldInfo) {
+      this.onEarly();
+      return;
+    }
+    this.#hasToldInfo = true;
+    this.turnsToCompression(info, () => this.#tell({ nonce: this.#nonce }));
   }
 
   protected onConnect(connect: LinkConnect): void {
@@ -131,7 +138,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     if (lang !== "") {
       return violation.leafnodePort;
     }
-    if (cluster.includes(" ")) {
+    if (!isClusterName(cluster)) {
       return refusal("cluster name cannot contain spaces", closedReason.protocolViolation);
     }
     if (cluster !== "" && cluster === info().cluster) {

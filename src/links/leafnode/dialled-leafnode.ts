@@ -18,7 +18,7 @@ import {
   mayGo,
   responsesTold,
 } from "./leafnode-permissions.ts";
-import { type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
+import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
 /** From CONNECT to the INFO that answers it. */
@@ -147,7 +147,7 @@ export class DialledLeafnode extends LeafnodeSession {
   }
 
   #introduce(info: LinkInfo): void {
-    if (info.cluster.includes(" ")) {
+    if (!isClusterName(info.cluster)) {
       this.endWith("cluster name cannot contain spaces", closedReason.protocolViolation);
       return;
     }

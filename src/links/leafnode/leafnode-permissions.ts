@@ -91,17 +91,12 @@ export function fabricPermissions({
   responses,
 }: LeafnodePermissions): PermissionsSpec {
   return {
-    publishAllow: withMqtt(incoming),
+    publishAllow: incoming.allow && subjectsOf(incoming.allow),
     publishDeny: subjectsOf(incoming.deny),
-    subscribeAllow: withMqtt(outgoing),
+    subscribeAllow: outgoing.allow && subjectsOf(outgoing.allow),
     subscribeDeny: subjectsOf(outgoing.deny),
     responses,
   };
-}
-
-/** What MQTT keeps crosses unless it is denied. */
-function withMqtt({ allow }: SubjectLists): readonly string[] | null {
-  return allow && [...subjectsOf(allow), "$MQTT.>"];
 }
 
 /** A queue behind a subject has no meaning between servers; what is no subject at all is left out. */

@@ -18,6 +18,7 @@ import { noPermissions, type PermissionsRef } from "../../wasm/fabric.ts";
 import { type LinkMessage, linkKind } from "../../wasm/links.ts";
 import type { LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
+import { withAccountOfLink } from "./claimed-requester.ts";
 import {
   denying,
   fabricPermissions,
@@ -42,6 +43,12 @@ const loopPauseMillis = 30_000;
 /** Answers that find back by a gateway. */
 const acrossGateways = "_GR_.>";
 
+/** Servers ask for these whatever their lists say: loops are found, and answers find back, by them. */
+const askedByAll = /^(?:\$LDS|_GR_|\$GR)\./;
+
+/** The reference up to 2.15.1 takes these to be allowed by any list: they are dropped, and its link stays. */
+const mqttPrefix = "$MQTT.";
+
 const encoder: TextEncoder = new TextEncoder();
 const nothing: Uint8Array = new Uint8Array(0);
 const lineEnd: Uint8Array = encoder.encode("\r\n");
@@ -57,6 +64,11 @@ export interface LeafnodeDeps extends LinkDeps {
   /** A link of the account stands. */
   joined(session: LeafnodeSession): void;
   left(session: LeafnodeSession): void;
+}
+
+/** It stands as one word in lines to routes. */
+export function isClusterName(name: string): boolean {
+  return !/[ \t\r\n]/.test(name);
 }
 
 /** What is known when a link is joined to its account. */
@@ -104,9 +116,11 @@ export abstract class LeafnodeSession extends LinkSession {
   /** The slot speaks the link grammar from the beginning. */
   #openLink(): void {
     const { fabric } = this.deps.broker;
+    // It stands as one word in lines to routes.
+    const name = this.remoteName.replace(/[ \t\r\n]/g, "_");
     fabric.links.open(this.connection.slot, {
       kind: this.isSpoke ? linkKind.hub : linkKind.leaf,
-      cluster: byteTextOf(this.remoteCluster === "" ? this.remoteName : this.remoteCluster),
+      cluster: byteTextOf(this.remoteCluster === "" ? name : this.remoteCluster),
       namesAccount: false,
       takesOrigin: false,
       isIsolated: this.isIsolated,
@@ -125,7 +139,8 @@ export abstract class LeafnodeSession extends LinkSession {
     this.remoteProtocol = protocol;
     this.permissions = permissions;
     this.#openLink();
-    this.register(account, { permissions: this.#compile(account), headers });
+    const isSystem = this.own.isSystemAccount(account);
+    this.register(account, { permissions: this.#compile(account), headers, isSystem });
     this.own.leafnodes.join(this);
     this.say(`LS+ ${this.own.leafnodes.loopSubjectOf(account)}`);
     if (this.own.hasGateways) {
@@ -264,7 +279,7 @@ export abstract class LeafnodeSession extends LinkSession {
     }
     if (subject === this.own.leafnodes.loopSubjectOf(this.account)) {
       this.endLoop(true);
-    } else if (!/[*>]/.test(subject) && !this.isSpoke) {
+    } else if (!/[*>]/.test(subject) && !this.isSpoke && !askedByAll.test(subject)) {
       this.#violate("Subscription", subject);
     } else if (!this.keptBeyond(this.account).some((kept) => isSubset(subject, kept))) {
       // Otherwise servers that decide about other streams would look as if they could be reached.
@@ -278,6 +293,13 @@ export abstract class LeafnodeSession extends LinkSession {
 
   protected override onEarly(): void {
     this.end(violation.authorization);
+  }
+
+  /** The system account asks for all others: their requests to streams go that way. */
+  protected override believed(message: LinkMessage, account: Account): LinkMessage {
+    return message.reply === "" || this.own.isSystemAccount(account)
+      ? message
+      : { ...message, headers: withAccountOfLink(message.headers, account.name) };
   }
 
   protected override mapped(message: LinkMessage, account: Account): LinkMessage | null {
@@ -304,6 +326,10 @@ export abstract class LeafnodeSession extends LinkSession {
     return mayCome(this.#inForce, subject);
   }
 
+  override mayOnlyAnswer(subject: string): boolean {
+    return !this.isSpoke && this.#inForce.responses !== null && !this.mayAskFor(subject);
+  }
+
   protected override onDenied(subject: string): void {
     // A hub has told what it may be sent; a spoke only drops the rest.
     if (!this.isSpoke) {
@@ -313,6 +339,10 @@ export abstract class LeafnodeSession extends LinkSession {
 
   #violate(what: "Publish" | "Subscription", subject: string): void {
     const quoted = goQuote(subject);
+    if (subject.startsWith(mqttPrefix)) {
+      this.log("debug", `${what} Violation on ${quoted}, ignored`);
+      return;
+    }
     this.log("error", `${what} Violation on ${quoted} - Check other side configuration`);
     this.onRefusing(loopPauseMillis);
     this.endWith(`Permissions Violation for ${what} to ${quoted}`, closedReason.protocolViolation);

@@ -30,6 +30,8 @@ describe("a leaf node that comes in", () => {
   const refusals: readonly (readonly [string, string, Partial<LinkConnect>])[] = [
     ["a client", "attempted to connect to leaf node port", { lang: "go" }],
     ["a cluster with blanks", "cluster name cannot contain spaces", { cluster: "a b" }],
+    ["a cluster with a tab", "cluster name cannot contain spaces", { cluster: "a\tb" }],
+    ["a cluster of two lines", "cluster name cannot contain spaces", { cluster: "a\nb" }],
     ["one of the same cluster", "remote leafnode has same cluster name", { cluster: "c" }],
     ["a gateway", 'Rejecting connection from gateway "G" on the leafnode port', { gateway: "G" }],
     [
@@ -53,6 +55,18 @@ describe("a leaf node that comes in", () => {
     await rig.run(3000);
     expect(silent.heard().at(-1)).toBe("-ERR 'Authentication Timeout'");
     expect(hasty.heard().at(-1)).toBe("-ERR 'Authorization Violation'");
+  });
+
+  test("may tell of itself once before CONNECT", async () => {
+    const rig = new LeafnodeRig();
+    const leaf = await rig.dial(null);
+    leaf.tell();
+    await rig.run();
+    expect(leaf.isClosed).toBeFalse();
+    leaf.tell();
+    await rig.run();
+    expect(leaf.heard().at(-1)).toBe("-ERR 'Authorization Violation'");
+    expect(leaf.isClosed).toBeTrue();
   });
 
   test("takes the place of the same one that was lost without a word", async () => {
