@@ -29,10 +29,15 @@ export interface Requester {
   readonly server?: string;
 }
 
+/** A client by its own right; somebody who may only answer there (allow_responses); this server, or another. */
+export type Publisher = "client" | "answerer" | "server";
+
 /** The connections behind slots, as account imports must know them. */
 export interface Requesters {
   /** Null when neither a client nor a leaf node's link stands there (any more). The same object as long as nothing changed. */
   requesterOf(slot: SlotIndex): Requester | null;
+  /** As what the slot, or noSlot, has published on this subject, which is byte text. */
+  publisherOf(slot: SlotIndex, subject: string): Publisher;
   /** The round trip time of this connection is wanted and not known. */
   wantRtt(slot: SlotIndex): void;
 }

@@ -11,8 +11,9 @@ import { type Fabric, noSlot, type SlotIndex, type SubscriptionRef } from "../..
 import type { PassingMessage } from "../message.ts";
 import { mappedSubject, nowhere } from "../session/mapped-publish.ts";
 import type { Subscriber } from "../subscriber.ts";
+import { actsOnStreams, isBorrowed } from "./borrowed-requests.ts";
 import type { LatencyReporter, Measurement } from "./latency-reporter.ts";
-import type { Disclosure, RequestInfo } from "./request-info.ts";
+import type { Disclosure, Publisher, RequestInfo } from "./request-info.ts";
 import { latencyStatus } from "./service-latency.ts";
 import type { PendingResponse, PendingResponses, ResponseQueue } from "./service-response.ts";
 
@@ -81,6 +82,7 @@ export interface ServiceDesk {
   readonly latency: LatencyReporter;
   readonly clusterName: string;
   isSystem(account: Account): boolean;
+  publisherOf(origin: SlotIndex, subject: string): Publisher;
   /** What this row came through, if our own forwarding caused it. To be asked once per row. */
   takeHop(row: number): Hop | null;
   /** Who follows this row, which came through `previous`. */
@@ -160,7 +162,7 @@ export class ServiceImportForwarder implements Subscriber {
     const measurement = wentRound ? null : this.#measure(message, origin, disclosure);
     // An acknowledgement subject must come back as it was given out.
     const isKept = wentRound || reply === "" || reply.startsWith(ackPrefix);
-    const target = wentRound ? null : this.targetOf(subject);
+    const target = wentRound ? null : this.#allowedTarget(subject, reply, origin, previous);
     const pending = isKept ? null : this.#openPending(reply, origin, previous, measurement);
     if (pending !== null && target !== null && directGet.test(target)) {
       pending.mayBeEmpty();
@@ -200,6 +202,30 @@ export class ServiceImportForwarder implements Subscriber {
     if (reply === "" && measurement !== null) {
       desk.latency.failed(measurement, latencyStatus.badRequest);
     }
+  }
+
+  /** As targetOf; null too for a request to streams that its publisher did not mean to make. */
+  #allowedTarget(
+    subject: string,
+    reply: string,
+    origin: SlotIndex,
+    previous: Hop | null,
+  ): string | null {
+    const target = this.targetOf(subject);
+    if (target === null || !actsOnStreams(target)) {
+      return target;
+    }
+    let first = { subject, reply };
+    let hop = previous;
+    for (; hop !== null && hop.forwarder !== null; hop = hop.previous) {
+      first = hop;
+    }
+    if (actsOnStreams(first.subject)) {
+      return target;
+    }
+    // A hop is left where it began as an answer that came back through an import.
+    const publisher = hop === null ? this.#desk.publisherOf(origin, first.subject) : "answerer";
+    return isBorrowed(publisher, first.reply) ? null : target;
   }
 
   /** Whether somebody listens in the exporting account to what this subject becomes there. */

@@ -16,7 +16,7 @@ import {
 import type { InternalDelivery } from "../internal-client.ts";
 import type { Subscriber } from "../subscriber.ts";
 import { LatencyReporter } from "./latency-reporter.ts";
-import { type Requesters, RequestInfo, type ServerNames } from "./request-info.ts";
+import { type Publisher, type Requesters, RequestInfo, type ServerNames } from "./request-info.ts";
 import {
   type Hop,
   type HopStart,
@@ -73,6 +73,10 @@ export class ServiceImports implements ServiceDesk {
     this.pending = new PendingResponses(deps, (response, reason) =>
       this.#onDropped(response, reason),
     );
+  }
+
+  publisherOf(origin: SlotIndex, subject: string): Publisher {
+    return this.deps.requesters.publisherOf(origin, subject);
   }
 
   get clusterName(): string {

@@ -2,11 +2,12 @@
 // when something in it has changed.
 
 import type { Identity } from "../../auth/identity.ts";
+import { readableText } from "../../base/byte-text.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import { wallNanos } from "../connection/connection-record.ts";
 import type { ConnectionRegistry, OpenClient } from "../connection/connection-registry.ts";
 import type { Keepalive } from "../connection/keepalive.ts";
-import type { Requester, Requesters } from "../imports/request-info.ts";
+import type { Publisher, Requester, Requesters } from "../imports/request-info.ts";
 
 interface Known {
   readonly requester: Requester;
@@ -45,6 +46,16 @@ export class SlotRequesters implements Requesters {
     const requester = describe(of);
     this.#known.set(slot, { requester, of, roundTripMillis, identity });
     return requester;
+  }
+
+  publisherOf(slot: SlotIndex, subject: string): Publisher {
+    const text = readableText(subject);
+    const client = this.#connections.clientAt(slot)?.session;
+    if (client !== undefined) {
+      return client.permissionSet?.permissions.mayPublish(text) === false ? "answerer" : "client";
+    }
+    const session = this.#connections.at(slot)?.session;
+    return session?.kind === "leafnode" && session.mayOnlyAnswer(text) ? "answerer" : "server";
   }
 
   wantRtt(slot: SlotIndex): void {

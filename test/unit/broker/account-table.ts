@@ -3,7 +3,7 @@
 
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
 import { AccountImports } from "../../../src/broker/imports/account-imports.ts";
-import type { Requester, Requesters } from "../../../src/broker/imports/request-info.ts";
+import type { Publisher, Requester, Requesters } from "../../../src/broker/imports/request-info.ts";
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { Router } from "../../../src/broker/router.ts";
 import type { AccountOptions, Options } from "../../../src/config/options.ts";
@@ -101,6 +101,10 @@ export class AccountTable implements Requesters {
 
   requesterOf(slot: SlotIndex): Requester | null {
     return this.#clients.get(slot)?.requester ?? null;
+  }
+
+  publisherOf(slot: SlotIndex): Publisher {
+    return this.#clients.has(slot) ? "client" : "server";
   }
 
   wantRtt(slot: SlotIndex): void {
