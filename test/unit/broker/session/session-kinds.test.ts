@@ -64,7 +64,7 @@ describe.each(fabrics)("a session that is no client's, over %s", (_name, makeFab
     expect(connections.openCount).toBe(2);
     peer.socket.hangUp();
     expect(connections.openCount).toBe(1);
-    expect(connections.closed()).toEqual([]);
+    expect(connections.closed()).toMatchObject([{ id: 1, name: "lines" }]);
   });
 
   test("tells no listener of clients", () => {
