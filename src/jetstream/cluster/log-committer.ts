@@ -87,8 +87,8 @@ export class LogCommitter implements Committer {
     }
     this.#lookAhead();
     this.settled = index;
-    for (const { entry } of done) {
-      this.#target.follow(entry);
+    for (const proposal of done) {
+      this.#target.follow(proposal.entry, proposal === done.at(-1));
     }
     this.#target.onSettled();
     const ready = this.#waiting.filter((waiting) => waiting.index <= index);

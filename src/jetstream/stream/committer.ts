@@ -34,8 +34,8 @@ export interface CommitTarget {
   /** What is applied. */
   readonly stored: StreamView;
   apply(entry: StreamEntry): number;
-  /** Decides what follows from an entry that was applied, and may propose that. */
-  follow(entry: StreamEntry): void;
+  /** Decides what follows from an entry that was applied, and may propose that. `isLast` of those that were applied together. */
+  follow(entry: StreamEntry, isLast: boolean): void;
   /** `settled` has moved. */
   onSettled(): void;
   /** What is not settled may be decided elsewhere: nobody here is told of it any more. */
@@ -78,7 +78,7 @@ export class LocalCommitter implements Committer {
     const removed = this.#target.apply(entry);
     this.#isApplying = false;
     onCommitted?.(removed);
-    this.#target.follow(entry);
+    this.#target.follow(entry, true);
     return removed;
   }
 }

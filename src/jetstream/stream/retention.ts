@@ -2,7 +2,6 @@
 // more. Only who leads the stream asks; what it decides is proposed, message by message. The age of messages is in expiry.ts.
 
 import { unreachable } from "../../base/assert.ts";
-import { messageCost } from "../store/message-cost.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -10,12 +9,14 @@ import type { OnCommitted } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
 import { type GradualChanges, stepMost } from "./gradual-changes.ts";
-import { cutBehind } from "./purge-plan.ts";
+import { isOverLimits, LimitsAhead } from "./limits-ahead.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
 /** Messages asked about in one turn, if most are still needed: a millisecond or two. */
 const lookedAtMost = 1000;
+/** Of a stream with replicas, for each commit. */
+const subjectsAheadMost = 4096;
 
 export interface RetentionDeps {
   readonly store: MessageStore;
@@ -50,6 +51,9 @@ export class Retention {
   #isBehind = false;
   /** Removals that are proposed and not applied, where that takes its time. */
   #awaited = 0;
+  readonly #onApplied = (): void => {
+    this.#awaited--;
+  };
 
   constructor(deps: RetentionDeps) {
     this.#deps = deps;
@@ -65,11 +69,13 @@ export class Retention {
     this.#hasLimits = makesRoom || config.maxMessagesPerSubject > 0;
   }
 
-  /** An entry was applied that may have stored messages. */
-  enforceAfter(entry: StreamEntry): void {
+  /** An entry was applied that may have stored messages; `isLast` of those that were applied together. */
+  enforceAfter(entry: StreamEntry, isLast: boolean): void {
     if (this.#deps.appliesLater) {
       this.#noteSubjects(entry);
-      this.#enforceAhead();
+      if (isLast) {
+        this.#enforceAhead();
+      }
       return;
     }
     const stored = this.#hasLimits ? storedBy(entry) : 0;
@@ -84,52 +90,37 @@ export class Retention {
   }
 
   #noteSubjects(entry: StreamEntry): void {
-    if (this.#config.maxMessagesPerSubject > 0) {
-      const drafts = entry.kind === "batch" ? entry.drafts : entry.kind === "append" ? [entry] : [];
-      this.#over = [...new Set([...this.#over, ...drafts.map(({ subject }) => subject)])];
-    }
-  }
-
-  /** All that is too much by now goes with one entry each; when they are applied it is looked at again. */
-  #enforceAhead(): void {
-    if (this.#awaited > 0) {
+    if (this.#config.maxMessagesPerSubject <= 0) {
       return;
     }
-    const store = this.#store;
-    const most = this.#config.maxMessagesPerSubject;
-    for (const subject of this.#over.splice(0)) {
-      const excess = (store.subjectTotals(subject)?.messages ?? 0) - most;
-      if (most > 0 && excess > 0) {
-        const wanted = new SubjectFilter([subject]);
-        this.#purgeAhead(subject, cutBehind(store, wanted, 1, excess, Infinity).below);
+    if (entry.kind === "append") {
+      this.#over.push(entry.subject);
+    } else if (entry.kind === "batch") {
+      for (const { subject } of entry.drafts) {
+        this.#over.push(subject);
+      }
+    } else if (entry.kind === "run") {
+      entry.rewind();
+      while (entry.next()) {
+        this.#over.push(entry.subject);
       }
     }
-    if (this.#isFull) {
-      this.#purgeAhead("", this.#firstThatFits());
-    }
   }
 
-  #purgeAhead(filter: string, below: number): void {
-    this.#awaited++;
-    this.#deps.propose({ kind: "purge", filter, below, isFew: true }, () => {
-      this.#awaited--;
-    });
-  }
-
-  #firstThatFits(): number {
-    const { maxMessages, maxBytes, storage } = this.#config;
-    const message = this.#message;
-    let { messages, bytes, firstSequence: next } = this.#store.state;
-    while (
-      ((maxMessages > 0 && messages > maxMessages) || (maxBytes > 0 && bytes > maxBytes)) &&
-      this.#store.next(SubjectFilter.all, next, message)
-    ) {
-      const { subjectLength, headerLength, bodyLength } = message;
-      next = message.sequence + 1;
-      messages--;
-      bytes -= messageCost(storage, subjectLength, headerLength, bodyLength);
+  /** What is too much by now is proposed to go; when that is applied it is looked at again. */
+  #enforceAhead(): void {
+    let goesOn = this.#over.length > 0 || this.#isFull;
+    while (goesOn && this.#awaited === 0) {
+      const subjects = new Set(this.#over.splice(-subjectsAheadMost));
+      goesOn = this.#over.length > 0;
+      for (const entry of new LimitsAhead(this.#store, this.#config).entriesFor(
+        subjects,
+        !goesOn,
+      )) {
+        this.#awaited++;
+        this.#deps.propose(entry, this.#onApplied);
+      }
     }
-    return next;
   }
 
   #enforceSubjects(entry: StreamEntry): void {
@@ -330,13 +321,8 @@ export class Retention {
   }
 
   get #isFull(): boolean {
-    const { discard, maxMessages, maxBytes } = this.#config;
     const { messages, bytes } = this.#store.state;
-    return (
-      discard === "old" &&
-      messages > 0 &&
-      ((maxMessages > 0 && messages > maxMessages) || (maxBytes > 0 && bytes > maxBytes))
-    );
+    return isOverLimits(this.#config, messages, bytes);
   }
 
   #isNeeded(sequence: number, leaving: StreamListener | null): boolean {

@@ -439,7 +439,7 @@ export class Stream implements StreamCore, PublishedStream {
       store: this.store,
       stored: this.#view,
       apply: (entry) => this.#apply.apply(entry),
-      follow: (entry) => this.#follow(entry),
+      follow: (entry, isLast) => this.#follow(entry, isLast),
       onSettled: () => this.#onDurable(),
       onAbandoned: () => {
         this.#queue.forget();
@@ -449,13 +449,13 @@ export class Stream implements StreamCore, PublishedStream {
   }
 
   /** What follows from an entry is decided here, where the stream is led, and proposed in its turn. */
-  #follow(entry: StreamEntry): void {
+  #follow(entry: StreamEntry, isLast: boolean): void {
     if (entry.kind === "configure") {
       const former = this.#followed;
       this.#followed = entry.config;
       this.#configured(former, entry.config);
     } else {
-      this.#retention.enforceAfter(entry);
+      this.#retention.enforceAfter(entry, isLast);
     }
   }
 

@@ -100,6 +100,13 @@ export class SimulatedClient {
     }
   }
 
+  /** In one piece, as a client sends them that does not wait. */
+  publishAll(subjects: readonly string[], body: string): void {
+    this.#send(
+      subjects.map((subject) => `PUB ${subject} answers ${body.length}\r\n${body}\r\n`).join(""),
+    );
+  }
+
   /** Null when no answer came in time, or the connection was lost. */
   async request(
     subject: string,
