@@ -1,0 +1,90 @@
+// The same messages, sent without waiting, to a stream with one replica and to one with three: whatever their limits, both keep the same.
+// MIDGE_SEEDS says how many configurations, MIDGE_FIRST_SEED with which they begin.
+
+import { expect, test } from "bun:test";
+import type { SimulatedRandom } from "../host/simulated-random.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const seeds = Number(process.env["MIDGE_SEEDS"] ?? 12);
+const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
+
+/**
+ * A stream with replicas makes room a commit later. So a limit of the whole stream is not drawn together with what else removes messages,
+ * a limit of subjects or a rollup: then it may keep older ones, or be full sooner.
+ */
+function limitsOf(random: SimulatedRandom): object {
+  const whole = random.pick([
+    {},
+    { max_msgs: 1 + random.below(60) },
+    { max_bytes: 100 + random.below(3000) },
+  ]);
+  const ofSubjects = { max_msgs_per_subject: 1 + random.below(4) };
+  return random.pick([
+    whole,
+    ofSubjects,
+    { ...whole, discard: "new" },
+    { ...ofSubjects, discard: "new", discard_new_per_subject: true },
+  ]);
+}
+
+function headersOf(random: SimulatedRandom, limits: object): string {
+  return random.pick([
+    `Nats-Msg-Id: ${random.below(40)}\r\n`,
+    ...("max_msgs_per_subject" in limits
+      ? ["Nats-Rollup: sub\r\n", "Nats-Expected-Last-Subject-Sequence: 0\r\n"]
+      : []),
+  ]);
+}
+
+async function keptBy(cluster: StreamCluster, name: string): Promise<object> {
+  const request = { subjects_filter: ">", deleted_details: true };
+  const { state } = await cluster.ask(0, `$JS.API.STREAM.INFO.${name}`, request, ({ body }) =>
+    JSON.parse(body),
+  );
+  const { messages, bytes, first_seq: first, last_seq: last, deleted, subjects = {} } = state;
+  return { messages, bytes, first, last, deleted, subjects: Object.values(subjects) };
+}
+
+test.each(Array.from({ length: seeds }, (_, at) => firstSeed + at))("seed %i", async (seed) => {
+  const cluster = new StreamCluster(seed);
+  const { random } = cluster.simulation;
+  await cluster.play(async () => {
+    const limits = limitsOf(random);
+    for (const [name, replicas] of [
+      ["A", 1],
+      ["B", 3],
+    ] as const) {
+      const config = {
+        name,
+        subjects: [`${name}.*`],
+        num_replicas: replicas,
+        allow_rollup_hdrs: true,
+        ...limits,
+      };
+      await cluster.ask(0, `$JS.API.STREAM.CREATE.${name}`, config, ({ body }) =>
+        body.includes('"error"') ? null : true,
+      );
+    }
+    await cluster.pause(1000);
+    const keys = 1 + random.below(30);
+    const client = cluster.client(0);
+    for (let round = 0; round < 12; round++) {
+      const some = Array.from({ length: 1 + random.below(40) }, () => random.below(keys));
+      const body = "x".repeat(random.below(40));
+      const headers = headersOf(random, limits);
+      for (const name of ["A", "B"]) {
+        client.publishAll(
+          some.map((key) => `${name}.${key}`),
+          body,
+        );
+        client.publish(`${name}.${some[0]}`, body, "answers", headers);
+      }
+      await cluster.pause(random.below(3));
+    }
+    await cluster.pause(2000);
+    expect({ limits, ...(await keptBy(cluster, "B")) }).toEqual({
+      limits,
+      ...(await keptBy(cluster, "A")),
+    });
+  });
+});
