@@ -48,6 +48,27 @@ export class PatternTree {
     return relate(other.#root, this.#root, "shares");
   }
 
+  /** A pattern in the tree that matches this subject, which has no wildcards. */
+  patternFor(subject: string): string | null {
+    const tokens = tokensOf(subject);
+    const open = [{ node: this.#root, depth: 0, path: "" }];
+    for (let next = open.pop(); next !== undefined; next = open.pop()) {
+      const { node, depth, path } = next;
+      const token = tokens[depth];
+      if (token === undefined ? node.ends > 0 : node.tails > 0) {
+        return (token === undefined ? path : `${path}.${anyTail}`).slice(1);
+      }
+      const literal = token === undefined ? undefined : node.literals?.get(token);
+      if (literal !== undefined) {
+        open.push({ node: literal, depth: depth + 1, path: `${path}.${token}` });
+      }
+      if (token !== undefined && node.any !== null) {
+        open.push({ node: node.any, depth: depth + 1, path: `${path}.${anyToken}` });
+      }
+    }
+    return null;
+  }
+
   /** Whether two patterns in the tree share a subject, or are the same. */
   get hasCollision(): boolean {
     return relatesToItself(this.#root, "shares");

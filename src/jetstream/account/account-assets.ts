@@ -2,7 +2,6 @@
 // stream at most. What is promised is on disk before it is answered.
 
 import { type Result, refused } from "../../base/result.ts";
-import { PatternTree } from "../../subjects/pattern-tree.ts";
 import type { AccountClient } from "../account-client.ts";
 import { Advisories } from "../advisories.ts";
 import type {
@@ -40,6 +39,7 @@ import { openStore, reasonOf } from "./account-stores.ts";
 import { AccountStream } from "./account-stream.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
 import { makeStream, type ReplicaParts } from "./make-stream.ts";
+import { TakenSubjects } from "./taken-subjects.ts";
 
 /** Null is done, else why not. */
 type OnText = (failure: string | null) => void;
@@ -53,7 +53,7 @@ export class AccountAssets implements ApiAccount {
   readonly advisories: Advisories;
   readonly #deps: AccountDeps;
   readonly #streams: Map<string, AccountStream> = new Map();
-  readonly #subjects: PatternTree = new PatternTree();
+  readonly #subjects: TakenSubjects = new TakenSubjects();
   readonly #changes: KeyedQueue = new KeyedQueue();
   readonly #restores: AccountRestores;
   #isEnabled: boolean;
@@ -88,6 +88,10 @@ export class AccountAssets implements ApiAccount {
 
   streams(): Iterable<AccountStream> {
     return this.#streams.values();
+  }
+
+  streamOn(subject: string): AccountStream | null {
+    return this.#subjects.ownerOf(subject);
   }
 
   get streamCount(): number {
@@ -245,11 +249,11 @@ export class AccountAssets implements ApiAccount {
   ): void {
     const { config: former } = hosted.access;
     // Both hold until the new one is durable: nobody else may have what either needs.
-    this.#takeSubjects(hosted, [...new Set([...former.subjects, ...config.subjects])]);
+    this.#subjects.take(hosted, [...new Set([...former.subjects, ...config.subjects])]);
     hosted.budget.reserve(Math.max(former.maxBytes, config.maxBytes));
     this.#describe(hosted, config, (failure) => {
       const counted = failure === null ? config : former;
-      this.#takeSubjects(hosted, counted.subjects);
+      this.#subjects.take(hosted, counted.subjects);
       hosted.budget.reserve(counted.maxBytes);
       if (failure !== null) {
         onDone(apiErrors.streamUpdate(failure));
@@ -446,15 +450,8 @@ export class AccountAssets implements ApiAccount {
       },
       streamCount: this.#streams.size,
       reserved: (storage, butFor) => this.#reserved(storage, butFor),
-      overlaps: (hosted, subjects) => this.#overlaps(hosted, subjects),
+      overlaps: (hosted, subjects) => this.#subjects.collides(subjects, hosted),
     };
-  }
-
-  #overlaps(hosted: AccountStream, subjects: readonly string[]): boolean {
-    this.#subjects.remove(hosted.takenSubjects);
-    const collides = this.#subjects.collides(subjects);
-    this.#subjects.add(hosted.takenSubjects);
-    return collides;
   }
 
   // --- lists
@@ -470,20 +467,14 @@ export class AccountAssets implements ApiAccount {
 
   #enlist(hosted: AccountStream, config: StreamConfig): void {
     this.#streams.set(config.name, hosted);
-    this.#takeSubjects(hosted, config.subjects);
+    this.#subjects.take(hosted, config.subjects);
     hosted.budget.reserve(config.maxBytes);
   }
 
   /** It has not its name any more. */
   forget(hosted: AccountStream): void {
     this.#streams.delete(hosted.name);
-    this.#takeSubjects(hosted, []);
-  }
-
-  #takeSubjects(hosted: AccountStream, subjects: readonly string[]): void {
-    this.#subjects.remove(hosted.takenSubjects);
-    hosted.takenSubjects = subjects;
-    this.#subjects.add(subjects);
+    this.#subjects.take(hosted, []);
   }
 
   #describe(hosted: AccountStream, config: StreamConfig, onDone: OnText): void {

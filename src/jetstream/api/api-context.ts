@@ -146,6 +146,8 @@ export interface ApiAccount {
   /** The part of it that is known however many streams there are. */
   bytesUsed(): AccountBytes;
   stream(name: string): ApiStream | null;
+  /** Who stores what is published on this subject, found without a look at the others. */
+  streamOn?(subject: string): ApiStream | null;
   /** In any order. */
   streams(): Iterable<ApiStream>;
   /**

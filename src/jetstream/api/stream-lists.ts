@@ -6,6 +6,7 @@ import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { GradualList } from "../../base/gradual-json.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { collide } from "../../subjects/overlap.ts";
+import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { integer, shape, subjectText } from "../json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
@@ -122,6 +123,12 @@ export function pageOf<T extends { readonly offlineReason: string }>(
 
 /** By name. */
 function* findStreams(call: ApiCall, subject: string): Gradual<readonly ApiStream[]> {
+  // Clients ask so before they subscribe; subjects of streams do not overlap.
+  const isLiteral = isValidSubject(subject) && !hasWildcard(subject);
+  const only = isLiteral ? call.account.streamOn?.(subject) : null;
+  if (only) {
+    return [only];
+  }
   const all = [...call.account.streams()];
   const found: ApiStream[] = subject === "" ? all : [];
   for (let asked = found.length; asked < all.length; asked += askedAtOnce) {

@@ -77,3 +77,14 @@ test("a subject may have any number of tokens", () => {
   tree.remove([long, `${long}.b`]);
   expect(tree.collides([">"])).toBe(false);
 });
+
+test("the pattern for a subject is one that matches it, if there is any", () => {
+  const subject = fc.array(fc.constantFrom("a", "b", "c"), { minLength: 1, maxLength: 4 });
+  fc.assert(
+    fc.property(fc.array(pattern, { maxLength: 5 }), subject, (taken, tokens) => {
+      const matching = taken.filter((one) => collide(one, tokens.join(".")));
+      const found = new PatternTree(taken).patternFor(tokens.join("."));
+      expect(matching.length === 0 ? [null] : matching).toContain(found);
+    }),
+  );
+});
