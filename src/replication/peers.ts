@@ -6,6 +6,8 @@ import type { PeerId } from "./replica-id.ts";
 
 /** A frame is sent when it has so much; what is in one item is not divided. */
 const frameBytesMost = 1024 * 1024;
+/** Of a frame's memory that is kept from one beat to the next: fresh pages cost more than what is copied into them. */
+const busyBytesMost = 16 * 1024 * 1024;
 /** Between two beats. */
 export const beatTicks = 4;
 /** Not heard of for so long, a server counts as gone. */
@@ -111,6 +113,9 @@ export class Peers {
         this.lose(id);
       }
       if (this.#ticks % beatTicks === 0) {
+        if (peer.frame.isEmpty) {
+          peer.frame.clear(frameBytesMost);
+        }
         const notLeading = this.#owner.notLeadingAt(id);
         peer.frame.add({ kind: "beat", incarnation: this.#incarnation, notLeading });
       }
@@ -153,6 +158,6 @@ export class Peers {
 
   #send(id: PeerId, { frame }: Peer): void {
     this.#transport.send(id, frame.bytes);
-    frame.clear(frameBytesMost);
+    frame.clear(busyBytesMost);
   }
 }

@@ -346,6 +346,7 @@ export class Replicator {
   }
 
   #trim(): void {
+    this.#journal.rest();
     const isRare = this.#ticks % rareTicks === 0;
     for (const group of this.#needs.untrimmed) {
       if ((isRare || !group.isIdle) && !group.trim(trimTicks)) {

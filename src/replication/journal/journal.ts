@@ -20,8 +20,9 @@ import { encodeSegmentHead, segmentName } from "./journal-segment.ts";
 const segmentBytesMost = 16 * 1024 * 1024;
 /** More files are not kept: what groups need of the oldest is written again. */
 const segmentsMost = 8;
-/** Of a batch's memory that is kept for the next. */
+/** Of a batch's memory that is kept for the next; more until `rest`, since fresh pages cost more than what is copied into them. */
 const bufferBytesMost = 1024 * 1024;
+const busyBytesMost = 16 * 1024 * 1024;
 const ownerLength = 12;
 
 export interface JournalOptions {
@@ -176,6 +177,11 @@ export class Journal {
     }
   }
 
+  /** Now and then: memory that large batches took is given back. */
+  rest(): void {
+    this.#writer.trim(bufferBytesMost);
+  }
+
   /** Everything is durable, or never will be. */
   async close(): Promise<void> {
     await Promise.resolve();
@@ -251,7 +257,7 @@ export class Journal {
     this.#sync.wrote(path, number, start + batch.length, false);
     this.#end = start + batch.length;
     this.#nextBatch++;
-    this.#writer.trim(bufferBytesMost);
+    this.#writer.trim(busyBytesMost);
     if (isNew) {
       this.#drop();
     }
