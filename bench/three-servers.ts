@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Subprocess } from "bun";
+import { HeldPorts } from "../test/support/held-ports.ts";
 
 export const serverNames: readonly string[] = ["n1", "n2", "n3"];
 export const pauseMillis = 10;
@@ -12,13 +13,15 @@ const patienceMillis = 300_000;
 export class ThreeServers implements AsyncDisposable {
   readonly #command: readonly string[];
   readonly #folder: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
+  readonly #held: HeldPorts = new HeldPorts();
   readonly #ports: readonly Record<"client" | "route" | "monitor", number>[] = serverNames.map(
-    () => ({ client: freePort(), route: freePort(), monitor: freePort() }),
+    () => ({ client: this.#held.take(), route: this.#held.take(), monitor: this.#held.take() }),
   );
   readonly #servers: Subprocess[] = [];
 
   constructor(command: readonly string[]) {
     this.#command = command;
+    this.#held[Symbol.dispose]();
   }
 
   get urls(): string[] {
@@ -82,15 +85,4 @@ export async function until<T>(ask: () => Promise<T | null>): Promise<T> {
     await Bun.sleep(pauseMillis);
   }
   throw new Error("the cluster does not answer");
-}
-
-function freePort(): number {
-  const listener = Bun.listen({
-    hostname: "127.0.0.1",
-    port: 0,
-    socket: { data: () => undefined },
-  });
-  const { port } = listener;
-  listener.stop();
-  return port;
 }

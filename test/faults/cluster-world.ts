@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { type JsMsg, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { Dice } from "../fuzz/delivery-dice.ts";
+import { HeldPorts } from "../support/held-ports.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { RouteProxy, Ways } from "./route-proxy.ts";
@@ -43,9 +44,10 @@ export class ClusterWorld implements AsyncDisposable {
   readonly history: string[] = [];
   readonly #dice: Dice;
   readonly #folder: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
+  readonly #held: HeldPorts = new HeldPorts();
   readonly #ports: readonly Ports[] = names.map(() => ({
-    client: freePort(),
-    cluster: freePort(),
+    client: this.#held.take(),
+    cluster: this.#held.take(),
   }));
   readonly #servers: (ServerProcess | null)[] = names.map(() => null);
   readonly #published: Published[] = [];
@@ -79,6 +81,7 @@ export class ClusterWorld implements AsyncDisposable {
       const { cluster = 0 } = this.#ports[at] ?? {};
       this.#proxies.push(await RouteProxy.start(this.#ways, name, cluster));
     }
+    this.#held[Symbol.dispose]();
     await Promise.all(names.map((_, at) => this.#start(at)));
     const client = await this.#connect();
     client.subscribe(`$JS.EVENT.ADVISORY.STREAM.*.${stream}`, {
@@ -384,15 +387,4 @@ async function again<T>(work: () => Promise<T>): Promise<T> {
       await Bun.sleep(100);
     }
   }
-}
-
-function freePort(): number {
-  const listener = Bun.listen({
-    hostname: "127.0.0.1",
-    port: 0,
-    socket: { data: () => undefined },
-  });
-  const { port } = listener;
-  listener.stop(true);
-  return port;
 }
