@@ -2,10 +2,13 @@
 
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import { FairReading, quickChunkBytes } from "./fair-reading.ts";
+import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
 import { endingOnFault, throwAsLast } from "./faults.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
+
+/** Behind so many small chunks a socket counts as one that usually gives little. */
+const steadyChunks = 8;
 
 export type Accept = (socket: Socket) => SocketHandlers;
 
@@ -34,6 +37,8 @@ export class BunSocket implements Socket {
   #remotePort = 0;
   /** Null: it never gave much at once. */
   #reading: FairReading | null = null;
+  /** Since it gave much. */
+  #quickChunks = 0;
 
   constructor(socket: Bun.Socket<BunSocket>) {
     this.#socket = socket;
@@ -165,10 +170,12 @@ export class BunSocket implements Socket {
   /** What Bun read. */
   read(chunk: Uint8Array): void {
     if (chunk.length < quickChunkBytes && this.#reading?.isBehind !== true) {
+      this.#quickChunks = Math.min(this.#quickChunks + 1, steadyChunks);
       this.#handlers.data(chunk);
     } else {
+      this.#quickChunks = chunk.length < steadyChunkBytes ? this.#quickChunks : 0;
       this.#reading ??= new FairReading(this);
-      this.#reading.take(chunk);
+      this.#reading.take(chunk, this.#quickChunks === steadyChunks);
     }
   }
 

@@ -1,7 +1,7 @@
 // Bun reads from one socket up to twelve times before it asks the next, half a megabyte each time. Sockets that give so much
 // share a budget of each turn: when it is spent, nothing more is read from them, or handed over, before the next.
 
-import { type LoopTurns, readingTurns } from "./loop-turns.ts";
+import { type LoopTurns, readingTurns, steadyTurns } from "./loop-turns.ts";
 
 /**
  * A shorter chunk is handed over whole while the turn has time: only who sends without a pause fills more. Until that proves to
@@ -10,6 +10,8 @@ import { type LoopTurns, readingTurns } from "./loop-turns.ts";
 export const smallChunkBytes: number = 256 * 1024;
 /** So little is handed over at once, whatever else there is to do: it is quick, and not worth a look at the clock. */
 export const quickChunkBytes: number = 4 * 1024;
+/** What gathers at a socket that usually gives little, while a turn is long. */
+export const steadyChunkBytes: number = 128 * 1024;
 const firstPieceBytes = 16 * 1024;
 /** As much as Bun reads at once. */
 const pieceBytesMost = 512 * 1024;
@@ -27,7 +29,10 @@ export interface ReadSocket {
 }
 
 export class FairReading {
-  readonly #turns: LoopTurns;
+  /** Of these two, in which it takes its turn now. */
+  #turns: LoopTurns;
+  readonly #usualTurns: LoopTurns;
+  readonly #steadyTurns: LoopTurns;
   readonly #socket: ReadSocket;
   readonly #waiting: Uint8Array[] = [];
   /** Of the first that waits, when a part of it was handed over: nobody else has it. */
@@ -40,7 +45,13 @@ export class FairReading {
   #isQueued = false;
   #onEmpty: (() => void) | null = null;
 
-  constructor(socket: ReadSocket, turns: LoopTurns = readingTurns) {
+  constructor(
+    socket: ReadSocket,
+    turns: LoopTurns = readingTurns,
+    steady: LoopTurns = steadyTurns,
+  ) {
+    this.#usualTurns = turns;
+    this.#steadyTurns = steady;
     this.#socket = socket;
     this.#turns = turns;
     this.#step = (): boolean => this.#goOn();
@@ -51,7 +62,14 @@ export class FairReading {
     return this.#waiting.length > 0;
   }
 
-  take(chunk: Uint8Array): void {
+  /**
+   * `isSteady`: the socket usually gives little. Those have a budget of their own, since behind a thousand that pour in much
+   * they would wait for seconds.
+   */
+  take(chunk: Uint8Array, isSteady = false): void {
+    if (!this.#isQueued) {
+      this.#turns = isSteady ? this.#steadyTurns : this.#usualTurns;
+    }
     const { work } = this.#turns;
     if (chunk.length < this.#wholeBytes && !this.isBehind && !work.isSpent) {
       this.#wholeBytes = this.#digest(chunk, this.#wholeBytes, smallChunkBytes);

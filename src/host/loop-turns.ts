@@ -28,3 +28,5 @@ export const loopTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);
 export const timerTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);
 /** For what sockets give. */
 export const readingTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);
+/** For those of them that usually give little. */
+export const steadyTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);

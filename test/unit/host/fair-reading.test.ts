@@ -14,6 +14,10 @@ class Loop {
     this.#ends.push(run),
   );
 
+  readonly steady: LoopTurns = new LoopTurns({ monotonicMillis: () => this.now }, (run) =>
+    this.#ends.push(run),
+  );
+
   /** Sockets give what they have, unless they are paused; then the turn ends. */
   turn(peers: readonly Peer[]): void {
     const start = this.now;
@@ -42,7 +46,7 @@ class Peer {
     this.#loop = loop;
     this.#bytesAMilli = bytesAMilli;
     this.left = chunks;
-    this.reading = new FairReading(this, loop.turns);
+    this.reading = new FairReading(this, loop.turns, loop.steady);
   }
 
   beRead(): void {
@@ -89,6 +93,21 @@ describe("sockets that give very much", () => {
     expect(peers.every(({ inOrder }) => inOrder)).toBe(true);
     // Both halves of a turn have their budget, and each may end with one long piece.
     expect(loop.longestMillis).toBeLessThanOrEqual(2 * (turnBudgetMillis + 10));
+  });
+
+  test("do not keep those waiting that usually give little", () => {
+    const loop = new Loop();
+    loop.turn(Array.from({ length: 1000 }, () => peerOf(loop, 1, 10_000)));
+    const steady = Array.from({ length: 10 }, () => peerOf(loop, 0, 10_000));
+    for (const { reading } of steady) {
+      reading.take(new Uint8Array(10_000), true);
+    }
+    // More than their own budget has time for in one turn.
+    expect(steady.at(-1)?.taken).toBe(0);
+    for (let turn = 0; turn < 10; turn++) {
+      loop.turn([]);
+    }
+    expect(steady.every(({ taken, isPaused }) => taken === 10_000 && !isPaused)).toBe(true);
   });
 
   test("are read whole where it is quick, and in small pieces where each byte is much work", () => {
