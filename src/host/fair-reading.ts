@@ -77,6 +77,8 @@ export class FairReading {
     }
     this.#waiting.push(chunk);
     if (this.#isQueued) {
+      // It may have been resumed while it stood in line with nothing.
+      this.#socket.pauseReading();
       return;
     }
     if (!this.#isPaused && !work.isSpent) {

@@ -235,6 +235,25 @@ describe("sockets that give very much", () => {
     expect(peer.taken).toBe(chunkBytes);
   });
 
+  test("are read no faster than it is handed over, also when resumed while they stand in line", () => {
+    const loop = new Loop();
+    const peer = peerOf(loop, 500, 1_000_000);
+    let mostAhead = 0;
+    for (let turn = 0; peer.taken < 500 * chunkBytes; turn++) {
+      expect(turn).toBeLessThan(5000);
+      peer.beRead();
+      // As a publisher that was held, and goes on.
+      peer.reading.pause();
+      if (peer.reading.resume()) {
+        peer.resumeReading();
+      }
+      loop.turn([peer]);
+      mostAhead = Math.max(mostAhead, (500 - peer.left) * chunkBytes - peer.taken);
+    }
+    expect(peer.inOrder).toBe(true);
+    expect(mostAhead).toBeLessThanOrEqual(chunkBytes);
+  });
+
   test("are heard to their end before the end itself, unless nobody wants the rest", () => {
     for (const isDropped of [false, true]) {
       const loop = new Loop();
