@@ -299,7 +299,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       return told !== verdict.stop && !this.#isClosed;
     }
     if (what === outcome.flush) {
-      this.#deps.flushList.flushNow();
+      this.#deps.flushList.flushFilled();
       return !this.#isClosed;
     }
     return what !== outcome.stalled || !this.#waitsFor(this.#deps.fabric.stalledBy);
@@ -367,8 +367,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       }
       const length = flushList.shareOf(this, waiting);
       if (length === 0) {
-        // Publishers wait for it as for one whose socket is full.
-        slowConsumers.onShortWrite(this);
+        slowConsumers.onPutOff(this);
         return;
       }
       const taken = this.#writeBlock(length);

@@ -98,6 +98,17 @@ export class FlushList {
     this.flushNow();
   }
 
+  /**
+   * Outboxes filled up amid a read, and leave while their bytes are in the processor's cache. While nobody is behind, each such
+   * flush may write as much as a turn: how many there are, the time that publishers get in a turn decides.
+   */
+  flushFilled(): void {
+    if (!this.isBehind) {
+      this.#left = writtenAtOnceMost;
+    }
+    this.flushNow();
+  }
+
   /** How many of the next `length` bytes may be written now; 0: the target is flushed in the next turn. */
   shareOf(target: FlushTarget, length: number): number {
     if (this.#left <= 0 && this.#fabric.pendingBytes(target.slot) > quickBytes) {

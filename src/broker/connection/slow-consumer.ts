@@ -38,6 +38,8 @@ export interface Blockage {
   progressAt: number;
   /** How long no progress is forgiven. */
   graceMillis: number;
+  /** Its socket did not take what it was last offered. If it did, it is the server that is late, and nothing is held against it. */
+  isFull: boolean;
   isStuck: boolean;
   /** It is stuck, or pauses: nobody is told that it is full, and it is offered nothing but by the probe. */
   isLeftAlone: boolean;
@@ -117,13 +119,19 @@ export class SlowConsumers {
 
   /** The socket took fewer bytes than it was offered. */
   onShortWrite(receiver: Receiver): void {
+    this.onPutOff(receiver).isFull = true;
+  }
+
+  /** What waits is not offered in this turn, since others have had it: publishers wait as if the socket were full. */
+  onPutOff(receiver: Receiver): Blockage {
     if (receiver.blockage !== null) {
-      return;
+      return receiver.blockage;
     }
     const now = this.#clock.monotonicMillis();
     receiver.blockage = {
       progressAt: now,
       graceMillis: stuckGraceMillis,
+      isFull: false,
       isStuck: false,
       isLeftAlone: false,
       steadySince: now,
@@ -134,6 +142,7 @@ export class SlowConsumers {
     };
     this.#blocked.add(receiver);
     this.#probe ??= this.#timers.every(probeMillis, () => this.#probeAll());
+    return receiver.blockage;
   }
 
   /** A blocked receiver's socket took some bytes. */
@@ -144,6 +153,7 @@ export class SlowConsumers {
       blockage.steadySince = now;
     }
     blockage.progressAt = now;
+    blockage.isFull = false;
     // One long gap is soon forgotten; who is always slow keeps its grace.
     const earned = Math.min(stuckGraceMaxMillis, Math.max(2 * gap, blockage.graceMillis / 2));
     blockage.graceMillis = Math.max(stuckGraceMillis, earned);
@@ -256,6 +266,7 @@ export class SlowConsumers {
 
   #isPausing(receiver: Receiver, blockage: Blockage): boolean {
     return (
+      blockage.isFull &&
       this.#clock.monotonicMillis() - blockage.progressAt >= pauseMillis &&
       this.#fabric.pendingBytes(receiver.slot) * this.#blocked.size < this.#pauseBytes
     );
@@ -311,7 +322,7 @@ export class SlowConsumers {
       return;
     }
     const grace = Math.min(stuckGraceMaxMillis, blockage.graceMillis * slowingCount);
-    if (!blockage.isStuck && idle >= grace) {
+    if (blockage.isFull && !blockage.isStuck && idle >= grace) {
       this.#declareStuck(receiver, blockage);
     } else if (blockage.waiters !== null && this.#isPausing(receiver, blockage)) {
       this.#release(blockage);

@@ -110,6 +110,20 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(most).toBeLessThan(2 * writtenAtOnceMost);
   });
 
+  test("whose receivers take everything is not held for what was written earlier in the turn", () => {
+    const rig = openRig(makeFabric);
+    const receivers = Array.from({ length: 4 }, () => connected(rig));
+    for (const receiver of receivers) {
+      receiver.say("SUB a 1\r\n");
+    }
+    const publisher = connected(rig);
+    const chunk = `PUB a 1000\r\n${"x".repeat(1000)}\r\n`.repeat(400);
+    for (let sent = 0; sent < writtenAtOnceMost; sent += chunk.length) {
+      publisher.sayOnly(chunk);
+      expect(publisher.socket.isPaused).toBeFalse();
+    }
+  });
+
   test("takes an op in pieces of any size", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);

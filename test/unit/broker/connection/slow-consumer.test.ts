@@ -2,10 +2,12 @@ import { describe, expect, test } from "bun:test";
 import {
   pauseBytesMax,
   pauseMillis,
+  type Receiver,
   recoveryMillis,
   stuckGraceMillis,
 } from "../../../../src/broker/connection/slow-consumer.ts";
 import type { Options } from "../../../../src/config/options.ts";
+import type { SlotIndex } from "../../../../src/wasm/fabric.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
 
 /** Long enough to be called stuck, whatever the probe's rhythm. */
@@ -81,6 +83,25 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     // It is stuck, so publishing more does not wait for it.
     expect(publishUntilHeld(scene, 50)).toBe(50);
     expect(scene.healthy.socket.take().length).toBeGreaterThan(50 * body.length);
+  });
+
+  test("is nobody who was offered nothing, since others had the turn", () => {
+    const { rig } = openScene(makeFabric);
+    const { slowConsumers } = rig.broker;
+    const receiver: Receiver = {
+      slot: 1 as SlotIndex,
+      blockage: null,
+      writeLimits: null,
+      flush: () => slowConsumers.onPutOff(receiver),
+      missedDeadline: () => undefined,
+      reportMissedDeadline: () => undefined,
+    };
+    const blockage = slowConsumers.onPutOff(receiver);
+    rig.time.advance(untilStuck);
+    expect(blockage.isStuck).toBeFalse();
+    slowConsumers.onShortWrite(receiver);
+    rig.time.advance(untilStuck);
+    expect(blockage.isStuck).toBeTrue();
   });
 
   test("that is one of several is given up later", () => {
