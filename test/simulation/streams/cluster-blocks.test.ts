@@ -45,10 +45,11 @@ test("pages say for whom a member voted, and who only listens", async () => {
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S", num_replicas: 3 }, success);
     const admin = cluster.administrator(0);
-    const page = await cluster.ask(admin, "$SYS.REQ.SERVER.PING.RAFTZ", "", ({ body }) => body);
-    const groups = Object.values<Record<string, object>>(JSON.parse(page).data).flatMap((all) =>
-      Object.values(all),
-    );
+    const groupsOf = (account: string): Promise<object[]> =>
+      cluster.ask(admin, "$SYS.REQ.SERVER.PING.RAFTZ", { account }, ({ body }) =>
+        Object.values<object>(JSON.parse(body).data[account]),
+      );
+    const groups = [...(await groupsOf("$SYS")), ...(await groupsOf("$G"))];
     expect(groups).toHaveLength(2);
     for (const group of groups) {
       expect(group).toHaveProperty("voted_for");
