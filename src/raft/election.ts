@@ -103,6 +103,14 @@ export class Election {
     });
   }
 
+  /**
+   * Who asks counts this member as a voter, which by its own log it is not, and has less. Nobody may be electable without its vote:
+   * so it leads itself until the others have its entries, and then hands over, as a leader that was removed does.
+   */
+  mustStandIn(message: AskPreVote): boolean {
+    return this.#store.isWhole && !this.#store.isNeeded(this.#self) && this.#isAheadOf(message);
+  }
+
   /** One vote a term, for ever. True: it was given now. */
   judgeVote(from: MemberId, message: AskVote, hasLeader: boolean): boolean {
     const { term, vote } = this.#store.state;
@@ -116,11 +124,13 @@ export class Election {
   }
 
   /** The candidate has all that this member ever confirmed, and this member still knows what that was. */
-  #mayElect({ lastIndex, lastTerm }: AskPreVote | AskVote): boolean {
-    const { log, isWhole } = this.#store;
-    const isUpToDate =
-      lastTerm > log.lastTerm || (lastTerm === log.lastTerm && lastIndex >= log.lastIndex);
-    return isUpToDate && isWhole;
+  #mayElect(message: AskPreVote | AskVote): boolean {
+    return !this.#isAheadOf(message) && this.#store.isWhole;
+  }
+
+  #isAheadOf({ lastIndex, lastTerm }: AskPreVote | AskVote): boolean {
+    const { log } = this.#store;
+    return lastTerm < log.lastTerm || (lastTerm === log.lastTerm && lastIndex < log.lastIndex);
   }
 
   get #logEnd(): { readonly lastIndex: number; readonly lastTerm: number } {

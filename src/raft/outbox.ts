@@ -4,7 +4,14 @@ import type { Duty } from "./duty.ts";
 import type { Marker } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
 import type { MemberId } from "./members.ts";
-import type { Message } from "./message.ts";
+import type { Appended, Message, Place } from "./message.ts";
+
+interface Answer {
+  readonly isAccepted: boolean;
+  readonly index: number;
+  readonly hint?: Place;
+  readonly round?: number;
+}
 
 export class Outbox {
   readonly #store: MemberStore;
@@ -22,6 +29,22 @@ export class Outbox {
   /** Whatever it says, it may rely on all that was changed until now. */
   sendStored(to: MemberId, message: Message): void {
     this.#duties.push({ kind: "send", to, message, after: this.#store.wantedChange });
+  }
+
+  /** To a leader, about what it sent. */
+  answer(to: MemberId, answer: Answer): void {
+    const { isAccepted, index, round = 0, hint } = answer;
+    const message: Appended = {
+      kind: "appended",
+      term: this.#store.state.term,
+      isAccepted,
+      index,
+      hintIndex: hint?.index ?? 0,
+      hintTerm: hint?.term ?? 0,
+      committed: this.#store.committed,
+      round,
+    };
+    this.sendStored(to, message);
   }
 
   wantCopy(from: MemberId, marker: Marker): void {

@@ -11,7 +11,7 @@ import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leaders
 import type { RaftLog } from "./log.ts";
 import { MemberStore, type SavedMember } from "./member-store.ts";
 import { allOf, isQuorum, type MemberId, nobody } from "./members.ts";
-import type { Append, Appended, Fetch, Fetched, Message, Place, TakeCopy } from "./message.ts";
+import type { Append, Fetch, Fetched, Message, TakeCopy } from "./message.ts";
 import { Outbox } from "./outbox.ts";
 import { answerFetch, Repair } from "./repair.ts";
 
@@ -178,8 +178,11 @@ export class RaftNode {
     this.#store.mark(marker);
     this.#store.committed = Math.max(this.committed, marker.index);
     this.#applied = marker.index;
-    if (this.#leader !== nobody && this.#leadership === null) {
-      this.#answer(this.#leader, { isAccepted: true, index: marker.index });
+    if (this.#leadership !== null) {
+      // It was asked for before the election. The leadership waits for entries that will not be applied here now.
+      this.#follow(nobody);
+    } else if (this.#leader !== nobody) {
+      this.#outbox.answer(this.#leader, { isAccepted: true, index: marker.index });
     }
   }
 
@@ -325,7 +328,7 @@ export class RaftNode {
     }
     // Who sends it has to learn that its term is over.
     if (message.term < term && (message.kind === "append" || message.kind === "takeCopy")) {
-      this.#answer(from, { isAccepted: false, index: 0 });
+      this.#outbox.answer(from, { isAccepted: false, index: 0 });
     } else if (message.term < term && message.kind === "askVote") {
       this.#outbox.sendStored(from, { kind: "vote", term, isGranted: false });
     }
@@ -343,6 +346,9 @@ export class RaftNode {
         // Who asks does not know its leader.
         this.#leadership?.probe(from);
         this.#election.judgePreVote(from, message, hasLeader);
+        if (!hasLeader && !this.lacksState && this.#election.mustStandIn(message)) {
+          this.#election.ask();
+        }
         break;
       case "askVote":
         if (this.#election.judgeVote(from, message, hasLeader)) {
@@ -418,30 +424,15 @@ export class RaftNode {
       this.halt(`the leader ${from} of term ${this.term} has other entries than were committed`);
       return;
     }
-    this.#answer(from, { ...acceptance, round: message.round });
+    this.#outbox.answer(from, { ...acceptance, round: message.round });
   }
 
   #wantCopy(from: MemberId, marker: Marker): void {
     if (marker.index > this.#applied) {
       this.#outbox.wantCopy(from, marker);
     } else {
-      this.#answer(from, { isAccepted: true, index: this.committed });
+      this.#outbox.answer(from, { isAccepted: true, index: this.committed });
     }
-  }
-
-  #answer(to: MemberId, answer: Answer): void {
-    const { isAccepted, index, round = 0, hint } = answer;
-    const message: Appended = {
-      kind: "appended",
-      term: this.term,
-      isAccepted,
-      index,
-      hintIndex: hint?.index ?? 0,
-      hintTerm: hint?.term ?? 0,
-      committed: this.committed,
-      round,
-    };
-    this.#outbox.sendStored(to, message);
   }
 
   /** What is damaged, or a whole state, from one after the other. */
@@ -490,11 +481,4 @@ export class RaftNode {
       duties.push({ kind: "read", tickets });
     }
   }
-}
-
-interface Answer {
-  readonly isAccepted: boolean;
-  readonly index: number;
-  readonly hint?: Place;
-  readonly round?: number;
 }

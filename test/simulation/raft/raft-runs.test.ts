@@ -17,3 +17,11 @@ test("a group keeps its promises whatever fails, and goes on when it can", () =>
     }
   }
 }, 600_000);
+
+test.each([
+  ["a leader takes a copy that it asked for before its election", 5_029_281],
+  ["only a learner has the entry of a leader that lost it, and a voter needs its vote", 5_037_612],
+  ["the same, behind further elections", 5_144_419],
+])("a group goes on when %s", (_what, seed) => {
+  new RaftRun(seed).play();
+});
