@@ -56,14 +56,21 @@ async function startPair({ hubCommand, leafCommand }: PairOptions): Promise<
   return { open, [Symbol.asyncDispose]: () => resources.disposeAsync() };
 }
 
+/** The first that is told, unless that names the account `passed`. */
 async function heardBy(
   service: NatsConnection,
   asker: NatsConnection,
   subject: string,
+  passed = "",
 ): Promise<unknown> {
-  const heard = Promise.withResolvers<string>();
+  const heard = Promise.withResolvers<unknown>();
   service.subscribe(subject, {
-    callback: (_error, message) => heard.resolve(message.headers?.get(header) ?? "{}"),
+    callback: (_error, message) => {
+      const told = JSON.parse(message.headers?.get(header) ?? "{}");
+      if (told.acc !== passed) {
+        heard.resolve(told);
+      }
+    },
   });
   await service.flush();
   const forged = headers();
@@ -72,7 +79,7 @@ async function heardBy(
     asker.publish(subject, "", { reply: "nowhere", headers: forged });
   }, 50);
   try {
-    return JSON.parse(await heard.promise);
+    return await heard.promise;
   } finally {
     clearInterval(asking);
   }
@@ -81,9 +88,9 @@ async function heardBy(
 describe.each(hasReference ? mixes : mixes.slice(0, 1))(`%s${skipNote}`, (_name, mix) => {
   test("a service is told the account as it is called there, and never what the other side claims", async () => {
     await using pair = await startPair(mix);
-    const near = await heardBy(await pair.open("hub", "a"), await pair.open("leaf", "b"), "near");
-    // It comes by the links of both accounts, and each speaks for its own.
-    expect(near).toMatchObject({ acc: expect.stringMatching(/^H[AB]$/) });
+    const [service, asker] = [await pair.open("hub", "a"), await pair.open("leaf", "b")];
+    // It comes by the links of both accounts, and each speaks for its own: that of B must be among them.
+    expect(await heardBy(service, asker, "near", "HA")).toMatchObject({ acc: "HB" });
     const far = await heardBy(await pair.open("hub", "c"), await pair.open("leaf", "a"), "far");
     expect(far).toMatchObject({ acc: "HA", user: "a", server: "leaf", kind: "Leafnode" });
     const below = await heardBy(await pair.open("leaf", "c"), await pair.open("hub", "a"), "far");
