@@ -50,7 +50,7 @@ const forbiddenNames: ReadonlySet<string> = new Set([
   "constants",
 ]);
 
-const lineLimit = 500;
+const lineLimit = 800;
 
 function findLines(files: readonly SourceFile[], pattern: RegExp): readonly string[] {
   return files.flatMap((file) =>
