@@ -4,6 +4,7 @@ import { DiskError, ServerError } from "../base/server-error.ts";
 import { withoutLogin } from "../config/link-url.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options.ts";
+import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Host } from "../ports/host.ts";
 import type { Finding } from "../server/doctor/finding.ts";
 import { examineServer } from "../server/doctor/server-examination.ts";
@@ -98,6 +99,10 @@ function examine(
   const path = host.disk.absolute(target);
   const inner = `${path}/${folderOfStreams}`;
   const folder = host.disk.isDirectory(inner) ? inner : path;
+  const problem = natsServerStoreProblem(host.disk, folder);
+  if (problem !== null) {
+    throw new DiskError("EINVAL", problem);
+  }
   if (!host.disk.exists(`${folder}/${lockName}`)) {
     throw new DiskError("ENOENT", "there is no store of this server");
   }

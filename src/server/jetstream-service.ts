@@ -21,6 +21,7 @@ import type { ClusterParts } from "../jetstream/cluster-parts.ts";
 import { Engine } from "../jetstream/engine.ts";
 import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
 import { NullAccountClient } from "../jetstream/null-account-client.ts";
+import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import { noAccountLimits } from "../jetstream/tenancy.ts";
 import type { Tenant } from "../jetstream/tenant.ts";
@@ -336,6 +337,10 @@ export class JetStreamService {
     this.#storeFolder = all.jetStream.isInMemory ? "" : folder.path;
     if (folder.isTemporary && !all.jetStream.isInMemory) {
       log.warn("Temporary storage directory used, data could be lost on system reboot");
+    }
+    const problem = this.#storeFolder === "" ? null : natsServerStoreProblem(disk, folder.path);
+    if (problem !== null) {
+      throw new JetStreamError("storage", problem);
     }
     if (this.#storeFolder !== "" && !disk.exists(folder.path)) {
       makeFolder(host, folder.path);
