@@ -4,7 +4,7 @@
 //   LS+ cluster [account] subject [queue [weight]]    LS- cluster [account] subject [queue]    routes, of leaf nodes
 //   LS+ subject [queue [weight]]                      LS- subject [queue]                      leaf nodes, hubs
 //
-// TypeScript decides where permissions limit what may be asked for, and keeps what is said of accounts not known yet.
+// A line is passed to TypeScript if permissions deny the subject, the link is at its subscription limit, or the account is unknown.
 
 import { FLAG_DECIDES_SUBSCRIPTIONS, LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
 import { isDeniedToSlot } from "../delivery/deliver";
@@ -144,7 +144,8 @@ export function parseInterest(slot: Slot, start: usize, stop: usize): i32 {
     return OUTCOME_NEXT;
   }
   const decides = (slot.flags & FLAG_DECIDES_SUBSCRIPTIONS) != 0;
-  if (decides || isDeniedToSlot(slot, startOf(subject), lengthOf(subject))) {
+  const isAtLimit = slot.maxSubscriptions != 0 && slot.subscriptions >= slot.maxSubscriptions;
+  if (decides || isAtLimit || isDeniedToSlot(slot, startOf(subject), lengthOf(subject))) {
     return OUTCOME_DONE;
   }
   return takeWords(slot, account, subject, count, hasCluster)

@@ -186,7 +186,12 @@ export class PlainIngress {
     const { isWanted, subject, queue, cluster, weight } = told;
     const account = namesAccount ? this.#state.accountNamed(told.account) : slot.options.account;
     const isDenied = this.#state.permissionsOf(slot)?.deniesDelivery(subject) ?? false;
-    if (account === undefined || (isWanted && (slot.options.decidesSubscriptions || isDenied))) {
+    const { decidesSubscriptions, maxSubscriptions } = slot.options;
+    const isAtLimit =
+      maxSubscriptions > 0 &&
+      this.#state.interest.ofSlot(slot.index).filter(({ primary }) => primary === null).length >=
+        maxSubscriptions;
+    if (account === undefined || (isWanted && (decidesSubscriptions || isAtLimit || isDenied))) {
       return false;
     }
     const interest = { link: slot.index, account, subject, queue, cluster };

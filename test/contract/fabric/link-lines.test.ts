@@ -115,6 +115,13 @@ describeFabrics("lines of links", ({ create }) => {
     expect(from.send("LS+ b\r\nLS- yes\r\n")).toEqual(["linkLine body=LS+ b"]);
   });
 
+  test("interest beyond the subscription limit of a link is handed up", () => {
+    const from = link(leaf);
+    from.set({ maxSubscriptions: 2 });
+    expect(from.send("LS+ b\r\nLS+ c\r\nLS+ d\r\n")).toEqual(["linkLine body=LS+ d"]);
+    expect(from.send("LS- b\r\nLS+ d\r\n")).toEqual([]);
+  });
+
   test("nothing is sent but what may go there", () => {
     const to = link(leaf);
     const permissions = here.permissions({ subscribeAllow: ["a.*"], subscribeDeny: ["a.no"] });
