@@ -41,7 +41,7 @@ function formatOf(timeZone: string): Intl.DateTimeFormat | null {
       minute: "2-digit",
       second: "2-digit",
       hourCycle: "h23",
-      ...(timeZone === "" ? {} : { timeZone }),
+      ...(timeZone === "" || timeZone === "Local" ? {} : { timeZone }),
     });
     formats.set(timeZone, format);
     return format;

@@ -90,7 +90,11 @@ function isConnectionType(name: string): name is ConnectionType {
   return knownTypes.has(name);
 }
 
+/** A malformed entry, which only the template of a scoped signing key can still contain, allows no address. */
 function isFromAllowed(sources: readonly string[], host: string): boolean {
-  const ranges = sources.map(parseAddressRange);
-  return ranges.length === 0 || ranges.some((range) => range !== null && isInRange(host, range));
+  const ranges = sources.map(parseAddressRange).filter((range) => range !== null);
+  return (
+    ranges.length === sources.length &&
+    (ranges.length === 0 || ranges.some((range) => isInRange(host, range)))
+  );
 }

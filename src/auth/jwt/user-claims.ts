@@ -1,5 +1,6 @@
 // The claims of a user: who it is, who says so, and what it may do if that is not said by the key that signed it.
 
+import { parseAddressRange } from "../../base/address-range.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { isPublicNkey } from "../nkey.ts";
 import { ClaimFindings, nameSet } from "./claim-reader.ts";
@@ -31,6 +32,10 @@ export function readUserClaims(token: Token): Result<UserClaims, string> {
   const grants = readGrants(nats, token.version === 1 ? noLimit : 0, findings);
   findings.checkSubjects([...grants.publish.allow, ...grants.publish.deny]);
   findings.checkSubjects([...grants.subscribe.allow, ...grants.subscribe.deny], true);
+  const malformed = grants.sources.find((source) => parseAddressRange(source) === null);
+  if (malformed !== undefined) {
+    findings.fault(`src entry ${JSON.stringify(malformed.slice(0, 64))} is not a CIDR range`);
+  }
   if (!isPublicNkey(subject, "user")) {
     findings.fault("subject is not a user public key");
   }

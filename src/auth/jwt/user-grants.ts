@@ -29,7 +29,7 @@ export interface UserGrants {
   readonly sources: readonly string[];
   /** Empty is always. */
   readonly times: readonly TimeRange[];
-  /** A name of the IANA list; "" is where the server runs. */
+  /** An IANA time zone. "" and "Local" are the server's own. */
   readonly timeZone: string;
   /** Whoever has the token is the user, without a signature. */
   readonly isBearer: boolean;
@@ -66,10 +66,10 @@ export function readGrants(
     maxSubscriptions: fields.integer("subs", otherwise),
     maxPayload: fields.integer("payload", otherwise),
     maxData: fields.integer("data", otherwise),
-    // Once it was a text with commas.
+    // Older tools write one string with commas, in which empty parts are ignored.
     sources:
       typeof sources === "string"
-        ? sources.split(",").map((source) => source.trim())
+        ? sources.split(",").flatMap((source) => source.trim() || [])
         : fields.strings("src"),
     times: findings.objects(fields, "times").map((range) => readTimes(range, findings)),
     timeZone,

@@ -54,3 +54,13 @@ test.each([
 test("without times for ever", () => {
   expect(allowedFor([], "", 0)).toBe(Number.POSITIVE_INFINITY);
 });
+
+test('the time zone "Local" is that of the server', () => {
+  const now = at("2026-01-05T12:00:00Z");
+  const halves = [
+    { start: 0, end: 12 * hour },
+    { start: 12 * hour, end: 0 },
+  ];
+  expect(allowedFor(halves, "Local", now)).toBeGreaterThan(0);
+  expect(allowedFor(halves, "Local", now)).toBe(allowedFor(halves, "", now));
+});
