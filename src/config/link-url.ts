@@ -37,9 +37,16 @@ export function hostAndPort({ host, port }: Pick<LinkUrl, "host" | "port">): str
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
 
-/** For texts that others read: without name and password. */
+/**
+ * Removes the user and password from every URL in a text that will be shown. A password may contain any character if the URL is
+ * malformed, so everything between the scheme and the last "@" of each URL is removed.
+ */
 export function withoutLogin(text: string): string {
-  return text.replace(/^([a-z][a-z0-9+.-]*:\/\/)?[^/?#]*@/i, "$1");
+  const [first = "", ...urls] = text.split("://");
+  const afterLogin = (part: string): string => part.slice(part.lastIndexOf("@") + 1);
+  // Without a scheme, only "user:password@" is a login: "ann@example.com" is a user name.
+  const hasLogin = first.slice(0, Math.max(0, first.lastIndexOf("@"))).includes(":");
+  return [hasLogin ? afterLogin(first) : first, ...urls.map(afterLogin)].join("://");
 }
 
 function decoded(text: string): string | null {

@@ -1,5 +1,6 @@
 // The one text for a value that its key does not take: which key, what it takes, what it got.
 
+import { withoutLogin } from "./link-url.ts";
 import { parseInteger } from "./quantity.ts";
 import { quote } from "./quote.ts";
 import type { ConfigContent, ConfigNode } from "./tree.ts";
@@ -46,7 +47,7 @@ function valueIn(content: ConfigContent): string {
     case "map":
       return kinds[content.kind];
     case "string":
-      return textOf(content.text);
+      return textOf(withoutLogin(content.text));
     default:
       return content.written ?? kinds[content.kind];
   }

@@ -15,7 +15,8 @@ import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
-import { goQuote, goQuoteBytes } from "../protocol/go-quote.ts";
+import { goQuote } from "../protocol/go-quote.ts";
+import { redactedInput } from "../protocol/redaction.ts";
 import { type ClosingViolation, violation } from "../protocol/violation.ts";
 import { opKind, type PendingOp, parseError, type SlotOptions } from "../wasm/fabric.ts";
 import type { LinkMessage } from "../wasm/links.ts";
@@ -236,7 +237,7 @@ export abstract class LinkSession implements Link {
         return;
       default:
         if (!this.onLine(byteTextAt(line, 0, line.length))) {
-          this.log("error", `parser ERROR, proto='${goQuoteBytes(line.subarray(0, 64))}...'`);
+          this.log("error", `parser ERROR, proto='${redactedInput(line)}...'`);
           this.end(violation.unknownOperation);
         }
     }
@@ -259,7 +260,7 @@ export abstract class LinkSession implements Link {
       this.end(maxControlLine);
     } else {
       const offence = op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength);
-      this.log("error", `parser ERROR, proto='${goQuoteBytes(offence)}...'`);
+      this.log("error", `parser ERROR, proto='${redactedInput(offence)}...'`);
       this.end(violation.unknownOperation);
     }
   }

@@ -44,7 +44,8 @@ export function readRecord<R extends object>(
 ): Result<R, string> {
   const parsed = parseJsonObject(decoder.decode(bytes));
   if (!parsed.ok) {
-    return parsed;
+    // The JSON parser's own message quotes the input, which may contain a password.
+    return refused("not a valid JSON object");
   }
   const fields = new Fields(parsed.value);
   const record: Record<string, unknown> = {};

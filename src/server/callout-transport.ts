@@ -1,8 +1,8 @@
 // Carries questions who a client is to the service that answers them: requests in the account where it listens.
 
 import type { CalloutTransport } from "../auth/callout/callout-service.ts";
-import { calloutAnswerPrefix, calloutSubject } from "../auth/callout/callout-subject.ts";
 import { authTimeoutMillis } from "../config/auth-timeout.ts";
+import { calloutReplyPrefix, calloutSubject } from "../subjects/reserved.ts";
 import type { Server } from "./server.ts";
 import { serverVersion } from "./version.ts";
 
@@ -32,7 +32,7 @@ export function calloutTransport({
       return new Promise((resolve) => {
         const onReply = (reply: { readonly body: Uint8Array } | null): void =>
           resolve(reply?.body.slice() ?? null);
-        client.request(calloutSubject, body, timeoutMillis, onReply, headers, calloutAnswerPrefix);
+        client.request(calloutSubject, body, timeoutMillis, onReply, headers, calloutReplyPrefix);
       });
     },
   };

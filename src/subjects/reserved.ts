@@ -10,6 +10,16 @@ export const oldGatewayReplyPrefix = "$GR.";
 export const raftPrefix = "$NRG.";
 export const systemPrefix = "$SYS.";
 export const inboxPrefix = "_INBOX.";
+/** Auth callout requests, which contain the credentials of clients. */
+export const calloutSubject = "$SYS.REQ.USER.AUTH";
+/** Replies to them. It is under `_INBOX` so that a service whose permissions allow `_INBOX.>` can reply. */
+export const calloutReplyPrefix = "_INBOX.$AUTH.";
+/** All auth callout traffic. The last pattern is where a nats-server in the same cluster receives its replies. */
+export const calloutSubjects: readonly string[] = [
+  calloutSubject,
+  `${calloutReplyPrefix}>`,
+  "$SYS._INBOX.>",
+];
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
 

@@ -1,15 +1,8 @@
-// Where services are asked who clients are. Nobody but the server may ask there, and nobody but they may listen
-// or answer.
+// Keeps auth callout traffic private: only the server may send requests, and only the service may receive them and reply.
 
 import type { PermissionOptions, SubjectLists } from "../../config/options.ts";
+import { calloutSubject, calloutSubjects } from "../../subjects/reserved.ts";
 import type { Identity } from "../identity.ts";
-
-export const calloutSubject = "$SYS.REQ.USER.AUTH";
-/** Answers come below it. It is below `_INBOX`, where services may publish that are allowed to answer by a list. */
-export const calloutAnswerPrefix = "_INBOX.$AUTH.";
-
-/** The last is where the reference awaits answers, whose servers may be in the same cluster. */
-const ofServices: readonly string[] = [calloutSubject, `${calloutAnswerPrefix}>`, "$SYS._INBOX.>"];
 
 const everything: PermissionOptions = {
   publish: { allow: null, deny: [] },
@@ -17,11 +10,13 @@ const everything: PermissionOptions = {
   responses: null,
 };
 
-/** Of somebody in the account of the service, which alone has to do with questions and answers: there are passwords and JWTs in them. */
+/** Adds the denials that apply to every user in the account of a callout service. */
 export function withoutAsking(identity: Identity, isService: boolean): Identity {
   const permissions = identity.permissions ?? everything;
-  const publish = denying(permissions.publish, isService ? [calloutSubject] : ofServices);
-  const subscribe = isService ? permissions.subscribe : denying(permissions.subscribe, ofServices);
+  const publish = denying(permissions.publish, isService ? [calloutSubject] : calloutSubjects);
+  const subscribe = isService
+    ? permissions.subscribe
+    : denying(permissions.subscribe, calloutSubjects);
   return publish === permissions.publish && subscribe === permissions.subscribe
     ? identity
     : { ...identity, permissions: { ...permissions, publish, subscribe } };

@@ -1,5 +1,6 @@
 // Tokens of accounts from an account server: one GET for each, the account's public key behind the address.
 
+import { withoutLogin } from "../../config/link-url.ts";
 import type { HttpClient } from "../../ports/http-client.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
 import type { AccountTokens } from "./account-tokens.ts";
@@ -35,7 +36,7 @@ export class UrlTokens implements AccountTokens {
 
   /** Without a user or password. */
   get #shown(): string {
-    return this.#url.replace(/\/\/[^/@]*@/, "//[REDACTED]@");
+    return withoutLogin(this.#url);
   }
 }
 

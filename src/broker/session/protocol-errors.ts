@@ -2,6 +2,7 @@
 
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { goQuoteBytes } from "../../protocol/go-quote.ts";
+import { redactedInput } from "../../protocol/redaction.ts";
 import { violation } from "../../protocol/violation.ts";
 import { type PendingOp, parseError } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
@@ -13,7 +14,7 @@ export function endByError(
   op: PendingOp,
   maxPayload: number,
 ): void {
-  const offence = offenceOf(op);
+  const offence = redactedInput(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
   const report = (text: string): void => deps.log.error(`${connection.label} - ${text}`);
   switch (op.error) {
     case parseError.unknownOperation:

@@ -4,6 +4,7 @@
 import type { Log } from "../../ports/log.ts";
 import { goQuoteBytes } from "../../protocol/go-quote.ts";
 import { redactedConnect } from "../../protocol/redaction.ts";
+import { calloutSubject } from "../../subjects/reserved.ts";
 
 export interface TraceLimits {
   /** Only the header blocks of messages are shown. */
@@ -25,6 +26,8 @@ const lineMax = 1024 * 1024;
 interface Announced {
   readonly headerLength: number;
   readonly length: number;
+  /** An auth callout request, which contains a password. */
+  readonly isSecret: boolean;
 }
 
 const noPayload = 0;
@@ -134,7 +137,11 @@ class OpStream {
       if (bytes.length < whole) {
         return 0;
       }
-      this.#tracePayload(bytes.subarray(0, this.#awaited.length), this.#awaited.headerLength);
+      if (this.#awaited.isSecret) {
+        this.#write("MSG_PAYLOAD: [REDACTED]");
+      } else {
+        this.#tracePayload(bytes.subarray(0, this.#awaited.length), this.#awaited.headerLength);
+      }
       this.#awaited = null;
       return whole;
     }
@@ -177,7 +184,7 @@ function announced(argument: string, hasHeaders: boolean): Announced | null {
   const length = Number(fields.at(-1));
   const headerLength = hasHeaders ? Number(fields.at(-2)) : noPayload;
   return Number.isInteger(length) && Number.isInteger(headerLength) && length >= 0
-    ? { length, headerLength }
+    ? { length, headerLength, isSecret: fields[0] === calloutSubject }
     : null;
 }
 

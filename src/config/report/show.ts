@@ -29,7 +29,7 @@ interface Row {
 }
 
 const secretKey =
-  /^(?:pass|password|token|key|ek|encryption_key|prev_key|prev_ek|prev_encryption_key|seed|nkey_seed)$/i;
+  /^(?:pass|password|token|key|ek|encryption_key|prev_key|prev_ek|prev_encryption_key|seed|nkey_seed|default_sentinel)$/i;
 const seed = /^S[A-Z][A-Z2-7]{40,}$/;
 const secretFlags: ReadonlySet<keyof Flags> = new Set(["password", "token"]);
 export const hidden = "[hidden]";

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import fc from "fast-check";
-import { redactedConnect } from "../../../src/protocol/redaction.ts";
+import { redactedConnect, redactedInput } from "../../../src/protocol/redaction.ts";
 
 test("a CONNECT is shown without its secrets", () => {
   expect(
@@ -37,3 +37,18 @@ test("what is left is what the client said", () => {
     }),
   );
 });
+
+test.each([
+  ['CONNECT{"pass":"s3cret"}', '"CONNECT"'],
+  ["xconnect s3cret", '"xconnect"'],
+  ['CONECT {"pass":"s3cret"}', '"CONECT {"'],
+  ['"pass":"s3cret"', String.raw`"\""`],
+  ["bogus\r\nCONNECT s3cret", String.raw`"bogus\r"`],
+  ["\x10\x20\x00\x04MQTT ann s3cret", String.raw`"\x10"`],
+  ["PUB a b c d", '"PUB a b c d"'],
+])(
+  "input that the parser rejects is logged only up to possible credentials: %j",
+  (input, shown) => {
+    expect(redactedInput(new TextEncoder().encode(input))).toBe(shown);
+  },
+);

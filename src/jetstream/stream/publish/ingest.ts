@@ -6,6 +6,8 @@ import { Fields, parseJsonObject } from "../../../base/decode.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
+import { collide, matches } from "../../../subjects/overlap.ts";
+import { calloutSubjects } from "../../../subjects/reserved.ts";
 import type { AccountClient } from "../../account-client.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { natsHeader, natsHeaderNames } from "./nats-headers.ts";
@@ -40,7 +42,10 @@ export class Ingest implements Subscriber {
     }
     for (const subject of wanted) {
       if (!this.#subscriptions.has(subject)) {
-        this.#subscriptions.set(subject, accountClient.subscribe(subject, this));
+        this.#subscriptions.set(
+          subject,
+          accountClient.subscribe(subject, this.#subscriberFor(subject)),
+        );
       }
     }
   }
@@ -48,9 +53,28 @@ export class Ingest implements Subscriber {
   /** What is on its way is taken, and other servers send no more. */
   listenHere(accountClient: AccountClient): void {
     for (const [subject, subscription] of this.#subscriptions) {
-      this.#subscriptions.set(subject, accountClient.subscribeHere(subject, this));
+      this.#subscriptions.set(
+        subject,
+        accountClient.subscribeHere(subject, this.#subscriberFor(subject)),
+      );
       subscription[Symbol.dispose]();
     }
+  }
+
+  /** No stream stores auth callout traffic, which contains passwords. Only patterns that could match it pay for the check. */
+  #subscriberFor(pattern: string): Subscriber {
+    const overlapping = calloutSubjects.filter((reserved) => collide(reserved, pattern));
+    if (overlapping.length === 0) {
+      return this;
+    }
+    return {
+      trace: (subject) => this.trace(subject),
+      deliver: (message) => {
+        if (!overlapping.some((reserved) => matches(reserved, message.subject))) {
+          this.#publish(message);
+        }
+      },
+    };
   }
 
   trace(subject: string): KeptTrace {

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Flags } from "../../../../src/config/flags.ts";
 import { shownConfig } from "../../../../src/config/report/show.ts";
+import { TestOperator } from "../../../support/tokens.ts";
 import { fileName, memoryPorts } from "../loading.ts";
 
 function shown(text: string, flags: Flags = {}): ReadonlyMap<string, string> {
@@ -42,4 +43,24 @@ leafnodes { remotes: [{ url: "nats://l:geheim@h:7422", account: A }] }`;
 test("what cannot be in force is refused", () => {
   expect(() => shown("max_payload: 100MB")).toThrow("cannot be higher than max_pending");
   expect(() => shown("prot: 1")).toThrow("unknown field");
+});
+
+test.each([
+  ["resolver: URL(http://ops:geheim@h/jwt/)", "URL(http://h/jwt/)"],
+  ['resolver: "url( https://ops:ge@heim@h/jwt/ )"', "url( https://h/jwt/ )"],
+  ["resolver: URL(http://geheim@h/)", "URL(http://h/)"],
+])("the login in a resolver URL is not shown: %s", (line, expected) => {
+  const values = shown(`operator: ${new TestOperator().token()}\n${line}`);
+  expect(values.get("resolver")).toBe(`${expected} # t.conf:2`);
+});
+
+test("no URL in a list given by a flag shows its password", () => {
+  const routes = "nats://r:geheim@a:6222,nats://r:geheim@b:6222";
+  const values = shown("", { clusterListen: "nats://r:geheim@c:6222", routes });
+  expect(values.get("-routes")).toBe("nats://a:6222,nats://b:6222 # command line");
+  expect([...values].join("\n")).not.toContain("geheim");
+});
+
+test("an error about a value does not repeat the password in it", () => {
+  expect(() => shown('resolver: "http://ops:geheim@h/jwt"')).toThrow('got "http://h/jwt"');
 });
