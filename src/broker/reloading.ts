@@ -116,6 +116,17 @@ function closeBeyondAccountLimits(broker: Broker): void {
   }
 }
 
+/** Closes the connections of every kind whose peer's key is no longer in `pinned_certs`. Returns how many were closed. */
+export function closeUnpinned(broker: Broker): number {
+  const unpinned = [...broker.connections.open].filter(
+    ({ connection }) => connection.tls?.matchesPins?.() === false,
+  );
+  for (const { connection } of unpinned) {
+    connection.closeFor(closedReason.tlsHandshakeError);
+  }
+  return unpinned.length;
+}
+
 /** The latest go first. */
 export function closeSurplus(broker: Broker): void {
   const { maxConnections } = broker.limits;

@@ -26,12 +26,20 @@ const deaf: SocketHandlers = {
 };
 const otherName = "ERR_TLS_CERT_ALTNAME_INVALID";
 
-/** What to open a connection with, so that only the owner of a pinned key gets in; if there are none, anybody does. */
-export function onlyPinned(pinnedKeys: readonly string[], open: Open, fail: Fail): Open {
+/**
+ * Wraps `open` so that it accepts only a peer with a pinned key; an empty list accepts every peer. The session keeps the check,
+ * so that a reload can repeat it with the new list.
+ */
+export function onlyPinned(pinnedKeys: () => readonly string[], open: Open, fail: Fail): Open {
   return (secured, session) => {
     const key = session.peerCertificate?.publicKeyDigest ?? "";
-    if (pinnedKeys.length === 0 || pinnedKeys.includes(key)) {
-      return open(secured, session);
+    const matchesPins = (): boolean => {
+      const keys = pinnedKeys();
+      return keys.length === 0 || keys.includes(key);
+    };
+    if (matchesPins()) {
+      secured.tls = { ...session, matchesPins };
+      return open(secured, secured.tls);
     }
     secured.end();
     fail(new NetworkError("EACCES", "certificate not pinned"));
@@ -62,12 +70,12 @@ export class DialSecurity {
 
   /** As the port for TLS does it, for a connection to `host`. */
   secure(socket: Socket, host: string, open: Open, fail: Fail): Disposable {
-    const { settings, pinnedKeys, timeoutMillis } = this.#terms();
+    const { settings, timeoutMillis } = this.#terms();
     const common = isAddress(host) ? this.#commonName : null;
     return this.#tls.secure(
       socket,
       { side: "client", settings, serverName: common ?? host, received: null, timeoutMillis },
-      onlyPinned(pinnedKeys, open, fail),
+      onlyPinned(() => this.#terms().pinnedKeys, open, fail),
       (error) => {
         if (common !== null && error.code === otherName) {
           this.#commonName = null;

@@ -1,6 +1,7 @@
 // Listening, dialling and sockets. A socket buffers nothing: what write did not take, the caller still has.
 
 import type { NetworkError } from "../base/server-error.ts";
+import type { TlsSession } from "./tls.ts";
 
 export interface SocketHandlers {
   /** The chunk belongs to the receiver and may be kept. */
@@ -18,6 +19,8 @@ export interface Socket {
   readonly localPort: number;
   /** "in-process" is a pipe inside this program. */
   readonly kind: "tcp" | "in-process" | "websocket";
+  /** The TLS session that carries this socket, if there is one. Set after the handshake, before the socket is used. */
+  tls?: TlsSession | null;
   /** Writes bytes[offset, offset + length), length > 0. Gives the count taken: 0 would block, -1 closed. */
   write(bytes: Uint8Array, offset: number, length: number): number;
   /** No more data() until resume(). A paused socket may not notice that the peer left. */

@@ -61,6 +61,8 @@ export interface TlsSession {
    * verified, and when the connection is over.
    */
   readonly verifiedChain: () => readonly Uint8Array[];
+  /** Whether the current `pinned_certs` of the listener or remote still allow the peer. Added after the handshake. */
+  readonly matchesPins?: () => boolean;
 }
 
 export interface Tls {

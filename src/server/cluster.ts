@@ -244,7 +244,7 @@ export class Cluster {
     return broker.open(socket, {
       open: (connection: Connection) => {
         const session = new RouteSession(deps, this.mesh, connection, aim, timing);
-        connection.tls = tls;
+        connection.tls ??= tls;
         connection.writeLimits = this.#writeLimits();
         session.compression = new LinkCompression(host, broker.fabric, compression, connection);
         return session;

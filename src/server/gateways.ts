@@ -165,7 +165,7 @@ export class Gateways implements GatewayNews, Disposable {
     return broker.open(socket, {
       open: (connection: Connection) => {
         const session = new GatewaySession(deps, this.mesh, connection, aim, timing);
-        connection.tls = tls;
+        connection.tls ??= tls;
         onOpened(session);
         return session;
       },

@@ -365,8 +365,8 @@ export class LeafnodeService implements Disposable {
       sessions: this.#deps,
       readText: (path) => disk.readText(path),
       timing: () => this.#timing(),
-      securityOf: ({ tls, urls }) =>
-        new DialSecurity(host.tls, () => this.#server.tls.dialTerms(tls), urls),
+      securityOf: (current) =>
+        new DialSecurity(host.tls, () => this.#server.tls.dialTerms(current().tls), current().urls),
       byWebsocket: (by, of) => websocketDialling(by, host.websockets, of, () => compressedMost),
       compressionOf: (connection, of) => this.#compressionOf(connection, of),
       extensionOf: (of, told, isBarred) => this.#extensionOf(of, told, isBarred),

@@ -103,7 +103,7 @@ export class ListenerSecurity implements TransportSecurity {
     return this.#host.tls.secure(
       socket,
       { side: "server", settings, serverName: null, received: hello, timeoutMillis },
-      onlyPinned(this.#credentials?.options.pinnedKeys ?? [], open, fail),
+      onlyPinned(() => this.credentials?.options.pinnedKeys ?? [], open, fail),
       fail,
     );
   }

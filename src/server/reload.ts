@@ -6,6 +6,7 @@ import type { PreparedAccounts } from "../accounts/account-registry.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
+import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { type ConfigChange, changesBetween } from "../config/changes.ts";
 import type { Options } from "../config/options.ts";
@@ -122,6 +123,11 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
     if (change.text !== null) {
       log.notice(change.text);
     }
+  }
+  // After the changes above, which give leaf node remotes their new pins.
+  const unpinned = closeUnpinned(server.broker);
+  if (unpinned > 0) {
+    log.notice(`Closed ${unpinned} connections whose certificates are no longer in pinned_certs`);
   }
   server.applyServerInfo();
   return accountChanges?.rerouted ?? [];

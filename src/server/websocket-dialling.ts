@@ -35,6 +35,7 @@ export function websocketDialling(
             request,
             (wire) => {
               const opened = new WebsocketSocket(wire, false, websocketCloseCode);
+              opened.tls = socket.tls ?? null;
               opened.answer(open);
               return opened;
             },

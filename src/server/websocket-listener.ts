@@ -88,6 +88,7 @@ function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): Upgrade
     isUnmasked: verdict.isUnmasked,
     open: (wire) => {
       const socket = new WebsocketSocket(wire, verdict.isBrowser, websocketCloseCode);
+      socket.tls = request.tls;
       socket.answer((opened) =>
         verdict.isLeafnode
           ? deps.acceptLeafnode(opened)

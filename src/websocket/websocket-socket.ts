@@ -2,6 +2,7 @@
 // handed on as if there were no frames. It knows nothing of what is spoken.
 
 import type { Socket, SocketHandlers } from "../ports/network.ts";
+import type { TlsSession } from "../ports/tls.ts";
 import type { Wire, WireHandlers } from "../ports/websocket.ts";
 
 /** Browsers take many small frames better than one large one. */
@@ -12,6 +13,7 @@ const compressFrom = 65;
 
 export class WebsocketSocket implements Socket, WireHandlers {
   readonly kind = "websocket";
+  tls: TlsSession | null = null;
   readonly #wire: Wire;
   readonly #maxFrame: number;
   readonly #closeCodeOf: (reason: string) => number;

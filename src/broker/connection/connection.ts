@@ -87,7 +87,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.socket = socket;
     this.#decoder = deps.fabric;
     this.cameBy = cameBy;
-    this.tls = cameBy?.tls ?? null;
+    this.tls = cameBy?.tls ?? socket.tls ?? null;
     this.cid = cid;
     this.slot = slot;
     this.startWallMillis = deps.clock.wallMillis();

@@ -17,6 +17,7 @@ import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
 import { DialledLeafnode, type DialledParts } from "./dialled-leafnode.ts";
+import { gateFirstInfo } from "./first-info-gate.ts";
 import { type CredentialParts, hubCredentials } from "./hub-credentials.ts";
 import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
@@ -34,7 +35,8 @@ export interface HubDeps extends DiallerDeps, CredentialParts {
   /** 0 is the default. */
   readonly dialTimeoutMillis: number;
   readonly timing: () => LinkTiming;
-  securityOf(remote: LeafnodeRemote): DialSecurity;
+  /** `remote` returns the current configuration, which a reload may replace. */
+  securityOf(remote: () => LeafnodeRemote): DialSecurity;
   /** What `network` dials turns to websockets. */
   byWebsocket(network: Pick<Network, "dial">, remote: LeafnodeRemote): Pick<Network, "dial">;
   compressionOf(connection: Connection, options: CompressionOptions): LinkCompression;
@@ -65,7 +67,7 @@ export class ConfiguredHub implements Disposable {
     this.#remote = remote;
     this.#lostMillis = deps.sessions.clock.monotonicMillis();
     this.#urls = remote.noRandomize ? remote.urls : shuffled(remote.urls, deps);
-    this.#security = deps.securityOf(remote);
+    this.#security = deps.securityOf(() => this.#remote);
     const line = remote.proxy === null ? deps.network : throughProxy(deps.network, remote.proxy);
     const secured = beginsSecured(remote)
       ? securedDialling(line, "leafnode", this.#security)
@@ -159,7 +161,7 @@ export class ConfiguredHub implements Disposable {
       return deafHandlers;
     }
     const infoMillis = this.#remote.firstInfoTimeoutMillis || defaultInfoMillis;
-    return sessions.broker.open(socket, {
+    const handlers = sessions.broker.open(socket, {
       open: (connection) => {
         const parts = this.#partsFor(account, to);
         const times = { ...timing(), authTimeoutMillis: infoMillis };
@@ -169,6 +171,7 @@ export class ConfiguredHub implements Disposable {
         return session;
       },
     });
+    return this.#session === null ? handlers : gateFirstInfo(handlers, this.#session);
   }
 
   #partsFor(account: Account, to: LinkUrl): DialledParts {
@@ -270,7 +273,9 @@ function encryptionOf(remote: LeafnodeRemote): DialledParts["encryption"] {
   if (beginsSecured(remote) || isByWebsocket(remote)) {
     return "done";
   }
-  return remote.tls === null ? "as-told" : "always";
+  // One tls:// URL covers all of them: the URLs that a hub advertises have no scheme.
+  const isRequired = remote.tls !== null || remote.urls.some(({ scheme }) => scheme === "tls");
+  return isRequired ? "always" : "as-told";
 }
 
 export const uncompressed: CompressionOptions = { mode: "off", thresholdsMillis: [] };

@@ -10,6 +10,7 @@ import type { DialSecurity } from "../dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { type LinkInfo, linkInfoLine } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
+import type { GatedSession } from "./first-info-gate.ts";
 import {
   denying,
   type LeafnodePermissions,
@@ -50,13 +51,14 @@ export interface DialledParts {
   ended(pauseMillis: number): void;
 }
 
-export class DialledLeafnode extends LeafnodeSession {
+export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   readonly #parts: DialledParts;
   #hub: LinkInfo | null = null;
   /** The group that decides about the hub's streams, as it said last; and the one that CONNECT said to extend. "" is none. */
   #hubGroup = "";
   #extendedGroup = "";
   #isSecured: boolean;
+  #hasReadInfo = false;
   #handshake: Disposable | null = null;
   #pauseMillis = 0;
 
@@ -65,6 +67,18 @@ export class DialledLeafnode extends LeafnodeSession {
     this.#parts = parts;
     this.isSpoke = !parts.remote.isHub;
     this.#isSecured = parts.encryption === "done";
+  }
+
+  get phase(): GatedSession["phase"] {
+    if (this.#handshake !== null) {
+      return "handshake";
+    }
+    return this.#hasReadInfo || this.connection.isClosed ? "open" : "awaiting-info";
+  }
+
+  rejectPlaintext(): void {
+    this.log("error", "TLS leafnode handshake error: the hub sent plaintext after its INFO");
+    this.connection.closeFor(closedReason.tlsHandshakeError);
   }
 
   /** The hub speaks first. */
@@ -78,6 +92,7 @@ export class DialledLeafnode extends LeafnodeSession {
   }
 
   protected onInfo(info: LinkInfo): void {
+    this.#hasReadInfo = true;
     if (this.#hub === null) {
       const isWanted = info.tlsRequired || this.#parts.encryption === "always";
       if (isWanted && !this.#isSecured) {
@@ -103,7 +118,7 @@ export class DialledLeafnode extends LeafnodeSession {
     return this.#parts.extension() === "extended" ? this.#hubGroup : "";
   }
 
-  /** What the hub said in clear counts when it has shown its certificate. */
+  /** The plaintext INFO is used once the hub has shown its certificate. Its URLs are not: the hub repeats them over TLS. */
   #secure(info: LinkInfo): void {
     const { connection } = this;
     const { security, host } = this.#parts;
@@ -119,7 +134,7 @@ export class DialledLeafnode extends LeafnodeSession {
         connection.tls = session;
         this.log("debug", "TLS handshake complete");
         this.log("debug", `TLS version ${session.version}, cipher suite ${session.cipher}`);
-        this.#meet(info);
+        this.#meet(info, false);
         return connection;
       },
       ({ message }) => {
@@ -136,13 +151,13 @@ export class DialledLeafnode extends LeafnodeSession {
     this.connection.write(linkInfoLine({ ...this.own.info(), clientId, compression }));
   }
 
-  #meet(info: LinkInfo): void {
+  #meet(info: LinkInfo, trustsUrls = true): void {
     const { clientId, leafnodeUrls, infoOnConnect } = info;
     if (clientId === 0 || (leafnodeUrls.length === 0 && !infoOnConnect)) {
       this.log("error", violation.wrongPort.text);
       this.connection.closeFor(closedReason.wrongPort);
     } else if (!this.turnsToCompression(info, () => this.#answer(clientId))) {
-      this.#introduce(info);
+      this.#introduce(trustsUrls ? info : { ...info, leafnodeUrls: [] });
     }
   }
 
