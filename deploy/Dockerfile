@@ -5,6 +5,8 @@ COPY . .
 RUN bun run compile
 
 FROM debian:12-slim
+# The system's CAs verify peers where no ca_file is configured.
+RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates && rm -r /var/lib/apt/lists/*
 RUN useradd --system --uid 4222 midge && install --directory --owner=midge /data
 COPY --from=build /midge/dist/midge /usr/local/bin/midge
 USER midge

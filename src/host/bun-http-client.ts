@@ -1,7 +1,21 @@
 // HTTP requests by Bun's fetch. A body is read no farther than it may be long.
 
+import { X509Certificate } from "node:crypto";
+import type { PeerCertificate } from "node:tls";
+import { loggable } from "../base/loggable.ts";
+import { NetworkError } from "../base/server-error.ts";
 import type { HttpAnswer, HttpClient, HttpRequestOptions } from "../ports/http-client.ts";
-import { clientTls } from "./bun-tls-context.ts";
+import type { TlsSettings } from "../ports/tls.ts";
+import { tlsOptions, tlsVersions } from "./bun-tls-context.ts";
+import { hostNameError } from "./certificate-names.ts";
+
+const defaultTls: TlsSettings = {
+  certificate: null,
+  key: null,
+  authorities: null,
+  verifiesPeer: true,
+  minVersion: "1.2",
+};
 
 export class BunHttpClient implements HttpClient {
   async get(
@@ -10,10 +24,8 @@ export class BunHttpClient implements HttpClient {
   ): Promise<HttpAnswer> {
     const signal = AbortSignal.timeout(timeoutMillis);
     try {
-      const response = await fetch(url, {
-        signal,
-        ...(tls === null ? {} : { tls: clientTls(tls) }),
-      });
+      // Also for an http:// URL, which may redirect to an https:// one.
+      const response = await fetch(url, { signal, tls: fetchTls(tls ?? defaultTls) });
       return { status: response.status, body: await textWithin(response, bytesMax) };
     } catch (cause) {
       // What fetch itself says may repeat the address with its password.
@@ -21,6 +33,20 @@ export class BunHttpClient implements HttpClient {
       throw new Error(reason, { cause });
     }
   }
+}
+
+function fetchTls(settings: TlsSettings): object {
+  return {
+    ...tlsOptions(settings),
+    minVersion: tlsVersions[settings.minVersion],
+    rejectUnauthorized: settings.verifiesPeer,
+    ...(settings.verifiesPeer ? { checkServerIdentity } : {}),
+  };
+}
+
+function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | undefined {
+  const error = hostNameError(new X509Certificate(raw), host);
+  return error === null ? undefined : new NetworkError("EPROTO", `x509: ${loggable(error)}`);
 }
 
 async function textWithin(response: Response, bytesMax: number): Promise<string> {
@@ -38,7 +64,7 @@ async function textWithin(response: Response, bytesMax: number): Promise<string>
 }
 
 function reasonOf(cause: unknown): string {
-  if (cause instanceof RangeError) {
+  if (cause instanceof RangeError || cause instanceof NetworkError) {
     return cause.message;
   }
   return cause instanceof Error && "code" in cause ? String(cause.code) : "the request failed";

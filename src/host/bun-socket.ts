@@ -124,6 +124,9 @@ export class BunSocket implements Socket {
 
   /** The connection goes on as another socket: this one takes and tells nothing more. */
   release(): Bun.Socket<BunSocket> {
+    // Bun forgets the peer's address on the upgrade, and the log line of a failed handshake needs it.
+    this.#remoteAddress = this.remoteAddress;
+    this.#remotePort = this.remotePort;
     this.#closed = true;
     this.#isOver = true;
     this.#handlers = unanswered;

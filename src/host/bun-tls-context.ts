@@ -1,76 +1,90 @@
-// What handshakes are made with: of a server, read once for all its connections.
+// Turns TLS settings into the options and contexts that Bun takes. A context is built once for all connections that share
+// the settings.
 
-import { X509Certificate } from "node:crypto";
-import { createSecureContext } from "node:tls";
+import { constants, X509Certificate } from "node:crypto";
+import { createSecureContext, getCACertificates } from "node:tls";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { CertificateFacts, TlsSettings } from "../ports/tls.ts";
 import { codeOf } from "./bun-socket.ts";
+import { isForHost } from "./certificate-names.ts";
 
-/** As the protocol numbers them. */
+/** The version numbers on the wire. */
 export const tlsVersions: Readonly<Record<TlsSettings["minVersion"], number>> = {
   "1.2": 0x0303,
   "1.3": 0x0304,
 };
 
 const contexts: WeakMap<TlsSettings, unknown> = new WeakMap();
+let systemPem: string | undefined;
+const invalidCa = "failed to parse root ca certificate";
 
-/** In the words that operators know from other servers. */
+/** The messages that nats-server gives for the same mistakes. */
 const faults: Readonly<Record<string, string>> = {
   ERR_OSSL_X509_KEY_VALUES_MISMATCH: "tls: private key does not match public key",
   ERR_OSSL_X509_KEY_TYPE_MISMATCH: "tls: private key type does not match public key type",
   ERR_OSSL_PEM_NO_START_LINE: "tls: failed to find any PEM data in certificate or key input",
 };
 
-/** Throws when they do not fit together; who examined them knows that they do. */
-export function serverContext(settings: TlsSettings): unknown {
-  const known = contexts.get(settings);
-  if (known !== undefined) {
-    return known;
+/** The configured CAs, or else the system's. Bun's bundled list is used only on a system that has no CAs at all. */
+export function trustedPem({ authorities }: TlsSettings): string {
+  if (authorities !== null) {
+    return authorities;
   }
-  const { certificate, key, authorities, minVersion, ciphers = [], curves = [] } = settings;
-  const { context } = createSecureContext({
-    ...(certificate === null ? {} : { cert: certificate }),
-    ...(key === null ? {} : { key }),
-    ...(authorities === null ? {} : { ca: authorities }),
-    ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
-    ...(curves.length === 0 ? {} : { ecdhCurve: curves.join(":") }),
-    minVersion: `TLSv${minVersion}`,
-  });
-  contexts.set(settings, context);
-  return context;
+  if (systemPem === undefined) {
+    const system = getCACertificates("system");
+    const roots = system.length > 0 ? system : getCACertificates("bundled");
+    systemPem = [...new Set([...roots, ...getCACertificates("extra")])].join("\n");
+  }
+  return systemPem;
 }
 
-/** For Bun's own clients, which take texts. */
-export function clientTls(settings: TlsSettings): object {
-  const { certificate, key, authorities, minVersion, ciphers = [], curves = [] } = settings;
+/** The options that contexts and `fetch` have in common. */
+export function tlsOptions(settings: TlsSettings): object {
+  const { certificate, key, authorities, verifiesPeer, ciphers = [], curves = [] } = settings;
   return {
     ...(certificate === null ? {} : { cert: certificate }),
     ...(key === null ? {} : { key }),
-    ...(authorities === null ? {} : { ca: authorities }),
+    // Reading the system's CAs takes tens of milliseconds, so it is skipped where no peer is verified.
+    ...(authorities === null && !verifiesPeer ? {} : { ca: trustedPem(settings) }),
     ...(ciphers.length === 0 ? {} : { ciphers: ciphers.join(":") }),
     ...(curves.length === 0 ? {} : { ecdhCurve: curves.join(":") }),
-    minVersion: tlsVersions[minVersion],
-    rejectUnauthorized: settings.verifiesPeer,
+    // Every certificate in the CA file is a trust anchor, not only the self-signed ones.
+    allowPartialTrustChain: true,
+    // A resumed session skips verification, and would outlive the peer's certificate. Bun resumes by tickets only.
+    secureOptions: verifiesPeer ? constants.SSL_OP_NO_TICKET : 0,
   };
 }
 
+/** Throws if the settings are unusable; `examineSettings` finds that out beforehand. */
+export function secureContext(settings: TlsSettings): unknown {
+  let context = contexts.get(settings);
+  if (context === undefined) {
+    const minVersion = `TLSv${settings.minVersion}` as const;
+    context = createSecureContext({ ...tlsOptions(settings), minVersion }).context;
+    contexts.set(settings, context);
+  }
+  return context;
+}
+
 export function examineSettings(settings: TlsSettings): Result<CertificateFacts | null, string> {
+  // Bun would take an empty CA file for none, and trust its bundled CAs.
+  if (settings.authorities?.includes("-----BEGIN ") === false) {
+    return refused(invalidCa);
+  }
   try {
-    serverContext(settings);
+    secureContext(settings);
     if (settings.certificate === null) {
       return accepted(null);
     }
     const certificate = new X509Certificate(settings.certificate);
     return accepted({
       expiresAtMillis: Date.parse(certificate.validTo),
-      isFor: (hostName: string): boolean => certificate.checkHost(hostName) !== undefined,
+      isFor: (hostName: string): boolean => isForHost(certificate, hostName),
     });
   } catch (failure) {
     const error = failure instanceof Error ? failure : new Error(String(failure));
     return refused(
-      error.message === "Invalid CA"
-        ? "failed to parse root ca certificate"
-        : (faults[codeOf(error)] ?? error.message),
+      error.message === "Invalid CA" ? invalidCa : (faults[codeOf(error)] ?? error.message),
     );
   }
 }

@@ -1,34 +1,28 @@
-// TLS by Bun, in the place of a plain connection.
+// Upgrades a plaintext connection of Bun's to TLS. Bun is told to complete the handshake whatever certificate the peer
+// presents; `verifyPeer` then decides, before any application data is read or written.
 
-import { createHash } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate } from "node:tls";
 import { assert } from "../base/assert.ts";
-import type { Result } from "../base/result.ts";
+import { loggable } from "../base/loggable.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import type {
-  CertificateFacts,
-  Handshake,
-  PeerCertificate,
-  Tls,
-  TlsSession,
-  TlsSettings,
-} from "../ports/tls.ts";
+import type { CertificateFacts, Handshake, Tls, TlsSession, TlsSettings } from "../ports/tls.ts";
 import { BunSocket, codeOf } from "./bun-socket.ts";
-import { clientTls, examineSettings, serverContext } from "./bun-tls-context.ts";
-import { verifiedChain } from "./certificate-chain.ts";
+import { examineSettings, secureContext } from "./bun-tls-context.ts";
+import { chainToTrusted, presentedCertificates } from "./certificate-chain.ts";
 import { throwAsLast } from "./faults.ts";
+import { describeCertificate, type Rejection, verifyPeer } from "./peer-verification.ts";
+import { alert, encryptedAlert, plaintextAlert } from "./tls-alert.ts";
 import { handshakeFault } from "./tls-faults.ts";
 
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
 type Fail = (error: NetworkError) => void;
 type TlsSocket = Bun.Socket<Securing>;
 
-/**
- * What is wrong with a certificate has a code of several words; a broken handshake, of one. Bun looks at certificates also when
- * nobody is verified, and leaves the connection open then.
- */
-const certificateFault = /^(?!ERR_SSL_)[A-Z]+_/;
+/** The key log entry with the TLS 1.3 secret under which a client expects the server's first record after the handshake. */
+const serverSecretLabel = "SERVER_TRAFFIC_SECRET_0 ";
 
 /** Bun hands what is thrown here to its `error` handler, where it would pass for a fault of the connection. */
 function apart(action: () => void): void {
@@ -46,6 +40,10 @@ class Securing implements Disposable {
   readonly #fail: Fail;
   readonly #timer: ReturnType<typeof setTimeout>;
   #tls: TlsSocket | null = null;
+  /** The TCP connection under `#tls`. */
+  #raw: Bun.Socket<unknown> | null = null;
+  /** For an alert; kept only until the handshake has ended. */
+  #serverSecret: Uint8Array | null = null;
   /** Since both sides agreed. */
   #opened: BunSocket | null = null;
   #isOver = false;
@@ -63,19 +61,19 @@ class Securing implements Disposable {
 
   begin(plain: Bun.Socket<BunSocket>): void {
     const { side, settings, serverName, received } = this.#handshake;
-    const { verifiesPeer } = settings;
-    const [, tls] = plain.upgradeTLS<Securing>({
+    const [raw, tls] = plain.upgradeTLS<Securing>({
       data: this,
       socket: handlers,
       isServer: side === "server",
       ...(received === null ? {} : { initialData: received }),
       tls: {
-        ...(side === "server" ? { secureContext: serverContext(settings) } : clientTls(settings)),
+        secureContext: secureContext(settings),
         ...(serverName === null ? {} : { serverName }),
-        requestCert: side === "client" || verifiesPeer,
-        rejectUnauthorized: verifiesPeer,
+        requestCert: side === "client" || settings.verifiesPeer,
+        rejectUnauthorized: false,
       },
     } as never);
+    this.#raw = raw;
     this.#tls = tls;
   }
 
@@ -87,31 +85,72 @@ class Securing implements Disposable {
     }
   }
 
-  agreed(tls: TlsSocket, isAgreed: boolean, error: Error | null): void {
-    if (this.#isOver) {
-      return;
+  keyLogged(line: Buffer): void {
+    const { side, settings } = this.#handshake;
+    const text = side === "server" && settings.verifiesPeer ? line.toString("latin1") : "";
+    if (text.startsWith(serverSecretLabel)) {
+      this.#serverSecret = Buffer.from(text.slice(text.lastIndexOf(" ") + 1).trim(), "hex");
     }
-    if (!this.#isWelcome(isAgreed, error)) {
-      // Behind the alert that tells the peer why: a reset could overtake it.
-      tls.end();
-      this.#isOver = true;
-      clearTimeout(this.#timer);
-      this.#fail(handshakeFailure(error));
+  }
+
+  /** `error` may be about the certificate even if the handshake succeeded, and even if none was requested. */
+  handshakeEnded(tls: TlsSocket, isSuccess: boolean, error: Error | null): void {
+    if (this.#isOver) {
       return;
     }
     this.#isOver = true;
     clearTimeout(this.#timer);
-    const opened = new BunSocket(tls as never);
-    this.#opened = opened;
-    const { settings } = this.#handshake;
-    opened.answer((socket) => this.#open(socket, sessionOf(tls, settings)));
+    if (!isSuccess && !(this.#handshake.side === "client" && hasOnlyCertificateError(tls, error))) {
+      // Not a reset, which could overtake the library's own alert.
+      tls.end();
+      this.#fail(handshakeFailure(error));
+      return;
+    }
+    const session = this.#establish(tls, error);
+    const secret = this.#serverSecret;
+    this.#serverSecret = null;
+    if (session.ok) {
+      const opened = new BunSocket(tls as never);
+      this.#opened = opened;
+      opened.answer((socket) => this.#open(socket, session.value));
+    } else {
+      this.#reject(tls, session.refusal.alert, secret);
+      this.#fail(session.refusal.error);
+    }
   }
 
-  /** `isAgreed` says nothing of a certificate from a stranger; `error` is also there when nobody asked for one. */
-  #isWelcome(isAgreed: boolean, error: Error | null): boolean {
-    return this.#handshake.settings.verifiesPeer
-      ? isAgreed && error === null
-      : isAgreed || (error !== null && certificateFault.test(codeOf(error)));
+  /** Changes no state, so an exception caused by an unusual certificate only fails this handshake. */
+  #establish(tls: TlsSocket, error: Error | null): Result<TlsSession, Rejection> {
+    const { settings } = this.#handshake;
+    try {
+      const certificate = tls.getPeerX509Certificate() ?? null;
+      const peer = { certificate, presented: () => presentedOn(tls), error };
+      const rejection = settings.verifiesPeer ? verifyPeer(this.#handshake, peer) : null;
+      return rejection === null
+        ? accepted(sessionOf(tls, settings, certificate))
+        : refused(rejection);
+    } catch (cause) {
+      const text = `tls: failed to parse certificate from peer: ${loggable(String(cause))}`;
+      const failure = new NetworkError("EPROTO", text, cause);
+      return refused({ alert: alert.badCertificate, error: failure });
+    }
+  }
+
+  #reject(tls: TlsSocket, description: number, secret: Uint8Array | null): void {
+    if (this.#handshake.side === "client") {
+      // Discards the flight that Bun still holds back, which in TLS 1.3 has this side's certificate. No alert is possible:
+      // Bun logs a client's keys only after it has sent that flight.
+      tls.terminate();
+      return;
+    }
+    // In TLS 1.2 there is no such secret, and none is needed: Bun still holds back the server's ChangeCipherSpec.
+    this.#raw?.write(
+      secret === null
+        ? plaintextAlert(description)
+        : encryptedAlert(description, tls.getCipher().standardName, secret),
+    );
+    // A reset could make the client's first write fail before it has read the alert.
+    tls.end();
   }
 
   data(chunk: Uint8Array): void {
@@ -143,9 +182,12 @@ class Securing implements Disposable {
   }
 }
 
-const handlers: Bun.SocketHandler<Securing> = {
+/** `keylog` is what node:tls uses for its event of that name; Bun's types omit it. */
+const handlers: Bun.SocketHandler<Securing> & { keylog(tls: TlsSocket, line: Buffer): void } = {
   binaryType: "uint8array",
-  handshake: (tls, isAgreed, error) => apart(() => tls.data.agreed(tls, isAgreed, error ?? null)),
+  keylog: (tls, line) => apart(() => tls.data.keyLogged(line)),
+  handshake: (tls, isSuccess, error) =>
+    apart(() => tls.data.handshakeEnded(tls, isSuccess, error ?? null)),
   data: (tls, chunk) => apart(() => tls.data.data(chunk)),
   drain: (tls) => apart(() => tls.data.drain()),
   end: (tls) => {
@@ -155,41 +197,59 @@ const handlers: Bun.SocketHandler<Securing> = {
   close: (tls, error) => apart(() => tls.data.closed(error)),
 };
 
+/**
+ * Bun reports a client's handshake as failed if anything is wrong with the certificate, even when it has completed. Keying
+ * material can be exported only after the server has proved that it holds the certificate's key.
+ */
+function hasOnlyCertificateError(tls: TlsSocket, error: Error | null): boolean {
+  try {
+    return (
+      error !== null &&
+      !/^(?:E[A-Z]+$|ERR_SSL_)/.test(codeOf(error)) &&
+      tls.exportKeyingMaterial(1, "EXPERIMENTAL completed", Buffer.alloc(0)).length === 1
+    );
+  } catch {
+    return false;
+  }
+}
+
 function handshakeFailure(cause: Error | null): NetworkError {
   return new NetworkError(cause === null ? "EPROTO" : codeOf(cause), handshakeFault(cause), cause);
 }
 
-function sessionOf(tls: TlsSocket, settings: TlsSettings): TlsSession {
+function sessionOf(
+  tls: TlsSocket,
+  settings: TlsSettings,
+  certificate: X509Certificate | null,
+): TlsSession {
   const { name, standardName } = tls.getCipher();
-  // What is known of a session is kept longer than its connection.
-  const weakly = new WeakRef(tls);
   return {
     version: tls.getTLSVersion().replace("TLSv", ""),
     cipher: standardName || name,
     serverName: (tls.getServername() as string | undefined) || null,
-    peerCertificate: certificateOf(tls),
-    verifiedChain: () => {
-      const shown = settings.verifiesPeer ? weakly.deref()?.getPeerCertificate() : undefined;
-      return verifiedChain(shown as DetailedPeerCertificate | undefined, settings);
-    },
+    peerCertificate: certificate === null ? null : describeCertificate(certificate),
+    verifiedChain: chainReader(new WeakRef(tls), settings),
   };
 }
 
-function digestOf(bytes: Uint8Array): string {
-  return createHash("sha256").update(bytes).digest("hex");
+/** The reference is weak because a session's details are kept after its connection has closed. */
+function chainReader(socket: WeakRef<TlsSocket>, settings: TlsSettings): () => Uint8Array[] {
+  return () => {
+    const tls = settings.verifiesPeer ? socket.deref() : undefined;
+    try {
+      const chain = tls === undefined ? [] : chainToTrusted(presentedOn(tls), settings);
+      return chain.map(({ raw }) => new Uint8Array(raw));
+    } catch {
+      // The peer sent an additional certificate that cannot be read.
+      return [];
+    }
+  };
 }
 
-function certificateOf(tls: TlsSocket): PeerCertificate | null {
-  const found = tls.getPeerX509Certificate();
-  return found === undefined || found === null
-    ? null
-    : {
-        der: new Uint8Array(found.raw),
-        digest: digestOf(found.raw),
-        publicKeyDigest: digestOf(found.publicKey.export({ type: "spki", format: "der" })),
-        subject: found.subject.split("\n"),
-        alternativeNames: found.subjectAltName ?? "",
-      };
+function presentedOn(tls: TlsSocket): readonly X509Certificate[] {
+  // Without the argument, which Bun's types omit, the issuers are left out.
+  const withIssuers = tls as { getPeerCertificate(isAbbreviated: false): object | undefined };
+  return presentedCertificates(withIssuers.getPeerCertificate(false) as DetailedPeerCertificate);
 }
 
 export class BunTls implements Tls {

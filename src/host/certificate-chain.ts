@@ -1,58 +1,111 @@
-// Who vouches for a certificate that was verified: Bun tells only what the peer sent along, and of that also what nobody needed.
+// Builds the chain from a peer's certificate to a trusted CA. Bun reports only the certificates that the peer sent,
+// including unrelated ones, and not the chain that the TLS library verified.
 
 import { X509Certificate } from "node:crypto";
-import { type DetailedPeerCertificate, rootCertificates } from "node:tls";
+import type { DetailedPeerCertificate } from "node:tls";
 import type { TlsSettings } from "../ports/tls.ts";
+import { trustedPem } from "./bun-tls-context.ts";
+import { oid, readExtensions } from "./certificate-extensions.ts";
 
-/** More than any handshake takes. */
-const lengthMax = 16;
-const oneCertificate = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
+/** Limits both the certificates read from a peer and the length of a chain. */
+const maxChainLength = 16;
+const pemStart = "-----BEGIN CERTIFICATE-----";
+const understoodWhenCritical: ReadonlySet<string> = new Set([
+  oid.keyUsage,
+  oid.subjectAltName,
+  oid.basicConstraints,
+  oid.certificatePolicies,
+  oid.extendedKeyUsage,
+]);
 
-const authorities: WeakMap<TlsSettings, readonly X509Certificate[]> = new WeakMap();
+const trustedBySettings: WeakMap<TlsSettings, readonly X509Certificate[]> = new WeakMap();
 
-/** In DER, from the peer's own to one that `settings` trust. */
-export function verifiedChain(
+/** The certificates that the peer sent, its own first. */
+export function presentedCertificates(
   shown: DetailedPeerCertificate | undefined,
-  settings: TlsSettings,
-): readonly Uint8Array[] {
-  const [own, ...sent] = certificatesIn(shown);
-  const trusted = authoritiesOf(settings);
-  const chain: X509Certificate[] = [];
-  let last = own;
-  while (last !== undefined && chain.length < lengthMax) {
-    chain.push(last);
-    last = trusted.includes(last) ? undefined : (issuerOf(last, trusted) ?? issuerOf(last, sent));
-  }
-  return chain.map(({ raw }) => new Uint8Array(raw));
-}
-
-function issuerOf(
-  certificate: X509Certificate,
-  among: readonly X509Certificate[],
-): X509Certificate | undefined {
-  return among.find(
-    (other) => certificate.checkIssued(other) && certificate.verify(other.publicKey),
-  );
-}
-
-/** In the order of the peer; who signed itself is its own issuer. */
-function certificatesIn(shown: DetailedPeerCertificate | undefined): readonly X509Certificate[] {
+): readonly X509Certificate[] {
   const found: X509Certificate[] = [];
   let last = shown;
-  while (last?.raw !== undefined && found.length < lengthMax) {
+  while (last?.raw !== undefined && found.length < maxChainLength) {
     found.push(new X509Certificate(last.raw));
+    // A self-signed certificate is its own issuer.
     const next: DetailedPeerCertificate | undefined = last.issuerCertificate;
     last = next === last ? undefined : next;
   }
   return found;
 }
 
-function authoritiesOf(settings: TlsSettings): readonly X509Certificate[] {
-  let known = authorities.get(settings);
+/** From the peer's certificate to a trusted one, each signed by the next. Empty if there is no such chain. */
+export function chainToTrusted(
+  presented: readonly X509Certificate[],
+  settings: TlsSettings,
+): readonly X509Certificate[] {
+  const trusted = trustedCertificates(settings);
+  const chain: X509Certificate[] = [];
+  let next = presented[0];
+  while (next !== undefined) {
+    const last = next;
+    chain.push(last);
+    if (trusted.some(({ raw }) => raw.equals(last.raw))) {
+      return chain;
+    }
+    const unused = presented.filter((certificate) => !chain.includes(certificate));
+    next = issuerOf(last, [...trusted, ...unused]);
+  }
+  return [];
+}
+
+/**
+ * Whether a chain from `chainToTrusted` is valid when the extended key usage "any" stands for every usage. BoringSSL
+ * rejects such a chain, and reports only one error, which may hide others. So every rule is checked again here. A chain
+ * with name constraints fails, because they are not evaluated.
+ */
+export function isValidWithAnyUsage(
+  chain: readonly X509Certificate[],
+  usage: "serverAuth" | "clientAuth",
+): boolean {
+  const links = chain.map((certificate) => ({ certificate, ...readExtensions(certificate.raw) }));
+  return (
+    links.some(({ extendedKeyUsages }) => extendedKeyUsages?.includes(oid.anyUsage)) &&
+    links.every(
+      ({ certificate, present, critical, maxPathLength, extendedKeyUsages }, depth) =>
+        isCurrent(certificate) &&
+        (depth === 0 || (certificate.ca && depth - 1 <= maxPathLength)) &&
+        critical.isSubsetOf(understoodWhenCritical) &&
+        !present.has(oid.nameConstraints) &&
+        (extendedKeyUsages?.some((id) => id === oid.anyUsage || id === oid[usage]) ?? true),
+    )
+  );
+}
+
+export function isCurrent({ validFrom, validTo }: X509Certificate): boolean {
+  const now = Date.now();
+  return Date.parse(validFrom) <= now && now <= Date.parse(validTo);
+}
+
+/** A renewed CA may be listed together with its expired predecessor, so a current one is preferred. */
+function issuerOf(
+  certificate: X509Certificate,
+  candidates: readonly X509Certificate[],
+): X509Certificate | undefined {
+  const issuers = candidates.filter(
+    (other) => certificate.checkIssued(other) && certificate.verify(other.publicKey),
+  );
+  return issuers.find(isCurrent) ?? issuers[0];
+}
+
+function trustedCertificates(settings: TlsSettings): readonly X509Certificate[] {
+  let known = trustedBySettings.get(settings);
   if (known === undefined) {
-    const texts = settings.authorities?.match(oneCertificate) ?? rootCertificates;
-    known = texts.map((text) => new X509Certificate(text));
-    authorities.set(settings, known);
+    const blocks = trustedPem(settings).split(pemStart).slice(1);
+    known = blocks.flatMap((block) => {
+      try {
+        return new X509Certificate(pemStart + block);
+      } catch {
+        return [];
+      }
+    });
+    trustedBySettings.set(settings, known);
   }
   return known;
 }

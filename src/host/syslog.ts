@@ -37,7 +37,7 @@ export class Syslog implements Disposable {
   readonly #sender: Sender;
   readonly #isLocal: boolean;
 
-  /** `address` null is the log of this machine. Throws DiskError when there is none. */
+  /** `address` null is the local syslog. Throws DiskError if that, or a configured Unix socket, cannot be reached. */
   constructor(address: string | null, names: SyslogNames, paths: readonly string[] = localPaths) {
     this.#names = names;
     this.#isLocal = address === null;
@@ -104,9 +104,20 @@ function remoteSender(text: string): Sender {
   if (address === null) {
     throw new DiskError("EINVAL", `${text} is no address of a log`);
   }
-  return address.network === "udp"
-    ? new DatagramSender(address.host, address.port)
-    : new StreamSender(address);
+  if (address.network === "udp") {
+    return new DatagramSender(address.host, address.port);
+  }
+  if (address.network === "unix") {
+    try {
+      return new LocalSender(address.path, new UnixDatagrams(address.path));
+    } catch (failure) {
+      // EPROTOTYPE says that a stream socket is there. Any other error means that no log line would ever arrive.
+      if (!(failure instanceof DiskError && failure.code === "EPROTOTYPE")) {
+        throw failure;
+      }
+    }
+  }
+  return new StreamSender(address);
 }
 
 class DatagramSender implements Sender {
@@ -140,11 +151,12 @@ class DatagramSender implements Sender {
   }
 }
 
-/** Connects when there is something to say. */
+/** Connects when there is a line to send. Reports each outage once on stderr, since there is no other log to report it in. */
 class StreamSender implements Sender {
   readonly #address: Exclude<SyslogAddress, { readonly network: "udp" }>;
   #socket: Socket | null = null;
   #triedMillis = Number.NEGATIVE_INFINITY;
+  #hasReportedFailure = false;
 
   constructor(address: Exclude<SyslogAddress, { readonly network: "udp" }>) {
     this.#address = address;
@@ -166,7 +178,15 @@ class StreamSender implements Sender {
       this.#address.network === "unix"
         ? connect(this.#address.path)
         : connect(this.#address.port, this.#address.host);
-    socket.on("error", () => undefined);
+    socket.on("connect", () => {
+      this.#hasReportedFailure = false;
+    });
+    socket.on("error", ({ message }) => {
+      if (!this.#hasReportedFailure) {
+        this.#hasReportedFailure = true;
+        process.stderr.write(`error connecting to syslog, log lines are being lost: ${message}\n`);
+      }
+    });
     socket.on("close", () => {
       this.#socket = this.#socket === socket ? null : this.#socket;
     });

@@ -84,6 +84,18 @@ describe("the log of another machine", () => {
     server.close();
   });
 
+  test("gets datagrams at a Unix socket that takes only those", () => {
+    const path = join(folder, "datagrams");
+    using receiver = new DatagramReceiver(path);
+    using syslog = new Syslog(`unix://${path}`, names);
+    syslog.write(3, "it failed", wallMillis);
+    expect(receiver.next()).toMatch(line);
+  });
+
+  test("is an error if its Unix socket does not exist", () => {
+    expect(() => new Syslog(`unix://${join(folder, "none")}`, names)).toThrow(DiskError);
+  });
+
   test("has an address with a port, or a path", () => {
     expect(parseSyslogAddress("tcp://[::1]:601")).toEqual({
       network: "tcp",
