@@ -2,7 +2,7 @@
 // older than assembly/. Says nothing and costs little when there is nothing to do; what it says goes to stderr.
 
 import { createHash } from "node:crypto";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { areModulesCurrent } from "./modules.ts";
 
@@ -31,6 +31,8 @@ export function installDependencies(): void {
     say("bun install failed");
     process.exit(1);
   }
+  // The file may be a hard link that another checkout shares.
+  rmSync(installedStamp, { force: true });
   writeFileSync(installedStamp, digest);
 }
 

@@ -1,5 +1,7 @@
 // Names that certificates give their owners: how they are written, and when two mean the same.
 
+import { trimEnd } from "./trim.ts";
+
 /** One attribute: ["CN", "ann"]. */
 type Attribute = readonly [string, string];
 /** Attributes that stand together, mostly one. */
@@ -116,9 +118,11 @@ function split(text: string, sign: string): readonly string[] {
 
 /** Blanks around a value mean nothing unless they are escaped. */
 function plain(value: string): string {
-  return value
-    .replace(/^ +/, "")
-    .replace(/((?:[^\\]|^)(?:\\\\)*) +$/, "$1")
+  const started = value.replace(/^ +/, "");
+  const { length } = trimEnd(started, " ");
+  const backslashes = length - trimEnd(started.slice(0, length), "\\").length;
+  return started
+    .slice(0, length + (backslashes % 2))
     .replace(/\\([0-9a-fA-F]{2}|.)/g, (_, sign: string) =>
       sign.length === 2 ? String.fromCharCode(Number.parseInt(sign, 16)) : sign,
     );

@@ -1,5 +1,7 @@
 // Times and durations in the notation of Go, which tools that read our JSON expect. It knows no clock and no time zone.
 
+import { trimEnd } from "./trim.ts";
+
 const nanosPerSecond = 1_000_000_000n;
 const secondsPerDay = 86_400n;
 /** Days of one Gregorian cycle of 400 years, and from its start (a 1 March) to 1 January 1970. */
@@ -62,7 +64,7 @@ export function goUptime(nanos: bigint): string {
 
 /** "." and the digits without trailing zeros, or nothing. */
 function decimals(value: number, width: number): string {
-  const digits = pad(value, width).replace(/0+$/, "");
+  const digits = trimEnd(pad(value, width), "0");
   return digits === "" ? "" : `.${digits}`;
 }
 

@@ -27,8 +27,8 @@ export function parseOrigin(text: string): Result<HttpOrigin, string> {
   if (place !== null) {
     return accepted({ scheme, ...place });
   }
-  const port = /:[^:\]]*[^:\]0-9][^:\]]*$/.exec(written)?.[0];
-  return port === undefined
+  const port = written.slice(Math.max(0, written.lastIndexOf(":")));
+  return !port.startsWith(":") || port.includes("]") || /^:\d*$/.test(port)
     ? refused(`address ${written}: too many colons in address`)
     : refused(`parse "${text}": invalid port "${port}" after host`);
 }

@@ -1,6 +1,7 @@
 // Addresses of other servers, as configurations and the command line write them. They may hold a password, so what is wrong
 // with one is told without showing it.
 
+import { trim } from "../base/trim.ts";
 import type { LinkUrl } from "./link-options.ts";
 
 /** scheme://user:password@host:port/path; every part may be missing. */
@@ -19,7 +20,7 @@ export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null 
   const user = decoded(cut < 0 ? login : login.slice(0, cut));
   const password = decoded(cut < 0 ? "" : login.slice(cut + 1));
   const number = port ? Number(port) : defaultPort;
-  const folder = path.replace(/^\/+|\/+$/g, "");
+  const folder = trim(path, "/");
   return user === null || password === null || number > highestPort
     ? null
     : {

@@ -33,7 +33,8 @@ export class DashboardPage {
 
   answer(request: Pick<HttpRequest, "header">): HttpResponse {
     const page = { status: 200, contentType: "text/html; charset=utf-8" };
-    if (!/\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(request.header("accept-encoding"))) {
+    const codings = preferencesIn(request.header("accept-encoding"));
+    if (!codings.some(({ name, quality }) => name === "gzip" && quality > 0)) {
       return { ...page, body: this.#body, headers: this.#headers };
     }
     this.#compressed ??= this.#compression.gzip(this.#body);
@@ -47,20 +48,33 @@ export class DashboardPage {
  * other types, or take any.
  */
 export function prefersHtml(accept: string): boolean {
-  const wishes = accept.split(",").map((wish) => {
-    const [type = "", ...parameters] = wish.split(";").map((part) => part.trim().toLowerCase());
+  const types = preferencesIn(accept);
+  const html = types.find(({ name }) => name === "text/html")?.quality ?? 0;
+  return html > 0 && types.every(({ quality }) => !(quality > html));
+}
+
+/** The entries of an Accept or Accept-Encoding header. */
+function preferencesIn(header: string): readonly { name: string; quality: number }[] {
+  return header.split(",").map((entry) => {
+    const [name = "", ...parameters] = entry.split(";").map((part) => part.trim().toLowerCase());
     const quality = parameters.find((parameter) => parameter.startsWith("q="));
-    return { type, quality: quality === undefined ? 1 : Number(quality.slice(2)) };
+    return { name, quality: quality === undefined ? 1 : Number(quality.slice(2)) };
   });
-  const html = wishes.find(({ type }) => type === "text/html")?.quality ?? 0;
-  return html > 0 && wishes.every(({ quality }) => !(quality > html));
+}
+
+/** The text inside each element with this tag. */
+function contentsOf(page: string, tag: string): readonly string[] {
+  return page
+    .split(`</${tag}>`)
+    .slice(0, -1)
+    .map((part) => part.slice(part.indexOf(">", part.indexOf(`<${tag}`)) + 1));
 }
 
 /** Scripts and styles are named by their digests: the other pages of this port could be called as scripts. */
 function policyOf(page: string, crypto: Crypto): string {
   const digestsOf = (tag: string): string =>
-    [...page.matchAll(new RegExp(`<${tag}[^>]*>([^]*?)</${tag}>`, "g"))]
-      .map(([, text = ""]) => `'sha256-${crypto.sha256(utf8Bytes(text)).toBase64()}'`)
+    contentsOf(page, tag)
+      .map((text) => `'sha256-${crypto.sha256(utf8Bytes(text)).toBase64()}'`)
       .join(" ");
   return [
     "default-src 'none'",

@@ -1,5 +1,6 @@
 // The head of an HTTP request, read from the bytes of a connection that wants to become a websocket.
 
+import { trim } from "../base/trim.ts";
 import { targetOf } from "./request-target.ts";
 
 /** As much as the reference takes. */
@@ -16,7 +17,7 @@ export interface UpgradeHead {
 }
 
 const requestLine = /^([!#$%&'*+.^_`|~\w-]+) (\S+) HTTP\/1\.[01]$/;
-const headerLine = /^([!#$%&'*+.^_`|~\w-]+):[ \t]*(.*?)[ \t]*$/;
+const headerLine = /^([!#$%&'*+.^_`|~\w-]+):(.*)$/;
 
 export class HeadReader {
   readonly #chunks: Uint8Array[] = [];
@@ -59,7 +60,7 @@ function headOf(text: string, rest: Uint8Array): UpgradeHead | null {
     const key = name.toLowerCase();
     const before = headers.get(key);
     const between = key === "cookie" ? "; " : ", ";
-    headers.set(key, before === undefined ? value : before + between + value);
+    headers.set(key, (before === undefined ? "" : before + between) + trim(value, " \t"));
   }
   return { method, path: targetOf(target).path, headers, rest };
 }

@@ -40,7 +40,7 @@ export function statusOf(block: Uint8Array): HeaderStatus {
   const first = linesOf(block).next().value;
   const text = first === undefined ? "" : decoder.decode(block.subarray(first.start, first.end));
   const found = text.startsWith(versionLine)
-    ? /^\s*(\d{3})(?:\s+(.*))?$/.exec(text.slice(versionLine.length))
+    ? /^\s*(\d{3})(?:\s(.*))?$/.exec(text.slice(versionLine.length))
     : null;
   return { code: Number(found?.[1] ?? 0), description: (found?.[2] ?? "").trim() };
 }

@@ -2,6 +2,7 @@
 // machine it runs on.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { trimEnd } from "../base/trim.ts";
 import type {
   AccountJetStreamOptions,
   JetStreamLimitOptions,
@@ -32,7 +33,7 @@ export function storeFolderOf(
 ): StoreFolder {
   const temporary = process.environment("TMPDIR") ?? "/tmp";
   const parent = storeDir === null ? `${temporary}/nats` : disk.absolute(storeDir);
-  return { path: `${parent.replace(/\/+$/, "")}/jetstream`, isTemporary: storeDir === null };
+  return { path: `${trimEnd(parent, "/")}/jetstream`, isTemporary: storeDir === null };
 }
 
 /**

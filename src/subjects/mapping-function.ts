@@ -2,6 +2,7 @@
 // text operators know. It does not know which source the destination belongs to.
 
 import { accepted, type Result, refused } from "../base/result.ts";
+import { trim } from "../base/trim.ts";
 
 export type CutName =
   | "splitFromLeft"
@@ -37,7 +38,8 @@ export const mappingRefusal = {
     "invalid mapping destination: the only mapping function allowed for import transforms is {{Wildcard()}}",
 } as const;
 
-const call = /\{\{\s*([A-Za-z]+)\s*\((.*)\)\s*\}\}/;
+const callStart = /\{\{\s*([A-Za-z]+)\s*\((.*)/;
+const callEnd = /^(.*)\)\s*\}\}/;
 const integer = /^[+-]?\d+$/;
 const largestInteger = 2n ** 63n - 1n;
 const largest32 = 2n ** 31n - 1n;
@@ -73,9 +75,10 @@ export function parseMappingFunction(token: string): Parsed {
   if (!looksLikeFunction(token)) {
     return accepted({ kind: "literal", text: token });
   }
-  const [, name = "", given = ""] = call.exec(token) ?? [];
+  const [, name = "", rest = ""] = callStart.exec(token) ?? [];
+  const given = callEnd.exec(rest)?.[1];
   const reader = readers.get(canonicalName(name));
-  return reader === undefined
+  return reader === undefined || given === undefined
     ? refusal(mappingRefusal.unknownFunction, token)
     : reader(token, given.split(/,\s*/));
 }
@@ -180,7 +183,7 @@ function wrongCountOfTwo(given: readonly string[]): string | null {
 
 /** A decimal that fits 64 bits, or null. */
 function wholeOf(text: string): bigint | null {
-  const digits = text.replace(/^ +| +$/g, "");
+  const digits = trim(text, " ");
   if (!integer.test(digits)) {
     return null;
   }

@@ -36,9 +36,8 @@ export type UpgradeVerdict =
     };
 
 const keyForm = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
-const octet = "(?:25[0-5]|2[0-4]\\d|1?\\d?\\d)";
-const shortAddress: RegExp = new RegExp(`^${octet}(?:\\.${octet}){3}$`);
-const longAddress: RegExp = /^[0-9a-f:.]*:[0-9a-f:.]*$/i;
+const octet = /^(?:25[0-5]|2[0-4]\d|1?\d?\d)$/;
+const ipv6Characters = /^[0-9a-f:.]+$/i;
 
 export function judgeUpgrade(request: UpgradeRequest, rules: UpgradeRules): UpgradeVerdict {
   const refused = pathFault(request.path) ?? handshakeFault(request);
@@ -62,7 +61,9 @@ export function judgeUpgrade(request: UpgradeRequest, rules: UpgradeRules): Upgr
 }
 
 function isAddress(text: string): boolean {
-  return shortAddress.test(text) || (longAddress.test(text) && URL.canParse(`http://[${text}]/`));
+  const parts = text.split(".", 5);
+  const isIpv4 = parts.length === 4 && parts.every((part) => octet.test(part));
+  return isIpv4 || (ipv6Characters.test(text) && URL.canParse(`http://[${text}]/`));
 }
 
 function refusal(status: number, reason: string): UpgradeVerdict {

@@ -10,7 +10,7 @@ import type { SubjectGrants, UserGrants } from "./user-grants.ts";
 /** Subjects that one list may become. */
 export const expansionMost = 4096;
 
-const expression = /\{\{([^}]+)\}\}/g;
+const expression = /\{\{([^{}]+)\}\}/g;
 const tagForm = /^(account-)?tag\((.*)\)$/i;
 const everything = ">";
 

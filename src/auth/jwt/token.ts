@@ -114,12 +114,6 @@ export function issueTimeOf(text: string, crypto: Crypto): number {
   return token.ok ? token.value.issuedAt : -1;
 }
 
-/** A token that stands between lines of dashes, as in .creds files, or alone. */
-export function undecoratedToken(text: string): string {
-  const framed = /-{3,}[^\n]*-{3,}\s*\r?\n([A-Za-z0-9_.=-]+)/.exec(text);
-  return (framed?.[1] ?? text).trim();
-}
-
 /** Why it does not hold at this time; null when it does. */
 export function timeFault(token: Token, nowSeconds: number): string | null {
   if (token.expires > 0 && nowSeconds >= token.expires) {

@@ -4,7 +4,8 @@
 import type { Publisher } from "./request-info.ts";
 
 const acting = /^\$JS\.(?:ACK|FC|SNAPSHOT|EVENT|(?:[^.]*\.)?API)\./;
-const belowStreams = /^(?:_GR_\..{6}\..{6}\.)*\$JS\./s;
+/** What a gateway puts before a reply subject: two hashes of six characters each. */
+const gatewayPrefix = "_GR_.cccccc.ssssss.";
 
 /** Whether a message on this subject makes streams do something, or speaks for them. */
 export function actsOnStreams(subject: string): boolean {
@@ -16,7 +17,13 @@ export function actsOnStreams(subject: string): boolean {
  * their clients, wants an answer; what they deliver wants none, or an acknowledgement.
  */
 export function isBorrowed(publisher: Publisher, reply: string): boolean {
-  return publisher === "server"
-    ? reply === "" || belowStreams.test(reply)
-    : publisher === "answerer";
+  return publisher === "server" ? reply === "" || isForJetStream(reply) : publisher === "answerer";
+}
+
+function isForJetStream(reply: string): boolean {
+  let at = 0;
+  while (reply.startsWith("_GR_.", at)) {
+    at += gatewayPrefix.length;
+  }
+  return reply.startsWith("$JS.", at);
 }

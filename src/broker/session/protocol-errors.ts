@@ -50,5 +50,5 @@ function offenceOf(op: PendingOp): string {
 /** The size that a publish announced which was too large. */
 export function announcedSize(op: PendingOp): string {
   const offence = offenceOf(op);
-  return /(\d+)\D*$/.exec(offence)?.[1] ?? offence;
+  return offence.match(/\d+/g)?.at(-1) ?? offence;
 }

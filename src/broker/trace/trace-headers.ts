@@ -3,6 +3,7 @@
 
 import { byteTextAt, readableText } from "../../base/byte-text.ts";
 import { sortedMap } from "../../base/go-json.ts";
+import { trim } from "../../base/trim.ts";
 
 export const traceDestination = "Nats-Trace-Dest";
 /** As the destination: no trace, here or further on. It is no subject. */
@@ -66,7 +67,7 @@ function linesOf(block: string): Lines {
       break;
     }
     const key = block.slice(at, colon);
-    const value = block.slice(colon + 1, end).replace(/^[ \t]+|[ \t]+$/g, "");
+    const value = trim(block.slice(colon + 1, end), " \t");
     if (key !== "" && value !== "") {
       lines.push([key, value]);
     }

@@ -207,6 +207,8 @@ function verdictOn(content: ConfigContent, { topKey, around }: Place): Verdict {
   const reasons = findings.errors
     .filter(({ node }) => node.content === content)
     .map(({ reason }) => reason);
-  const takes = reasons.map((reason) => / takes (.+?)(?:, got .*)?$/.exec(reason)?.[1] ?? null);
+  const takes = reasons.map(
+    (reason) => / takes (.+)/.exec(reason)?.[1]?.split(", got ")[0] ?? null,
+  );
   return { takes: takes.find((one) => one !== null) ?? null, reason: reasons[0] ?? "", table };
 }

@@ -1,7 +1,9 @@
 // Who may define accounts instead of this file: operators whose tokens are trusted, and where the tokens of their accounts
 // come from. What a token says is not read here.
 
+import { decoratedValues } from "../../base/decorated-text.ts";
 import { DiskError } from "../../base/server-error.ts";
+import { trimEnd } from "../../base/trim.ts";
 import {
   booleanOf,
   choiceOf,
@@ -26,10 +28,9 @@ import { decodeLinkTls } from "./tls.ts";
 /** How every token begins. */
 const tokenBeginning = "eyJ";
 const memoryForm = /^mem(?:ory)?$/i;
-const urlForm = /^url\(\s*"?([^\s"]*)"?\s*\)$/i;
+const urlForm = /^url\(\s*"?([^\s"]+)"?\s*\)$/i;
 const defaultIntervalMillis = 60_000;
 const defaultTimeoutMillis = 2000;
-const framedToken = /-{3,}[^\n]*-{3,}\s*\r?\n([A-Za-z0-9_.=-]+)/;
 
 /** Several keys say parts of it. */
 function part(
@@ -93,7 +94,7 @@ export function readOperators(draft: Draft, disk: ConfigDisk, findings: Findings
   const operators = operatorMode.operators.map((text) => {
     try {
       const token = text.startsWith(tokenBeginning) ? text : disk.readText(text);
-      return (framedToken.exec(token)?.[1] ?? token).trim();
+      return decoratedValues(token)[0] ?? token.trim();
     } catch (failure) {
       if (failure instanceof DiskError) {
         findings.error(node, `error parsing operator JWT: ${failure.message}`);
@@ -181,7 +182,8 @@ const blockKeys: BlockKeys<Block> = {
     block.type = word === "mem" ? "memory" : word;
   },
   dir: (block, node) => {
-    block.directory = stringOf(node).replace(/(.)\/+$/, "$1");
+    const path = stringOf(node);
+    block.directory = trimEnd(path, "/") || path.slice(0, 1);
   },
   allow_delete: field("mayDelete", booleanOf),
   hard_delete: field("removesFiles", booleanOf),

@@ -3,6 +3,7 @@
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { trimEnd } from "../../base/trim.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type SessionClient, unanswered } from "./session-client.ts";
 
@@ -216,7 +217,7 @@ export class StoredMessages {
       time: String(message["time"]),
       headers: String(message["hdrs"] ?? ""),
       data: isCut ? data.slice(0, shownMost) : data,
-      size: Math.floor((data.replace(/=+$/, "").length * 3) / 4),
+      size: Math.floor((trimEnd(data, "=").length * 3) / 4),
       isCut,
     });
   }

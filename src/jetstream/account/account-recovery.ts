@@ -201,7 +201,9 @@ function unreadConsumer(name: string): ConsumerDescription {
 }
 
 function withCommas(count: number): string {
-  return String(count).replace(/\B(?=(?:\d{3})+$)/g, ",");
+  return count < 1000
+    ? String(count)
+    : `${withCommas(Math.floor(count / 1000))},${String(count % 1000).padStart(3, "0")}`;
 }
 
 function messageOf(failure: unknown): string {

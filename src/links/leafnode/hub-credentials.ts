@@ -1,6 +1,7 @@
 // How we prove to a hub who we are: a credentials file or a key signs the hub's nonce; a name and a password may come along.
 
 import { decodeNkeySeed, encodePublicNkey } from "../../auth/nkey.ts";
+import { decoratedValues } from "../../base/decorated-text.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { LeafnodeRemote } from "../../config/leafnode-options.ts";
@@ -19,8 +20,6 @@ export type HubCredentials = Pick<
   "user" | "password" | "token" | "nkey" | "jwt" | "signature"
 >;
 
-/** The token and the seed of a credentials file, each between its lines of dashes. */
-const credentialsForm = /-{3,}[^\n]*-{3,}\r?\n([\w\-.=]+)\r?\n-{3,}[^\n]*-{3,}(?:\r?\n|$)/g;
 const encoder: TextEncoder = new TextEncoder();
 
 /** The refusal holds no secret. */
@@ -66,7 +65,7 @@ function byFile(
     }
     throw failure;
   }
-  const [jwt, seed] = Array.from(text.matchAll(credentialsForm), ([, part = ""]) => part);
+  const [jwt, seed] = decoratedValues(text);
   if (jwt === undefined || seed === undefined) {
     return refused("Credentials file malformed");
   }

@@ -2,6 +2,7 @@
 // journal it is; once more in another page.
 
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
+import { trimEnd } from "../../base/trim.ts";
 import { readUint64, writeUint64 } from "../../storage/log/record.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
 
@@ -71,6 +72,6 @@ export function readSegmentHead(bytes: Uint8Array, checksum: RecordChecksum): Se
     salt: view.getBigUint64(at + 8, true),
     number: readUint64(view, at + 16),
     previousEnd: readUint64(view, at + endAt),
-    owner: owner.replace(/\0+$/, ""),
+    owner: trimEnd(owner, "\0"),
   };
 }

@@ -1,6 +1,7 @@
 // Asks the monitoring port of a running server, this one's or a nats-server's, and says what is not as it should be.
 
 import { Fields, parseJsonObject } from "../../base/decode.ts";
+import { trimEnd } from "../../base/trim.ts";
 import { friendlyBytes } from "../../config/quantity.ts";
 import type { HttpClient } from "../../ports/http-client.ts";
 import type { Finding } from "./finding.ts";
@@ -21,7 +22,7 @@ export async function* examineServer(
 ): AsyncGenerator<Finding> {
   const page = async (path: string): Promise<Fields> => {
     const options = { timeoutMillis, bytesMax: answerBytesMost, tls: null };
-    const { body, status } = await client.get(`${url.replace(/\/+$/, "")}${path}`, options);
+    const { body, status } = await client.get(`${trimEnd(url, "/")}${path}`, options);
     const parsed = parseJsonObject(body);
     if (!parsed.ok) {
       throw new Error(`${path} answered with status ${status}, and no JSON`);
