@@ -13,7 +13,7 @@ import type {
 import { type Accept, type BunSocket, sharedHandlers, unanswered } from "./bun-socket.ts";
 import { endingOnFault } from "./faults.ts";
 import { listenOn } from "./listening.ts";
-import { dialFailure, dialTimeout } from "./network-failure.ts";
+import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
 
 class BunListener implements Listener {
   readonly host: string;
@@ -46,7 +46,8 @@ class Attempt implements Disposable {
   #isOver = false;
 
   constructor(address: DialAddress, open: Accept, fail: (error: NetworkError) => void) {
-    const { host, port, timeoutMillis } = address;
+    const { ip, port, timeoutMillis } = address;
+    const host = ip ?? address.host;
     this.#fail = fail;
     const giveUp = (): void => this.#failWith(dialTimeout(host, port));
     this.#timer = setTimeout(endingOnFault, timeoutMillis, giveUp);
@@ -86,6 +87,28 @@ class Attempt implements Disposable {
 export class BunNetwork implements Network {
   dial(address: DialAddress, open: Accept, fail: (error: NetworkError) => void): Disposable {
     return new Attempt(address, open, fail);
+  }
+
+  resolve(
+    host: string,
+    found: (addresses: readonly string[]) => void,
+    fail: (error: NetworkError) => void,
+  ): Disposable {
+    let isWanted = true;
+    const finish = (report: () => void): void => (isWanted ? endingOnFault(report) : undefined);
+    // The system resolver honours /etc/hosts, nsswitch.conf and search domains.
+    const lookup = new Promise<Bun.DNSLookup[]>((resolve) => {
+      resolve(Bun.dns.lookup(host, { backend: "system", socketType: "tcp" }));
+    });
+    lookup.then(
+      (records) => finish(() => found(records.map(({ address }) => address))),
+      (cause: unknown) => finish(() => fail(lookupFailure(host, cause))),
+    );
+    return {
+      [Symbol.dispose]: (): void => {
+        isWanted = false;
+      },
+    };
   }
 
   listen(address: ListenAddress, accept: Accept): Listener {

@@ -256,6 +256,11 @@ export class InProcessNetwork implements Network {
     };
   }
 
+  /** Every name stands for this program. */
+  resolve(_host: string, found: (addresses: readonly string[]) => void): Disposable {
+    return this.#timers.after(0, () => found([loopback]));
+  }
+
   interfaceAddresses(): readonly string[] {
     return [loopback];
   }

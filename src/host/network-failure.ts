@@ -40,10 +40,14 @@ export function dialFailure(host: string, port: number, cause: unknown): Network
   const code = cause instanceof Error && "code" in cause ? String(cause.code) : "EINVAL";
   const where = hostAndPort(host, port);
   if (notFound.has(code)) {
-    return new NetworkError("ENOTFOUND", `dial tcp: lookup ${host}: no such host`, cause);
+    return lookupFailure(host, cause);
   }
   const reason = words[code] ?? (cause instanceof Error ? cause.message : code);
   return new NetworkError(code, `dial tcp ${where}: connect: ${reason}`, cause);
+}
+
+export function lookupFailure(host: string, cause: unknown): NetworkError {
+  return new NetworkError("ENOTFOUND", `dial tcp: lookup ${host}: no such host`, cause);
 }
 
 export function dialTimeout(host: string, port: number): NetworkError {

@@ -47,7 +47,8 @@ export function onlyPinned(pinnedKeys: () => readonly string[], open: Open, fail
   };
 }
 
-function isAddress(host: string): boolean {
+/** True for an IP address, false for a host name. */
+export function isAddress(host: string): boolean {
   return host.includes(":") || /^[\d.]+$/.test(host);
 }
 

@@ -1,133 +1,159 @@
-// Keeps trying to reach one of some addresses until a connection stands. What is spoken then, and what follows when it ends,
-// who wanted it knows; it begins again with `again`.
+// Dials a list of addresses until one connects. The caller owns the protocol and calls `redial` after a disconnect.
+// Retries start fast and back off exponentially.
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/link-options.ts";
+import type { Clock } from "../ports/clock.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 
-/** Waits that grow double up to this, and to this many times the first. */
-const longestWaitMillis = 30_000;
+export const firstRetryMillis = 25;
+/** The longest interval between attempts to reach a server that is expected to be there. */
+export const steadyRetryMillis = 1000;
+/** The longest interval with `connect_backoff`, and for addresses that are probably out of use. */
+export const slowRetryMillis = 30_000;
+/** The back-off reaches `steadyRetryMillis` after this many rounds. */
+export const fastRounds: number = Math.ceil(Math.log2(steadyRetryMillis / firstRetryMillis));
+/** Only a connection that lasted this long resets the back-off, so a flapping link cannot cause a busy loop. */
+export const stableMillis = 1000;
+/** Each wait is shortened at random by up to this share, so that servers do not retry in step. */
+const jitterShare = 0.25;
 
 export interface DiallerDeps {
   readonly network: Pick<Network, "dial">;
+  readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;
 }
 
+export interface DialUrl extends LinkUrl {
+  /** One of the addresses that `host` resolves to. */
+  readonly ip?: string;
+}
+
 export interface DialPlan {
-  /** Asked anew for each try; the first is tried first. */
-  addresses(): readonly LinkUrl[];
+  /** Called before each attempt. A round tries every address once, in this order. */
+  addresses(): readonly DialUrl[];
   readonly dialTimeoutMillis: number;
-  readonly retryMillis: number;
-  /** The first waits are shorter: servers that start together are there a moment later. Left out: they are not. */
-  readonly firstWaitMillis?: number;
-  /** Up to so much is added to each wait, at random: those that parted together do not meet again. */
-  readonly jitterMillis: number;
-  readonly growsWait: boolean;
-  /** So many tries in vain end it; infinity never does. */
-  readonly triesMost: number;
-  /** It is dialled now. */
-  trying?(to: LinkUrl): void;
-  open(socket: Socket, to: LinkUrl): SocketHandlers;
-  /** A try was in vain; `tries` counts from 1. */
-  failed(to: LinkUrl, error: NetworkError, tries: number): void;
-  /** It was tried often enough. */
-  gaveUp?(): void;
+  /** The first wait of the back-off. Defaults to `firstRetryMillis`. */
+  readonly minWaitMillis?: number;
+  /** The current ceiling of the back-off, given how many rounds have failed. */
+  maxWaitMillis(rounds: number): number;
+  /** `round` counts from 1, and restarts after a stable connection. */
+  trying?(to: DialUrl, round: number): void;
+  open(socket: Socket, to: DialUrl): SocketHandlers;
+  failed(to: DialUrl, error: NetworkError, round: number): void;
 }
 
 export class Dialler implements Disposable {
   readonly #deps: DiallerDeps;
   readonly #plan: DialPlan;
-  #waiting: Disposable | null = null;
-  #tries = 0;
-  #next = 0;
-  #isDisposed = false;
-  /** Between two tries. */
-  #isPausing = false;
+  #state: "idle" | "waiting" | "dialling" | "disposed" = "idle";
+  /** The timer or the connection attempt in progress. */
+  #pending: Disposable | null = null;
+  #rounds = 0;
+  /** The exponent of the back-off. Unlike `#rounds`, `hurry` resets it. */
+  #backOff = 0;
+  #openedMillis: number | null = null;
 
   constructor(deps: DiallerDeps, plan: DialPlan) {
     this.#deps = deps;
     this.#plan = plan;
   }
 
-  /** Dials when so long has passed; without, at once. What it does already is given up for that. */
-  again(afterMillis = 0): void {
-    this.#waiting?.[Symbol.dispose]();
-    this.#waiting = null;
-    if (this.#isDisposed) {
+  /** True while it is dialling or waiting to retry. */
+  get isActive(): boolean {
+    return this.#state === "waiting" || this.#state === "dialling";
+  }
+
+  /** Starts a round after the given delay, replacing any attempt in progress. */
+  dial(afterMillis = 0): void {
+    if (this.#state === "disposed") {
       return;
     }
-    this.#isPausing = afterMillis > 0;
+    this.stop();
+    const start = (): void => this.#attempt(0, this.#deps.clock.monotonicMillis());
     if (afterMillis > 0) {
-      this.#waiting = this.#deps.timers.after(afterMillis, () => this.#dial());
+      this.#state = "waiting";
+      this.#pending = this.#deps.timers.after(afterMillis, start);
     } else {
-      this.#dial();
+      start();
     }
   }
 
-  /** Does not wait any longer before the next try; what is being tried goes on. */
+  /** Dials again after a disconnect, with back-off unless the connection was stable. */
+  redial(atLeastMillis = 0): void {
+    const now = this.#deps.clock.monotonicMillis();
+    if (now - (this.#openedMillis ?? now) >= stableMillis) {
+      this.#rounds = 0;
+      this.#backOff = 0;
+    }
+    this.#openedMillis = null;
+    this.dial(Math.max(this.#nextWaitMillis(), atLeastMillis));
+  }
+
+  /** The peer is known to be up: ends the current wait and restarts the back-off. */
   hurry(): void {
-    if (this.#isPausing) {
-      this.again();
+    if (this.isActive) {
+      this.#backOff = 0;
+    }
+    if (this.#state === "waiting") {
+      this.dial();
     }
   }
 
-  /** Connected, and known to be who was meant: the next wait is a short one. */
-  succeeded(): void {
-    this.#tries = 0;
-    this.#next = 0;
+  /** Cancels the attempt or wait in progress. An open connection is not affected. */
+  stop(): void {
+    this.#pending?.[Symbol.dispose]();
+    this.#pending = null;
+    if (this.#state !== "disposed") {
+      this.#state = "idle";
+    }
   }
 
   [Symbol.dispose](): void {
-    this.#isDisposed = true;
-    this.#waiting?.[Symbol.dispose]();
-    this.#waiting = null;
+    this.stop();
+    this.#state = "disposed";
   }
 
-  #dial(): void {
-    this.#isPausing = false;
-    const addresses = this.#plan.addresses();
-    const to = addresses[this.#next % Math.max(addresses.length, 1)];
+  #attempt(index: number, roundStartMillis: number): void {
+    const { network, clock } = this.#deps;
+    const to = this.#plan.addresses()[index];
     if (to === undefined) {
-      this.#waiting = this.#deps.timers.after(this.#waitMillis(), () => this.#dial());
+      // Time spent on connect timeouts counts towards the wait.
+      const spentMillis = clock.monotonicMillis() - roundStartMillis;
+      this.#rounds += 1;
+      this.dial(Math.max(1, Math.round(this.#nextWaitMillis() - spentMillis)));
       return;
     }
-    this.#plan.trying?.(to);
-    const { host, port } = to;
+    this.#state = "dialling";
+    this.#plan.trying?.(to, this.#rounds + 1);
+    const { host, port, ip } = to;
     const timeoutMillis = this.#plan.dialTimeoutMillis;
-    this.#waiting = this.#deps.network.dial(
-      { host, port, timeoutMillis },
+    this.#pending = network.dial(
+      { host, port, timeoutMillis, ...(ip === undefined ? {} : { ip }) },
       (socket) => {
-        this.#waiting = null;
+        this.#pending = null;
+        this.stop();
+        this.#openedMillis = clock.monotonicMillis();
         return this.#plan.open(socket, to);
       },
-      (error) => this.#fail(to, error, addresses.length),
+      (error) => {
+        this.#pending = null;
+        this.#plan.failed(to, error, this.#rounds + 1);
+        if (this.#state === "dialling" && this.#pending === null) {
+          this.#attempt(index + 1, roundStartMillis);
+        }
+      },
     );
   }
 
-  #fail(to: LinkUrl, error: NetworkError, addresses: number): void {
-    this.#waiting = null;
-    this.#tries += 1;
-    this.#next += 1;
-    this.#plan.failed(to, error, this.#tries);
-    if (this.#isDisposed) {
-      return;
-    }
-    if (this.#tries >= this.#plan.triesMost) {
-      this.#plan.gaveUp?.();
-      return;
-    }
-    // All addresses are tried before it waits.
-    this.again(this.#next % addresses === 0 ? this.#waitMillis() : 1);
-  }
-
-  #waitMillis(): number {
-    const { retryMillis, jitterMillis, growsWait, firstWaitMillis = retryMillis } = this.#plan;
-    const times = 2 ** Math.min(this.#tries, 16);
-    const grown = growsWait ? retryMillis * times : Math.min(firstWaitMillis * times, retryMillis);
-    const jitter = jitterMillis > 0 ? this.#deps.random.below(jitterMillis) : 0;
-    return Math.min(grown, Math.max(longestWaitMillis, retryMillis)) + jitter;
+  #nextWaitMillis(): number {
+    const { minWaitMillis = firstRetryMillis } = this.#plan;
+    const grown = minWaitMillis * 2 ** Math.min(this.#backOff, 16);
+    const wait = Math.min(grown, this.#plan.maxWaitMillis(this.#backOff));
+    this.#backOff += 1;
+    return Math.max(1, wait - this.#deps.random.below(Math.max(1, Math.floor(wait * jitterShare))));
   }
 }

@@ -7,6 +7,9 @@ import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-rec
 /** What servers understand of each other: 2 is interest by accounts, 3 also traced messages. */
 export const linkProtocol = 3;
 
+/** Version 1: the server exchanges peer lists, and resolves simultaneous dials by comparing server ids. */
+export const meshVersion = 1;
+
 export interface LinkInfo {
   readonly serverId: string;
   readonly serverName: string;
@@ -53,6 +56,12 @@ export interface LinkInfo {
   readonly routeAccountRequestId: string;
   /** 0: pass me on; 1: do not; 2: also when I was learned of that way. */
   readonly gossipMode: number;
+  /** Midge only: the route protocol extensions that the server supports. See `meshVersion`. */
+  readonly meshVersion: number;
+  /** Midge only: this INFO carries nothing but `peers`. */
+  readonly isPeerList: boolean;
+  /** The servers that the sender has routes to. See route/peer-lists.ts. */
+  readonly peers: readonly string[];
   readonly gatewayUrl: string;
   readonly leafnodeUrls: readonly string[];
   readonly gateway: string;
@@ -109,6 +118,9 @@ const table: WireTable<LinkInfo> = {
   routeAccount: ["route_account", ""],
   routeAccountRequestId: ["route_acc_add_reqid", ""],
   gossipMode: ["gossip_mode", 0],
+  meshVersion: ["midge_mesh", 0],
+  isPeerList: ["midge_peer_list", false],
+  peers: ["midge_peers", []],
   gatewayUrl: ["gateway_url", ""],
   leafnodeUrls: ["leafnode_urls", []],
   gateway: ["gateway", ""],

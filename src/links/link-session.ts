@@ -28,6 +28,9 @@ import { messageOf, originOf } from "./link-message.ts";
 /** The first PING measures the round trip; it is put off by up to a fifth. */
 const firstPingMillis = 1000;
 const spreadShare = 0.2;
+/** A link that has been idle this long is probed. The accepting side waits longer, so normally only one side probes. */
+const diallerProbeMillis = 1000;
+const acceptorProbeMillis = 1250;
 /** Who speaks this, or later, tells what became of traced messages. */
 const tracingProtocol = 3;
 
@@ -50,6 +53,11 @@ export interface LinkTiming {
   readonly authTimeoutMillis: number;
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
+  /**
+   * Whether an idle link is probed with a PING every second. A peer whose machine has rebooted answers with a TCP reset,
+   * so the link is redialled at once. An unanswered probe never closes the link.
+   */
+  readonly probesIdle: boolean;
 }
 
 export abstract class LinkSession implements Link {
@@ -68,6 +76,10 @@ export abstract class LinkSession implements Link {
   protected readonly deps: LinkDeps;
   readonly #timing: LinkTiming;
   #isRegistered = false;
+  #nextPingMillis = 0;
+  /** When the last probe was sent. */
+  #probedMillis = 0;
+  #awaitsProbeReply = false;
 
   constructor(deps: LinkDeps, connection: Connection, isDialled: boolean, timing: LinkTiming) {
     this.deps = deps;
@@ -148,7 +160,9 @@ export abstract class LinkSession implements Link {
     broker.fabric.setSlotOptions(this.connection.slot, { ...common, connected: true, ...options });
     const spread = Math.floor(firstPingMillis * spreadShare);
     const soon = Math.min(firstPingMillis, this.#timing.pingIntervalMillis);
-    this.connection.dueAfter(soon + random.below(spread));
+    const firstMillis = soon + random.below(spread);
+    this.#nextPingMillis = this.deps.clock.monotonicMillis() + firstMillis;
+    this.connection.dueAfter(firstMillis);
   }
 
   get isRegistered(): boolean {
@@ -269,6 +283,11 @@ export abstract class LinkSession implements Link {
 
   #onPong(): void {
     const { connection, deps } = this;
+    if (this.#awaitsProbeReply) {
+      // Probes do not measure the round trip: gateway order and compression level would change too often.
+      this.#awaitsProbeReply = false;
+      return;
+    }
     connection.pingsOut = 0;
     if (connection.pingedAtMillis > 0) {
       connection.roundTripMillis = deps.clock.monotonicMillis() - connection.pingedAtMillis;
@@ -305,16 +324,50 @@ export abstract class LinkSession implements Link {
     this.connection.write(pingLine);
   }
 
-  onDue(_nowMillis: number): void {
+  protected get sendsProbes(): boolean {
+    return true;
+  }
+
+  /** Makes the peer's system reset the connection if it no longer knows it. One probe in flight is enough: TCP resends it. */
+  probe(): void {
+    const { connection } = this;
+    this.#probedMillis = this.deps.clock.monotonicMillis();
+    if (!this.#awaitsProbeReply && connection.pingsOut === 0) {
+      this.#awaitsProbeReply = true;
+      connection.write(pingLine);
+    }
+  }
+
+  onDue(nowMillis: number): void {
+    const { connection } = this;
+    const { pingMax, pingIntervalMillis, probesIdle } = this.#timing;
     if (!this.#isRegistered) {
       this.onLate();
-    } else if (this.connection.pingsOut + 1 > this.#timing.pingMax) {
-      this.log("debug", "Stale Client Connection - Closing");
-      this.end(violation.staleConnection);
-    } else {
-      this.ping();
-      this.connection.dueAfter(this.#timing.pingIntervalMillis);
+      return;
     }
+    if (nowMillis >= this.#nextPingMillis) {
+      if (connection.pingsOut + 1 > pingMax) {
+        this.log("debug", "Stale Client Connection - Closing");
+        this.end(violation.staleConnection);
+        return;
+      }
+      this.ping();
+      this.#nextPingMillis = nowMillis + pingIntervalMillis;
+    }
+    const probeMillis =
+      probesIdle && this.sendsProbes ? this.#probeIfIdle(nowMillis) : Number.POSITIVE_INFINITY;
+    connection.dueAfter(Math.max(1, Math.min(this.#nextPingMillis, probeMillis) - nowMillis));
+  }
+
+  /** Returns when the next probe is due. */
+  #probeIfIdle(nowMillis: number): number {
+    const idleMillis = this.isDialled ? diallerProbeMillis : acceptorProbeMillis;
+    const dueMillis = Math.max(this.connection.lastInMillis, this.#probedMillis) + idleMillis;
+    if (nowMillis < dueMillis) {
+      return dueMillis;
+    }
+    this.probe();
+    return nowMillis + idleMillis;
   }
 
   /** The other side has not said in time who it is. */

@@ -64,6 +64,8 @@ export interface Listener extends Disposable {
 export interface DialAddress {
   /** A name, or an address. */
   readonly host: string;
+  /** The address to connect to, if the caller has resolved `host`. TLS still verifies `host`. */
+  readonly ip?: string;
   readonly port: number;
   readonly timeoutMillis: number;
 }
@@ -78,6 +80,12 @@ export interface Network {
   dial(
     address: DialAddress,
     open: (socket: Socket) => SocketHandlers,
+    fail: (error: NetworkError) => void,
+  ): Disposable;
+  /** Looks up all addresses of a host name. The callbacks follow the same rules as those of `dial`. */
+  resolve(
+    host: string,
+    found: (addresses: readonly string[]) => void,
     fail: (error: NetworkError) => void,
   ): Disposable;
   /** The addresses of this machine's interfaces that are up, loopback too. */

@@ -15,12 +15,14 @@ import { sameValue } from "../config/same-value.ts";
 import { LinkCompression } from "../links/compression/link-compression.ts";
 import { isKnownCertificate } from "../links/known-certificate.ts";
 import type { LinkConnect } from "../links/link-connect.ts";
-import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.ts";
+import { emptyLinkInfo, type LinkInfo, linkProtocol, meshVersion } from "../links/link-info.ts";
 import type { LinkTiming } from "../links/link-session.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
-import { type RouteAim, RouteDials } from "../links/route/route-dials.ts";
+import { isLoopback } from "../links/route/gossip.ts";
+import { RouteDials } from "../links/route/route-dials.ts";
 import { RouteMesh } from "../links/route/route-mesh.ts";
 import { RouteSession } from "../links/route/route-session.ts";
+import type { RouteAim } from "../links/route/route-target.ts";
 import { UndecidedInterest } from "../links/undecided-interest.ts";
 import { listsShown } from "../monitor/pages/routez.ts";
 import type { Host } from "../ports/host.ts";
@@ -100,6 +102,9 @@ export class Cluster {
       }),
       ...{ timers: host.timers, random: host.random },
       ...{ clock: host.clock, log: host.log, options: deps.options },
+      resolver: host.network,
+      mesh: () => this.mesh,
+      onProgress: () => undefined,
       open: (socket, aim) => this.#open(socket, aim, null),
     });
     this.mesh = new RouteMesh({
@@ -115,6 +120,8 @@ export class Cluster {
         ...{ fabric: broker.fabric, accounts },
         permissions: () => this.#permissions?.permissions ?? null,
       }),
+      timers: host.timers,
+      isOwnListener: (address, port) => this.#isOwnListener(address, port),
       options: () => this.#options,
       ownInfo: () => this.#info(),
       slotOptions: () => this.#slotOptions(),
@@ -168,7 +175,7 @@ export class Cluster {
     );
     log.notice(`Listening for route connections on ${addressOf(cluster.listen.host, this.port)}`);
     this.#wantAccounts();
-    this.#solicit(cluster.routes);
+    this.#dials.configure(cluster.routes);
   }
 
   /** Those that shall have connections of their own. */
@@ -213,14 +220,17 @@ export class Cluster {
 
   applyRoutes(added: readonly LinkUrl[], removed: readonly LinkUrl[]): void {
     this.mesh.forget(removed);
-    this.#solicit(added);
+    this.#dials.configure(added);
   }
 
-  #solicit(urls: readonly LinkUrl[]): void {
-    for (const url of urls) {
-      const aim = { url, isConfigured: true, serverId: "", account: "", gossipMode: 0 };
-      this.#dials.pursue(aim);
-    }
+  #isOwnListener(address: string, port: number): boolean {
+    const own = [
+      this.#options.listen?.host,
+      "0.0.0.0",
+      "::",
+      ...this.#deps.host.network.interfaceAddresses(),
+    ];
+    return port === this.port && (isLoopback(address) || own.includes(address));
   }
 
   /** Takes no more servers in; those that are connected stay. */
@@ -264,6 +274,7 @@ export class Cluster {
         longestPingIntervalMillis,
       ),
       pingMax: cluster.pingMax || pingMax,
+      probesIdle: cluster.pingIntervalMillis === 0,
     };
   }
 
@@ -313,12 +324,10 @@ export class Cluster {
       : { permissions: permissions.ref, decidesSubscriptions: permissions.limitsSubscriptions };
   }
 
-  /** Configured addresses where nobody was reached yet. */
+  /** Configured routes that may lead to servers that have not been found yet. */
   get unanswered(): readonly string[] {
     const routes = this.#deps.options().cluster?.routes ?? [];
-    return routes
-      .filter((url) => !this.mesh.hasAnswered(url))
-      .map(({ host, port }) => addressOf(host, port));
+    return this.#dials.unanswered(routes).map(({ host, port }) => addressOf(host, port));
   }
 
   // --- what others are told
@@ -351,6 +360,7 @@ export class Cluster {
       takesLeafOrigin: true,
       takesLeafOriginBack: true,
       leafnodeUrls: this.#deps.leafnodeUrls(),
+      meshVersion,
       routePoolSize: Math.max(0, poolSize),
       gatewayUrl: this.#deps.gateways.url,
     };

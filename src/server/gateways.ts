@@ -55,7 +55,7 @@ export class Gateways implements GatewayNews, Disposable {
           }),
         open: (cluster, socket, to) => this.#dialled(cluster, socket, to),
       },
-      ...{ timers: host.timers, crypto: host.crypto },
+      crypto: host.crypto,
       options: () => this.#options,
       ownInfo: () => this.#info(),
       isWelcome: (gateway, connect) => this.#isWelcome(gateway, connect),
@@ -184,6 +184,7 @@ export class Gateways implements GatewayNews, Disposable {
         longestPingIntervalMillis,
       ),
       pingMax: own.pingMax || pingMax,
+      probesIdle: own.pingIntervalMillis === 0,
     };
   }
 

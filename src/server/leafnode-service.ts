@@ -350,6 +350,8 @@ export class LeafnodeService implements Disposable {
       authTimeoutMillis,
       pingIntervalMillis: own.pingIntervalMillis || pingIntervalMillis,
       pingMax: own.pingMax || pingMax,
+      // A hub may have thousands of leaf nodes, and cannot redial them anyway.
+      probesIdle: authTimeoutMillis === 0 && own.pingIntervalMillis === 0,
     };
   }
 
@@ -361,6 +363,7 @@ export class LeafnodeService implements Disposable {
     const { network, timers, random, crypto, disk } = host;
     const { reconnectMillis, dialTimeoutMillis } = this.#options;
     const deps: HubDeps = {
+      clock: host.clock,
       ...{ network, timers, random, crypto, reconnectMillis, dialTimeoutMillis },
       sessions: this.#deps,
       readText: (path) => disk.readText(path),

@@ -317,11 +317,12 @@ export class ServerFacts implements ServerView {
   }
 
   routes(): readonly RouteRecord[] {
-    return this.#from.state.cluster.mesh.routes.map((route) => ({
+    const { mesh } = this.#from.state.cluster;
+    return mesh.routes.map((route) => ({
       connection: route.record(),
       serverId: route.info.serverId,
-      isDialled: route.aim !== null,
-      isConfigured: route.aim?.isConfigured ?? false,
+      isDialled: mesh.solicitationOf(route.info.serverId) !== null,
+      isConfigured: mesh.solicitationOf(route.info.serverId) === "configured",
       import: route.info.import,
       export: route.info.export,
       compression: route.compression?.agreed ?? "off",

@@ -8,7 +8,6 @@ import type { GatewayOptions } from "../../config/gateway-options.ts";
 import type { DialTlsOptions, LinkUrl } from "../../config/link-options.ts";
 import { hostAndPort } from "../../config/link-url.ts";
 import type { Crypto } from "../../ports/crypto.ts";
-import type { Timers } from "../../ports/timers.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";
@@ -21,8 +20,6 @@ import { gatewayHash } from "./gateway-hash.ts";
 import type { GatewayAim, GatewayKeeper, GatewaySession } from "./gateway-session.ts";
 import { type ClusterDialDeps, type ClusterOwner, RemoteCluster } from "./remote-cluster.ts";
 
-/** The cluster comes together first, so that others hear of all its servers. */
-const firstDialMillis = 1000;
 /** More are not learned of. */
 const clustersMost = 1024;
 
@@ -36,7 +33,6 @@ export const gatewayCommand = {
 
 export interface GatewayMeshDeps {
   readonly dials: ClusterDialDeps;
-  readonly timers: Timers;
   readonly crypto: Pick<Crypto, "sha256">;
   /** As configured now. */
   readonly options: () => GatewayOptions;
@@ -57,7 +53,6 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   readonly #deps: GatewayMeshDeps;
   readonly #clusters: Map<string, RemoteCluster> = new Map();
   readonly #inbound: Set<GatewaySession> = new Set();
-  #firstDial: Disposable | null = null;
   #isStopped = false;
   #nearest = "";
 
@@ -82,20 +77,12 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   }
 
   start(): void {
-    const { options, timers } = this.#deps;
-    const { name: own, gateways } = options();
+    const { name: own, gateways } = this.#deps.options();
     for (const { name, urls } of gateways) {
       if (name !== own) {
-        this.#add(name, urls);
+        this.#add(name, urls).dial();
       }
     }
-    this.#firstDial = timers.after(firstDialMillis, () => {
-      for (const cluster of this.#clusters.values()) {
-        if (cluster.isConfigured) {
-          cluster.dial();
-        }
-      }
-    });
   }
 
   #add(name: string, configured: readonly LinkUrl[]): RemoteCluster {
@@ -258,7 +245,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     this.#deps.tellCluster(this.#gossipForCluster(cluster));
   }
 
-  /** Somebody tells of a cluster: it is dialled, unless that was done. */
+  /** Another server announces a cluster, or a server of that cluster has connected: it is dialled now if there is no gateway to it. */
   learn({ gateway: name, gatewayUrls }: LinkInfo): void {
     if (name === this.#deps.options().name || this.#isStopped) {
       return;
@@ -266,6 +253,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     const known = this.#clusters.get(name);
     if (known !== undefined) {
       known.learn(gatewayUrls, false);
+      known.hurry();
       return;
     }
     if (this.#clusters.size >= clustersMost) {
@@ -375,7 +363,10 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
 
   left(gateway: GatewaySession): void {
     this.#deps.interest.forget(gateway);
-    this.#inbound.delete(gateway);
+    if (this.#inbound.delete(gateway)) {
+      // If the machine at the other end has rebooted, the outbound connection may be dead too.
+      this.outbound.find((other) => other.cluster === gateway.cluster)?.probe();
+    }
     const cluster = this.#clusters.get(gateway.aim?.name ?? "");
     if (cluster?.session === gateway) {
       cluster.session = null;
@@ -389,7 +380,6 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   /** Connections end, and no others are made. */
   [Symbol.dispose](): void {
     this.#isStopped = true;
-    this.#firstDial?.[Symbol.dispose]();
     for (const cluster of this.#clusters.values()) {
       cluster[Symbol.dispose]();
     }

@@ -1,31 +1,24 @@
-// Another cluster: where its servers are, as configured and as they tell, and the one connection by which messages go there.
-// It keeps dialling until that stands.
+// Another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
+// is redialled whenever it ends.
 
 import type { LinkUrl } from "../../config/link-options.ts";
 import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
 import type { Options } from "../../config/options.ts";
-import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { dialFault } from "../dial-fault.ts";
-import { Dialler, type DiallerDeps } from "../dialler.ts";
+import { Dialler, type DiallerDeps, slowRetryMillis, steadyRetryMillis } from "../dialler.ts";
+import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 1000;
-const retryMillis = 1000;
-const againJitterMillis = 100;
-const againConfiguredMillis = 1000;
-/** A cluster that was learned of, and tried as often as configured, is tried again this rarely, and no longer than that. */
-const rareRetryMillis = 30_000;
-const patienceMillis = 3_600_000;
 /** Other addresses that servers tell of a cluster are left out. */
 const urlsMost = 256;
 
 export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
   /** Each cluster may be dialled with certificates of its own. */
   networkFor(cluster: string, configured: readonly LinkUrl[]): DiallerDeps["network"];
-  readonly clock: Clock;
   readonly log: Log;
   readonly options: () => Options;
   open(cluster: RemoteCluster, socket: Socket, to: LinkUrl): SocketHandlers;
@@ -51,10 +44,9 @@ export class RemoteCluster implements Disposable {
   readonly #dialler: Dialler;
   /** In the order in which they are dialled. */
   #urls: readonly LinkUrl[];
-  /** Rounds through all addresses since it was connected last. */
-  #rounds = 1;
-  #isAgain = false;
-  #giveUpMillis: number;
+  #wasConnected = false;
+  /** When the cluster was last known to be up. */
+  #aliveMillis: number;
 
   constructor(
     deps: ClusterDialDeps,
@@ -68,22 +60,17 @@ export class RemoteCluster implements Disposable {
     this.hash = hash;
     this.configured = configured;
     this.#urls = configured;
-    this.#giveUpMillis = deps.clock.monotonicMillis() + patienceMillis;
-    const triesMost = (): number => (this.#isHopeless ? 0 : Number.POSITIVE_INFINITY);
+    this.#aliveMillis = deps.clock.monotonicMillis();
     const network = deps.networkFor(name, configured);
     this.#dialler = new Dialler(
       { ...deps, network },
       {
         addresses: () => this.#urls,
-        ...{ dialTimeoutMillis, retryMillis, jitterMillis: 0 },
-        growsWait: deps.options().gateway?.connectBackoff ?? false,
-        get triesMost(): number {
-          return triesMost();
-        },
-        trying: (to) => this.#report("Connecting to", to, "", "notice"),
+        dialTimeoutMillis,
+        maxWaitMillis: (rounds) => this.#maxWaitMillis(rounds),
+        trying: (to, round) => this.#report("Connecting to", to, round, "", "notice"),
         open: (socket, to) => deps.open(this, socket, to),
-        failed: (to, error) => this.#failed(to, dialFault(to, error)),
-        gaveUp: () => this.#tryRarely(),
+        failed: (to, error, round) => this.#failed(to, round, dialFault(to, error)),
       },
     );
   }
@@ -97,24 +84,26 @@ export class RemoteCluster implements Disposable {
     return this.#urls.map(hostAndPort);
   }
 
-  dial(afterMillis = 0): void {
+  dial(): void {
     this.#urls = this.#mixed(this.#urls);
-    this.#dialler.again(afterMillis);
+    this.#dialler.dial();
   }
 
-  /** The connection ended. */
-  dialAgain(isRare = false): void {
-    this.#isAgain = true;
-    this.#giveUpMillis = this.#deps.clock.monotonicMillis() + patienceMillis;
-    const jitter = this.#deps.random.below(againJitterMillis);
-    const wait = this.isConfigured ? againConfiguredMillis : 0;
-    this.dial(jitter + (isRare ? rareRetryMillis : wait) + 1);
+  /** The connection ended. `isUnsuited`: the two clusters cannot be linked as they are configured now. */
+  dialAgain(isUnsuited = false): void {
+    this.#aliveMillis = this.#deps.clock.monotonicMillis();
+    this.#urls = this.#mixed(this.#urls);
+    this.#dialler.redial(isUnsuited ? slowRetryMillis : 0);
+  }
+
+  /** The cluster is known to be up: if there is no gateway to it, it is dialled now. */
+  hurry(): void {
+    this.#aliveMillis = this.#deps.clock.monotonicMillis();
+    this.#dialler.hurry();
   }
 
   connected(): void {
-    this.#rounds = 1;
-    this.#giveUpMillis = Number.POSITIVE_INFINITY;
-    this.#dialler.succeeded();
+    this.#wasConnected = true;
   }
 
   /** `isAll`: others that were told before are gone. */
@@ -141,33 +130,42 @@ export class RemoteCluster implements Disposable {
     return mixed;
   }
 
-  #report(what: string, to: LinkUrl, why: string, level: "notice" | "error"): void {
+  #report(what: string, to: LinkUrl, round: number, why: string, level: "notice" | "error"): void {
     const { log, options } = this.#deps;
-    const { connectErrorReports, reconnectErrorReports } = options();
-    const reports = this.#isAgain ? reconnectErrorReports : connectErrorReports;
-    const isReported = this.#rounds === 1 || this.#rounds % reports === 0;
+    const { gateway, connectErrorReports, reconnectErrorReports } = options();
+    const reports = this.#wasConnected ? reconnectErrorReports : connectErrorReports;
+    const isExpected = this.isConfigured || round <= (gateway?.connectRetries ?? 0) + 1;
+    const isReported = isExpected && (round === 1 || round % reports === 0);
     const kind = this.isConfigured ? "explicit" : "implicit";
     const where = hostAndPort(to);
-    const text = `${what} ${kind} gateway ${goQuote(this.name)} (${where}) at ${where} (attempt ${this.#rounds})${why}`;
+    const text = `${what} ${kind} gateway ${goQuote(this.name)} (${where}) at ${where} (attempt ${round})${why}`;
     log[isReported ? level : "debug"](text);
   }
 
-  #failed(to: LinkUrl, why: string): void {
-    this.#report("Error connecting to", to, `: ${why}`, "error");
-    this.#rounds += to === this.#urls.at(-1) ? 1 : 0;
-  }
-
-  /** As often as configured is enough for a cluster that nobody configured, unless it is there by its own connections. */
-  get #isHopeless(): boolean {
-    const retries = this.#deps.options().gateway?.connectRetries ?? 0;
-    return !this.isConfigured && this.#rounds > retries + 1 && !this.#owner.isHeardOf(this);
-  }
-
-  #tryRarely(): void {
-    if (this.#deps.clock.monotonicMillis() < this.#giveUpMillis) {
-      this.#dialler.again(rareRetryMillis);
-    } else {
+  #failed(to: LinkUrl, round: number, why: string): void {
+    this.#report("Error connecting to", to, round, `: ${why}`, "error");
+    if (!this.isConfigured && this.#silentMillis >= forgetAfterMillis) {
       this.#owner.forget(this);
     }
+  }
+
+  /** 0 while a server of the cluster has a gateway to this server. */
+  get #silentMillis(): number {
+    const now = this.#deps.clock.monotonicMillis();
+    if (this.#owner.isHeardOf(this)) {
+      this.#aliveMillis = now;
+      return 0;
+    }
+    return Math.max(1, now - this.#aliveMillis);
+  }
+
+  #maxWaitMillis(rounds: number): number {
+    const { connectRetries = 0, connectBackoff = false } = this.#deps.options().gateway ?? {};
+    const silentMillis = this.#silentMillis;
+    if (this.isConfigured) {
+      return connectBackoff && silentMillis > 0 ? slowRetryMillis : steadyRetryMillis;
+    }
+    const address = { wasConnected: this.#wasConnected, silentMillis };
+    return maxLearnedWaitMillis(address, rounds, { connectRetries, connectBackoff });
   }
 }

@@ -11,7 +11,7 @@ import type { Network, Socket, SocketHandlers } from "../../ports/network.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import type { LinkCompression } from "../compression/link-compression.ts";
 import { type DialSecurity, securedDialling } from "../dial-security.ts";
-import { Dialler, type DiallerDeps } from "../dialler.ts";
+import { Dialler, type DiallerDeps, stableMillis, steadyRetryMillis } from "../dialler.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
@@ -78,10 +78,11 @@ export class ConfiguredHub implements Disposable {
       {
         addresses: () => this.#urls,
         dialTimeoutMillis: remote.dialTimeoutMillis || deps.dialTimeoutMillis || defaultDialMillis,
-        retryMillis: deps.reconnectMillis,
-        jitterMillis: deps.reconnectMillis,
-        growsWait: false,
-        triesMost: Number.POSITIVE_INFINITY,
+        // A `reconnect` above the default asks for fewer attempts, so it turns the fast first retries off.
+        ...(deps.reconnectMillis > steadyRetryMillis
+          ? { minWaitMillis: deps.reconnectMillis }
+          : {}),
+        maxWaitMillis: () => deps.reconnectMillis,
         open: (socket, to) => this.#open(socket, to),
         failed: (to, error, tries) => this.#reportFailure(to, error, tries),
       },
@@ -115,7 +116,7 @@ export class ConfiguredHub implements Disposable {
   }
 
   begin(): void {
-    this.#dialler.again();
+    this.#dialler.dial();
   }
 
   /** TLS or compression are others now. */
@@ -190,7 +191,7 @@ export class ConfiguredHub implements Disposable {
       barred: () => {
         this.#isBarred = true;
       },
-      joined: () => this.#dialler.succeeded(),
+      joined: () => undefined,
       ended: (pauseMillis) => {
         this.#lostMillis = this.isJoined
           ? this.#deps.sessions.clock.monotonicMillis()
@@ -201,11 +202,15 @@ export class ConfiguredHub implements Disposable {
   }
 
   #comeBack(pauseMillis: number): void {
+    const { clock, reconnectMillis } = this.#deps;
+    const now = clock.monotonicMillis();
+    // A hub that ends the link right away has rejected it, and a quick retry would not change that.
+    const isRejected = now - (this.#session?.connection.startMillis ?? now) < stableMillis;
     this.#session = null;
     const [current, ...others] = this.#urls;
     this.#urls = current === undefined ? others : [...others, current];
     if (!this.#isDisposed) {
-      this.#dialler.again(this.#deps.reconnectMillis + pauseMillis);
+      this.#dialler.redial(isRejected || pauseMillis > 0 ? reconnectMillis + pauseMillis : 0);
     }
   }
 

@@ -1,7 +1,7 @@
 // How servers tell each other of a new one: whom it is told, with which word on telling others, and where it can be dialled.
 
 import type { LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort } from "../../config/link-url.ts";
+import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { RouteSession } from "./route-session.ts";
 
@@ -23,9 +23,13 @@ export function isTold({ aim }: RouteSession, info: LinkInfo): boolean {
   );
 }
 
-/** What `told` hears of the server behind `newcomer`. */
-export function gossipOf(newcomer: RouteSession, info: LinkInfo, told: RouteSession): LinkInfo {
-  const isConfigured = (newcomer.isDialled ? newcomer.aim : told.aim)?.isConfigured === true;
+/** The announcement of the server behind `newcomer`. `isToldConfigured`: the recipient is at a configured route. */
+export function gossipOf(
+  newcomer: RouteSession,
+  info: LinkInfo,
+  isToldConfigured: boolean,
+): LinkInfo {
+  const isConfigured = newcomer.aim?.isConfigured ?? isToldConfigured;
   const { normal, silent, passedOn } = gossipMode;
   const mode = newcomer.isDialled ? normal : silent;
   return {
@@ -37,10 +41,28 @@ export function gossipOf(newcomer: RouteSession, info: LinkInfo, told: RouteSess
   };
 }
 
-/** Where it says that it can be reached, or else where it came from. */
+/** The advertised address of the server, or else the address that it connected from, as nats-server does it. */
 function addressIn({ connection }: RouteSession, info: LinkInfo): string {
   const { port } = info;
   return info.ip || `nats-route://${hostAndPort({ host: connection.host, port })}/`;
+}
+
+export function isLoopback(host: string): boolean {
+  return host.startsWith("127.") || host === "::1" || host === "localhost";
+}
+
+/**
+ * The best address for dialling a server directly. A specific listen address is preferred to the address of the
+ * connection, which may be that of a load balancer.
+ */
+export function directAddress(
+  { connection }: RouteSession,
+  { ip, host, port }: LinkInfo,
+): Pick<LinkUrl, "host" | "port"> {
+  const advertised = ip === "" ? null : parseLinkUrl(ip, port);
+  const isSpecific = !["", "0.0.0.0", "::"].includes(host);
+  const isUsable = isSpecific && (!isLoopback(host) || isLoopback(connection.host));
+  return advertised ?? { host: isUsable ? host : connection.host, port };
 }
 
 /** Whether the configuration names this server already, by what it calls itself or where others see it. */

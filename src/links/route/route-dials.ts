@@ -1,153 +1,240 @@
-// Which servers of the cluster this one tries to reach: those that are configured until it succeeds, those it learned of
-// from others with less patience. What is spoken then it does not know.
+// The addresses that this server dials routes at: those of the configuration, and those learned from other servers.
+// After every change of the mesh, `update` makes each target dial the connections that are missing.
 
 import type { LinkUrl } from "../../config/link-options.ts";
 import { hostAndPort } from "../../config/link-url.ts";
-import type { Options } from "../../config/options.ts";
-import type { Clock } from "../../ports/clock.ts";
-import type { Log } from "../../ports/log.ts";
-import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import { dialFault } from "../dial-fault.ts";
-import { Dialler, type DiallerDeps } from "../dialler.ts";
+import type { DialUrl } from "../dialler.ts";
+import {
+  ConfiguredRoute,
+  type ConfiguredRouteDeps,
+  type ConfiguredRouteOwner,
+} from "./configured-route.ts";
+import { addressOfTarget, RouteTarget, type RouteTargetDeps } from "./route-target.ts";
 
-const dialTimeoutMillis = 1000;
-const retryMillis = 1000;
-const firstWaitMillis = 50;
-/** An address that was learned, and tried as often as configured, is tried again this rarely, and no longer than that. */
-const rareRetryMillis = 30_000;
-const patienceMillis = 3_600_000;
-/** For a connection to get its place; then another may be made. */
-const joinMillis = 15_000;
-/** Addresses that are pursued at the same time; others that are learned then are let be. */
-const pursuedMost = 1000;
+/** Further learned addresses are ignored. */
+const maxTargets = 1000;
 
-/** Whom to reach, and why. */
-export interface RouteAim {
-  readonly url: LinkUrl;
-  /** Else the address was learned from another server. */
-  readonly isConfigured: boolean;
-  /** Who is there, as far as it was told. */
+export interface RouteDialsDeps extends Omit<RouteTargetDeps, "onFailed">, ConfiguredRouteDeps {
+  /** `unanswered` may have changed. */
+  readonly onProgress: () => void;
+}
+
+/** A server that another server has a route to. */
+export interface AnnouncedServer {
   readonly serverId: string;
-  /** The account that shall have this connection for itself, or "". */
-  readonly account: string;
-  /** How others want it to be told of: `gossipMode` of an INFO. */
-  readonly gossipMode: number;
+  readonly serverName: string;
+  readonly url: LinkUrl;
 }
 
-export interface RouteDialsDeps extends DiallerDeps {
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly options: () => Options;
-  readonly open: (socket: Socket, aim: RouteAim) => SocketHandlers;
-}
-
-interface Dial {
-  readonly aim: RouteAim;
-  readonly dialler: Dialler;
-  /** When a connection was made, which may still turn out to be none. */
-  openedMillis: number | null;
-}
-
-/** An address is pursued once for each account. */
-function keyOf({ url, account }: RouteAim): string {
-  return `${hostAndPort(url)} ${account}`;
-}
-
-export class RouteDials implements Disposable {
+export class RouteDials implements ConfiguredRouteOwner, Disposable {
   readonly #deps: RouteDialsDeps;
-  readonly #dials: Map<string, Dial> = new Map();
+  readonly #configured: Map<string, ConfiguredRoute> = new Map();
+  /** By `addressOfTarget`. */
+  readonly #targets: Map<string, RouteTarget> = new Map();
+  #isStopped = false;
 
   constructor(deps: RouteDialsDeps) {
     this.#deps = deps;
   }
 
-  /** `isAgain`: there was a connection before. An aim that is pursued already is not pursued twice. */
-  pursue(aim: RouteAim, afterMillis = 0, isAgain = false): void {
-    const isTooMuch = !aim.isConfigured && this.#dials.size >= pursuedMost;
-    if (this.#isPursued(aim) || isTooMuch) {
-      return;
+  // --- configured routes
+
+  configure(urls: readonly LinkUrl[]): void {
+    for (const url of urls) {
+      const route = new ConfiguredRoute(this.#deps, this, url);
+      this.#configured.get(hostAndPort(url))?.[Symbol.dispose]();
+      this.#configured.set(hostAndPort(url), route);
+      route.resolve();
     }
-    const dial: Dial = { aim, dialler: this.#diallerFor(aim, isAgain), openedMillis: null };
-    this.#dials.set(keyOf(aim), dial);
-    dial.dialler.again(afterMillis);
+    this.addressesChanged();
   }
 
-  #isPursued(aim: RouteAim): boolean {
-    const openedMillis = this.#dials.get(keyOf(aim))?.openedMillis;
-    const now = this.#deps.clock.monotonicMillis();
-    return openedMillis !== undefined && (openedMillis === null || now < openedMillis + joinMillis);
+  /** Stops dialling these routes. Returns the ids of the servers that were reached through them. */
+  unconfigure(urls: readonly LinkUrl[]): readonly string[] {
+    for (const name of urls.map(hostAndPort)) {
+      this.#configured.get(name)?.[Symbol.dispose]();
+      this.#configured.delete(name);
+    }
+    const removed = this.#syncTargets();
+    for (const target of removed) {
+      this.#remove(target);
+    }
+    return removed.map(({ serverId }) => serverId);
   }
 
-  /** The connection has its place, or ended without one. */
-  settled(aim: RouteAim): void {
-    this.#end(aim);
-  }
-
-  /** Somebody came by itself, and may be at one of the configured addresses: they are tried now. */
-  hurry(): void {
-    for (const { aim, dialler } of this.#dials.values()) {
-      if (aim.isConfigured) {
-        dialler.hurry();
+  addressesChanged(): void {
+    for (const target of this.#syncTargets()) {
+      // A name may briefly omit a running server, so an address that led to one is kept as a learned address.
+      if (target.serverId === "") {
+        this.#remove(target);
       }
     }
+    this.update();
   }
 
-  #diallerFor(aim: RouteAim, isAgain: boolean): Dialler {
-    const { clock, log, options, open } = this.#deps;
-    const { cluster, connectErrorReports, reconnectErrorReports } = options();
-    const reports = isAgain ? reconnectErrorReports : connectErrorReports;
-    const retries = cluster?.connectRetries ?? 0;
-    const giveUpMillis = clock.monotonicMillis() + patienceMillis;
-    const dialler: Dialler = new Dialler(this.#deps, {
-      addresses: () => {
-        const address = hostAndPort(aim.url);
-        log.debug(`Trying to connect to route on ${address} (${address})`);
-        return [aim.url];
-      },
-      dialTimeoutMillis,
-      ...{ retryMillis, firstWaitMillis },
-      jitterMillis: 0,
-      growsWait: cluster?.connectBackoff ?? false,
-      triesMost: aim.isConfigured ? Number.POSITIVE_INFINITY : retries + 1,
-      open: (socket) => {
-        const dial = this.#dials.get(keyOf(aim));
-        if (dial !== undefined) {
-          dial.openedMillis = clock.monotonicMillis();
-        }
-        return open(socket, aim);
-      },
-      failed: (to, error, tries) => {
-        const isRare = !aim.isConfigured && tries > retries + 1;
-        const isReported = tries === 1 || (tries % reports === 0 && !isRare);
-        const text = `Error trying to connect to route (attempt ${tries}): ${dialFault(to, error)}`;
-        log[isReported ? "error" : "debug"](text);
-      },
-      gaveUp: () => {
-        if (clock.monotonicMillis() < giveUpMillis) {
-          dialler.again(rareRetryMillis);
-        } else {
-          this.#end(aim);
-        }
-      },
+  /** Creates a target for every configured address. Returns the targets that are no longer configured. */
+  #syncTargets(): readonly RouteTarget[] {
+    const former = new Set([...this.#targets.values()].filter(({ isConfigured }) => isConfigured));
+    for (const url of [...this.#configured.values()].flatMap(({ addresses }) => addresses)) {
+      const target = this.#targetAt(url);
+      target.url = url;
+      target.isConfigured = true;
+      former.delete(target);
+    }
+    for (const target of former) {
+      target.isConfigured = false;
+    }
+    return [...former];
+  }
+
+  #targetsOf({ addresses }: ConfiguredRoute): readonly RouteTarget[] {
+    return addresses.flatMap((url) => this.#targets.get(addressOfTarget(url)) ?? []);
+  }
+
+  isConnected(route: ConfiguredRoute): boolean {
+    const mesh = this.#deps.mesh();
+    const isDone = ({ isOwnListener, serverId }: RouteTarget): boolean =>
+      isOwnListener || mesh.needsOf(serverId) !== null;
+    return mesh.routedIds.length > 0 && this.#someFamily(route, (targets) => targets.every(isDone));
+  }
+
+  /** The IPv4 and the IPv6 addresses of a name lead to the same servers, so one family is enough. */
+  #someFamily(route: ConfiguredRoute, holds: (targets: RouteTarget[]) => boolean): boolean {
+    const families = Map.groupBy(this.#targetsOf(route), ({ url }) => url.ip?.includes(":"));
+    return [...families.values()].some(holds);
+  }
+
+  /**
+   * The configured routes that may lead to servers that have not been found yet. A new JetStream meta group is not
+   * bootstrapped while there are any, because those servers could bootstrap a second one.
+   */
+  unanswered(urls: readonly LinkUrl[]): readonly LinkUrl[] {
+    return urls.filter((url) => {
+      const route = this.#configured.get(hostAndPort(url));
+      return route === undefined || !this.#isAnswered(route);
     });
-    return dialler;
   }
 
-  /** Aims that are no longer wanted: addresses taken out of the configuration, servers that came by themselves. */
-  drop(isUnwanted: (aim: RouteAim) => boolean): void {
-    for (const dial of [...this.#dials.values()]) {
-      if (isUnwanted(dial.aim)) {
-        this.#end(dial.aim);
+  #isAnswered(route: ConfiguredRoute): boolean {
+    const hasRoutes = this.#deps.mesh().routedIds.length > 0;
+    // A server that starts later at an address that refuses connections will find this one through the same name.
+    const isChecked = ({ hasAnswered, isExploring, outcome }: RouteTarget): boolean =>
+      hasAnswered ? !isExploring : outcome === "refused";
+    // Reaching itself through a name or a load balancer does not show that this server is the only one.
+    const isProof = ({ hasAnswered, isOwnListener, serverId }: RouteTarget): boolean =>
+      hasAnswered && (serverId !== "" || hasRoutes || (isOwnListener && route.isLiteral));
+    return this.#someFamily(route, (targets) => targets.every(isChecked) && targets.some(isProof));
+  }
+
+  // --- learned addresses
+
+  /** A server is known to be up: it is dialled now, whatever back-off its address had reached. */
+  learn({ serverId, serverName, url }: AnnouncedServer, gossipMode: number): void {
+    const address = addressOfTarget(url);
+    const byName = this.#configured.get(hostAndPort(url));
+    const leadsThere = (known: RouteTarget): boolean =>
+      known.isConfigured && !known.isBalanced && known.serverId === serverId;
+    const isCovered =
+      [...this.#targets.values()].some(leadsThere) ||
+      (byName !== undefined && !this.#targets.has(address));
+    if (isCovered) {
+      this.hurry();
+    } else if (this.#targets.has(address) || this.#targets.size < maxTargets) {
+      const target = this.#targetAt(url);
+      target.announced(serverId, serverName);
+      target.gossipMode = target.isConfigured ? 0 : gossipMode;
+      target.hurry();
+      this.#updateTarget(target);
+    }
+  }
+
+  /** Server names are unique, so learned addresses of earlier servers with this name are obsolete. */
+  forgetFormer(serverId: string, serverName: string): void {
+    for (const target of [...this.#targets.values()]) {
+      const isFormer = target.serverName === serverName && target.serverId !== serverId;
+      if (isFormer && !target.isConfigured && !target.isBalanced) {
+        this.#remove(target);
       }
     }
   }
 
-  #end(aim: RouteAim): void {
-    this.#dials.get(keyOf(aim))?.dialler[Symbol.dispose]();
-    this.#dials.delete(keyOf(aim));
+  solicitationOf(serverId: string): "configured" | "learned" | null {
+    const targets = [...this.#targets.values()].filter((target) => target.serverId === serverId);
+    if (targets.length === 0) {
+      return null;
+    }
+    return targets.some(({ isConfigured }) => isConfigured) ? "configured" : "learned";
+  }
+
+  // --- changes of the mesh
+
+  /** A server has appeared and may be at any configured address: those without a route are dialled now. */
+  hurry(): void {
+    for (const route of this.#configured.values()) {
+      if (!(this.#isStopped || this.isConnected(route))) {
+        route.resolve();
+      }
+      for (const target of this.#targetsOf(route)) {
+        target.hurry();
+      }
+    }
+  }
+
+  /** An established connection ended. `account` is "" for the shared pool. */
+  lost(serverId: string, account: string): void {
+    for (const target of this.#targets.values()) {
+      target.lost(serverId, account);
+    }
+    for (const route of this.#configured.values()) {
+      if (!(this.#isStopped || this.isConnected(route))) {
+        route.resolve();
+      }
+    }
+  }
+
+  update(): void {
+    for (const route of this.#configured.values()) {
+      const targets = this.#targetsOf(route);
+      const isWorking = targets.some(({ hasAnswered }) => hasAnswered);
+      for (const target of targets) {
+        target.hasWorkingSibling = isWorking;
+      }
+    }
+    for (const target of [...this.#targets.values()]) {
+      this.#updateTarget(target);
+    }
+    this.#deps.onProgress();
+  }
+
+  #updateTarget(target: RouteTarget): void {
+    if (!this.#isStopped) {
+      target.update();
+    }
+  }
+
+  #targetAt(url: DialUrl): RouteTarget {
+    const address = addressOfTarget(url);
+    const onFailed = (failed: RouteTarget): void => {
+      if (failed.isExpired) {
+        this.#remove(failed);
+      } else if (failed.isConfigured) {
+        this.#deps.onProgress();
+      }
+    };
+    const target = this.#targets.get(address) ?? new RouteTarget({ ...this.#deps, onFailed }, url);
+    this.#targets.set(address, target);
+    return target;
+  }
+
+  #remove(target: RouteTarget): void {
+    target[Symbol.dispose]();
+    this.#targets.delete(addressOfTarget(target.url));
   }
 
   [Symbol.dispose](): void {
-    this.drop(() => true);
+    this.#isStopped = true;
+    for (const each of [...this.#configured.values(), ...this.#targets.values()]) {
+      each[Symbol.dispose]();
+    }
   }
 }

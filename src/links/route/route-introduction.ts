@@ -7,8 +7,8 @@ import { violation } from "../../protocol/violation.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { ClusterName } from "./cluster-name.ts";
-import type { RouteAim } from "./route-dials.ts";
 import type { RouteSession } from "./route-session.ts";
+import type { RouteAim } from "./route-target.ts";
 
 /** In no name that is configured either. */
 const hasBlank = /\s/;

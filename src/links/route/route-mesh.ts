@@ -1,38 +1,44 @@
-// The routes of this server: which other servers of the cluster it is connected to, over how many connections, and what
-// follows when one comes or goes. It decides by what they say of themselves; how it is said, the sessions know.
+// The routes of this server: which servers of the cluster it is connected to, and over which connections. It admits
+// connections, resolves duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
+import { parseLinkUrl } from "../../config/link-url.ts";
 import type { Random } from "../../ports/random.ts";
+import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import type { SlotIndex, SlotOptions } from "../../wasm/fabric.ts";
+import { isAddress } from "../dial-security.ts";
+import type { DialUrl } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
-import type { LinkInfo } from "../link-info.ts";
+import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { bothStore, haveOwnStores } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import { AccountsApart, type AccountsApartDeps, requestToMove } from "./accounts-apart.ts";
-import { gossipOf, isAmong, isTold } from "./gossip.ts";
-import type { RouteAim, RouteDials } from "./route-dials.ts";
+import { directAddress, gossipMode, gossipOf, isAmong, isTold } from "./gossip.ts";
+import { missingServers, readPeerList, writePeerList } from "./peer-lists.ts";
+import type { AnnouncedServer, RouteDials } from "./route-dials.ts";
 import { type IntroductionDeps, RouteIntroduction } from "./route-introduction.ts";
 import type { RouteKeeper, RoutePlace, RouteSession } from "./route-session.ts";
+import type { MeshView, RouteAim, RouteNeeds } from "./route-target.ts";
 import { RoutedServer } from "./routed-server.ts";
+import { supersedes } from "./tie-break.ts";
 
-/** After a connection ended, so that two who dial each other at once do not do so again. */
-const againJitterMillis = 100;
-const againConfiguredMillis = 1000;
-/** It may be configured otherwise meanwhile. */
-const againUnsuitedMillis = 30_000;
+/** Ordinary gossip gets this long to connect a listed server, so that both sides do not dial at once. */
+const listedServerDelayMillis = 200;
 const requestIdBytes = 11;
 /** Connections to one server, whatever it asks for. */
 const placesMost = 256;
 
 export interface MeshDeps extends IntroductionDeps, AccountsApartDeps {
   readonly random: Random;
+  readonly timers: Timers;
   readonly dials: RouteDials;
+  /** True if the address is this server's route listener itself, not a proxy in front of it. */
+  readonly isOwnListener: (host: string, port: number) => boolean;
   readonly interest: UndecidedInterest;
   /** What may come and go over a route. */
   readonly slotOptions: () => Partial<SlotOptions>;
@@ -46,13 +52,15 @@ export interface MeshDeps extends IntroductionDeps, AccountsApartDeps {
   readonly onGateway: (info: LinkInfo) => boolean;
 }
 
-export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
+export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Disposable {
   readonly #deps: MeshDeps;
   readonly #introduction: RouteIntroduction;
   readonly #apart: AccountsApart;
   readonly #servers: Map<string, RoutedServer> = new Map();
-  /** Addresses where somebody was. */
-  readonly #answered: Set<string> = new Set();
+  #missing: ReadonlyMap<string, AnnouncedServer> = new Map();
+  /** The missing servers that have been passed to RouteDials. */
+  #dialledMissing: ReadonlySet<string> = new Set();
+  #missingTimer: Disposable | null = null;
   #isStopped = false;
 
   constructor(deps: MeshDeps) {
@@ -76,18 +84,90 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     return Math.max(0, this.#deps.options().poolSize);
   }
 
-  // --- who one is
+  // --- what is missing
 
-  greetingFor({ aim, compression }: RouteSession): LinkInfo {
-    const { account = "", gossipMode = 0 } = aim ?? {};
-    const own = this.#deps.ownInfo();
-    const told = compression?.told ?? own.compression;
-    return { ...own, routeAccount: account, gossipMode, compression: told };
+  get routedIds(): readonly string[] {
+    return [...this.#servers.keys()];
   }
 
-  greetsLater({ aim, compression }: RouteSession): boolean {
-    const isPooled = aim?.account === "" && this.#poolSize > 0;
-    return aim !== null && (isPooled || compression?.isPossible === true);
+  /** Servers that a routed server has a route to, and this one has not. */
+  get missing(): readonly AnnouncedServer[] {
+    return [...this.#missing.values()];
+  }
+
+  /** Whether this server redials that one after a disconnect, and why. */
+  solicitationOf(serverId: string): "configured" | "learned" | null {
+    return this.#deps.dials.solicitationOf(serverId);
+  }
+
+  isMissing(serverId: string | null): boolean {
+    return serverId === null ? this.#missing.size > 0 : this.#missing.has(serverId);
+  }
+
+  needsOf(serverId: string): RouteNeeds | null {
+    const server = this.#servers.get(serverId);
+    if (server === undefined) {
+      return null;
+    }
+    const { routes, hasPool, isComplete } = server;
+    const isDialledHere = routes.some(({ isDialled }) => isDialled);
+    // The rest is dialled only after the other server has accepted one connection.
+    if (!(hasPool && routes.some(({ isProven }) => isProven))) {
+      return { accounts: [], isDialledHere };
+    }
+    const dedicated = this.#apart.names.filter(
+      (name) => server.ofAccount(name) === undefined && this.#deps.accounts.find(name) !== null,
+    );
+    return { accounts: isComplete ? dedicated : ["", ...dedicated], isDialledHere };
+  }
+
+  /** Called after every change: dials missing connections and sends changed peer lists. */
+  #update(): void {
+    if (this.#isStopped) {
+      return;
+    }
+    const { dials, ownInfo, timers } = this.#deps;
+    const own = ownInfo();
+    this.#missing = missingServers(this.#servers, own);
+    const peers = writePeerList(this.#servers.values());
+    const text = peers.join();
+    for (const server of this.#servers.values()) {
+      const route = server.shared.find(({ isProven }) => isProven);
+      if (route !== undefined && server.info.meshVersion > 0 && server.sentPeers !== text) {
+        server.sentPeers = text;
+        route.tell({ ...emptyLinkInfo, serverId: own.serverId, isPeerList: true, peers });
+      }
+    }
+    this.#dialledMissing = new Set([...this.#dialledMissing].filter((id) => this.#missing.has(id)));
+    if (this.#missing.size > this.#dialledMissing.size) {
+      this.#missingTimer ??= timers.after(listedServerDelayMillis, () => this.#dialMissing());
+    }
+    dials.update();
+  }
+
+  #dialMissing(): void {
+    this.#missingTimer = null;
+    for (const server of this.missing.filter(
+      ({ serverId }) => !this.#dialledMissing.has(serverId),
+    )) {
+      this.#dial(server, true, gossipMode.normal);
+    }
+    this.#dialledMissing = new Set(this.#missing.keys());
+  }
+
+  #dial(server: AnnouncedServer, needsLogin: boolean, mode: number): void {
+    const { login } = this.#deps.options();
+    const { user, password } = (needsLogin ? login : null) ?? { user: "", password: "" };
+    this.#deps.dials.learn({ ...server, url: { ...server.url, user, password } }, mode);
+  }
+
+  // --- introductions
+
+  greetingFor({ aim, compression }: RouteSession): LinkInfo {
+    const { account = "", gossipMode: mode = gossipMode.normal } = aim ?? {};
+    const own = this.#deps.ownInfo();
+    const told = compression?.told ?? own.compression;
+    return { ...own, routeAccount: account, gossipMode: mode, compression: told };
   }
 
   connectTo(aim: RouteAim): LinkConnect {
@@ -98,10 +178,9 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     this.#introduction.judge(route, connect);
   }
 
-  /** Who dialled and waited with it says now who he is. */
+  /** The dialling side sends its INFO when it has chosen the connection's place. */
   #greetLate(route: RouteSession, routePoolIndex: number): void {
-    if (!route.hasGreeted && route.isDialled) {
-      route.hasGreeted = true;
+    if (route.isDialled) {
       route.tell({ ...this.greetingFor(route), routePoolIndex });
     }
   }
@@ -111,8 +190,8 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
   join(route: RouteSession, info: LinkInfo): void {
     route.info = info;
     const own = this.#deps.ownInfo();
-    if (route.aim !== null) {
-      this.#answered.add(hostAndPort(route.aim.url));
+    if (info.serverId !== own.serverId) {
+      route.aim?.target.reached(info, isIndirect(route, info));
     }
     if (info.serverId === own.serverId) {
       this.#metItself(route);
@@ -138,22 +217,25 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
   }
 
   #metItself(route: RouteSession): void {
+    const target = route.aim?.target;
+    const { ip, host = "", port = 0 } = target?.url ?? {};
+    target?.reachedSelf(this.#deps.isOwnListener(ip ?? host, port));
     route.isSurplus = true;
     route.log("debug", "Detected route to self, ignoring");
     route.connection.closeFor(closedReason.duplicateRoute);
   }
 
-  #serverOf(info: LinkInfo): RoutedServer {
+  #serverOf(route: RouteSession, info: LinkInfo): RoutedServer {
     const hasPool = this.#poolSize > 0 && info.routePoolSize > 0;
     const wanted = Math.min(Math.max(this.#poolSize, info.routePoolSize), placesMost);
     const places = hasPool ? wanted : 1;
     const known = this.#servers.get(info.serverId);
     known?.needPlaces(places);
-    return known ?? new RoutedServer(info, hasPool, places);
+    return known ?? new RoutedServer(info, directAddress(route, info), hasPool, places);
   }
 
   #joinShared(route: RouteSession, info: LinkInfo): void {
-    const server = this.#serverOf(info);
+    const server = this.#serverOf(route, info);
     const fault = placeFault(route, server, info);
     if (fault !== null) {
       route.reject(fault);
@@ -161,7 +243,7 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     }
     const wanted = route.isDialled || !server.hasPool ? server.freePlace() : info.routePoolIndex;
     const other = server.at(Math.max(wanted, 0));
-    if (wanted < 0 || other !== undefined) {
+    if (wanted < 0 || (other !== undefined && !this.#supersedes(route, other))) {
       this.#closeSurplus(route, other);
       return;
     }
@@ -169,21 +251,16 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     this.#greetLate(route, this.#poolSize > 0 ? wanted : 0);
     const of = server.hasPool ? this.#poolSize : 1;
     const share = wanted < of ? { index: wanted, of } : null;
-    this.#admit(route, info, server, { index: wanted, share, account: null });
-    for (const standing of server.shared) {
-      adopt(standing, route.aim);
-    }
-    if (isFirst && !route.isDialled) {
-      this.#deps.dials.hurry();
-    }
+    this.#admit(route, info, server, { index: wanted, share, account: null }, other);
     if (isFirst) {
       this.#doubtFormer(info);
       this.#tellOthers(route, info);
       this.#deps.onServersChanged();
     }
-    if (server.hasPool && route.isDialled && !server.isComplete) {
-      route.ping();
-    }
+  }
+
+  #supersedes(route: RouteSession, other: RouteSession): boolean {
+    return supersedes(route, other, this.#deps.ownInfo());
   }
 
   /** Names are unique: who had this one before has most likely ended, perhaps without a word. */
@@ -198,10 +275,10 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
   }
 
   #joinForAccount(route: RouteSession, info: LinkInfo, name: string): void {
-    const server = this.#serverOf(info);
+    const server = this.#serverOf(route, info);
     const account = this.#deps.accounts.find(name);
+    const other = server.ofAccount(name);
     if (!server.hasPool) {
-      route.isSurplus = true;
       route.reject(
         `Not possible to have a dedicated route for account ${goQuote(name)} between those servers`,
       );
@@ -210,11 +287,11 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
       route.reject(`Unable to lookup account ${goQuote(name)}`, closedReason.missingAccount);
     } else if (!this.#apart.names.includes(name)) {
       route.reject(`No route for account ${goQuote(name)}`);
-    } else if (server.ofAccount(name) !== undefined) {
-      this.#closeSurplus(route, server.ofAccount(name));
+    } else if (other !== undefined && !this.#supersedes(route, other)) {
+      this.#closeSurplus(route, other);
     } else {
       this.#greetLate(route, 0);
-      this.#admit(route, info, server, { index: -1, share: { index: 0, of: 1 }, account });
+      this.#admit(route, info, server, { index: -1, share: { index: 0, of: 1 }, account }, other);
       this.#tellOthers(route, info);
     }
   }
@@ -224,15 +301,8 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     info: LinkInfo,
     server: RoutedServer,
     place: Pick<RoutePlace, "index" | "share" | "account">,
+    replaced: RouteSession | undefined,
   ): void {
-    if (route.aim !== null) {
-      this.#deps.dials.settled(route.aim);
-    }
-    // Who comes by itself need not be dialled.
-    this.#deps.dials.drop(
-      ({ isConfigured, serverId, account }) =>
-        !isConfigured && serverId === server.id && account === (place.account?.name ?? ""),
-    );
     this.#servers.set(server.id, server);
     server.put(route, place.index, place.account?.name ?? "");
     const { slotOptions, hashOf } = this.#deps;
@@ -242,49 +312,59 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     });
     const whose = place.account === null ? "" : ` for account "${place.account.name}"`;
     route.log("debug", `Registering remote route ${goQuote(server.id)}${whose}`);
+    if (replaced !== undefined) {
+      this.#closeSurplus(replaced, undefined);
+    }
+    this.#update();
   }
 
-  /** One that stands there already takes over what this one was for: whoever dialled sees to it that there is one. */
-  #closeSurplus(route: RouteSession, other: RouteSession | undefined): void {
+  /** `kept` is the connection that has the place. If the other server dialled again, it may have lost that one. */
+  #closeSurplus(route: RouteSession, kept: RouteSession | undefined): void {
     route.log("debug", `Detected duplicate remote route ${goQuote(route.info.serverId)}`);
-    if (other !== undefined) {
-      adopt(other, route.aim);
-      other.doubt();
+    if (route.isDialled) {
+      kept?.probe();
+    } else {
+      kept?.doubt();
     }
     route.isSurplus = true;
     route.connection.closeFor(closedReason.duplicateRoute);
   }
 
-  // --- what is told later
+  // --- after the handshake
 
-  proven({ aim, info }: RouteSession): void {
-    if (aim !== null) {
-      this.#complete(aim, this.#servers.get(info.serverId));
+  proven(route: RouteSession): void {
+    const { aim, info } = route;
+    const { dials } = this.#deps;
+    const server = this.#servers.get(info.serverId);
+    aim?.target.established(aim.account);
+    if (server?.routes.every((other) => other === route || !other.isProven)) {
+      dials.forgetFormer(info.serverId, info.serverName);
+      dials.hurry();
     }
+    if (server !== undefined && aim?.target.isBalanced === true) {
+      // The rest of the pool is dialled directly, because a load balancer picks any server.
+      const url = { ...aim.url, host: server.address.host, port: server.address.port };
+      const { ip: _resolved, ...direct }: DialUrl = url;
+      dials.learn(
+        { serverId: server.id, serverName: info.serverName, url: direct },
+        gossipMode.normal,
+      );
+    }
+    this.#update();
   }
 
   interest(route: RouteSession, line: string): boolean {
     return this.#deps.interest.take(route, line);
   }
 
-  /** Dials what still lacks of the connections to a server that was dialled. */
-  #complete(aim: RouteAim, server: RoutedServer | undefined): void {
-    if (server === undefined || !server.hasPool || this.#isStopped) {
-      return;
-    }
-    if (!server.isComplete) {
-      this.#deps.dials.pursue({ ...aim, account: "" });
-    }
-    const { accounts, dials } = this.#deps;
-    for (const account of this.#apart.names) {
-      if (server.ofAccount(account) === undefined && accounts.find(account) !== null) {
-        dials.pursue({ ...aim, account });
-      }
-    }
-  }
-
   hear(route: RouteSession, info: LinkInfo): void {
-    if (info.routeAccountRequestId !== "") {
+    const server = this.#servers.get(route.info.serverId);
+    if (info.isPeerList) {
+      if (server !== undefined) {
+        server.peers = readPeerList(info.peers);
+        this.#update();
+      }
+    } else if (info.routeAccountRequestId !== "") {
       this.#moveApart(route, info);
     } else if (info.gateway !== "") {
       if (!this.#deps.onGateway(info)) {
@@ -294,9 +374,9 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     } else if (info.serverId !== route.info.serverId) {
       this.#learn(info);
     } else if (info.lameDuckMode) {
-      const server = this.#servers.get(info.serverId);
       if (server !== undefined) {
         server.isLeaving = true;
+        this.#update();
         this.#deps.onServersChanged();
       }
     } else {
@@ -306,25 +386,21 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     }
   }
 
-  /** Somebody tells of another server: it is dialled, unless that was done or will be anyway. */
+  /** Gossip announces a server that has just connected to a peer: it is dialled at once. */
   #learn(info: LinkInfo): void {
     const { options, ownInfo, dials } = this.#deps;
-    const { routes, login } = options();
-    const { serverId, routeAccount: account, authRequired } = info;
+    const { serverId, serverName, routeAccount: account } = info;
     const server = this.#servers.get(serverId);
-    const stands = account === "" ? server !== undefined : server?.ofAccount(account);
+    const isRouted = account === "" ? server !== undefined : server?.ofAccount(account);
     const isOurs = account === "" || this.#apart.names.includes(account);
     const url = parseLinkUrl(info.ip, info.port);
-    if (serverId === ownInfo().serverId || stands || !isOurs || url === null || url.host === "") {
+    if (serverId === ownInfo().serverId || isRouted || !isOurs || url === null || url.host === "") {
       return;
     }
-    if (!isAmong(routes, info, url)) {
-      const { user, password } = (authRequired ? login : null) ?? { user: "", password: "" };
-      const { gossipMode } = info;
-      dials.pursue({
-        ...{ url: { ...url, user, password }, isConfigured: false },
-        ...{ serverId, account, gossipMode },
-      });
+    if (isAmong(options().routes, info, url)) {
+      dials.hurry();
+    } else {
+      this.#dial({ serverId, serverName, url }, info.authRequired, info.gossipMode);
     }
   }
 
@@ -337,7 +413,7 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     for (const server of this.#servers.values()) {
       const told = server.ofAccount(account) ?? server.shared[0];
       if (server.id !== info.serverId && told && (account === "" || server.hasPool)) {
-        told.tell(gossipOf(newcomer, info, told));
+        told.tell(gossipOf(newcomer, info, this.solicitationOf(server.id) === "configured"));
       }
     }
   }
@@ -346,19 +422,13 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     if (request.routeAccount !== "") {
       this.#apart.move(request.routeAccount, this.#pooled);
       route.tell({ ...request, routeAccount: "" });
-      this.#completeAll();
+      this.#update();
     }
   }
 
   /** Connections that accounts share where others have their own. */
   get #pooled(): readonly RouteSession[] {
     return this.routes.filter(({ place }) => place?.account === null && !place.isOnly);
-  }
-
-  #completeAll(): void {
-    for (const route of this.routes) {
-      this.proven(route);
-    }
   }
 
   // --- what changes while it runs
@@ -381,7 +451,7 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
       }
       this.#apart.move(account, this.#pooled);
     }
-    this.#completeAll();
+    this.#update();
   }
 
   /** What was agreed on when they were made holds no more: all connections are made anew. */
@@ -398,20 +468,10 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
     }
   }
 
-  /** Whether a server was ever there; it may be this one. */
-  hasAnswered(url: LinkUrl): boolean {
-    return this.#answered.has(hostAndPort(url));
-  }
-
-  /** These addresses are no longer configured. */
+  /** These routes are no longer configured: the connections to their servers are closed. */
   forget(urls: readonly LinkUrl[]): void {
-    const isGone = ({ isConfigured, url }: RouteAim): boolean =>
-      isConfigured && urls.some((other) => hostAndPort(other) === hostAndPort(url));
-    this.#deps.dials.drop(isGone);
-    for (const route of this.routes.filter(({ aim }) => aim !== null && isGone(aim))) {
-      route.isSurplus = true;
-      route.connection.closeFor(closedReason.routeRemoved);
-    }
+    const ids = this.#deps.dials.unconfigure(urls);
+    this.#closeAll(closedReason.routeRemoved, ({ id }) => ids.includes(id));
   }
 
   #closeAll(reason: ClosedReason, isMeant: (server: RoutedServer) => boolean): void {
@@ -433,7 +493,7 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
       connection.closeFor(closedReason.routeRemoved);
     }
     if (isApart) {
-      this.#completeAll();
+      this.#update();
     }
   }
 
@@ -447,40 +507,45 @@ export class RouteMesh implements RouteKeeper, AccountListener, Disposable {
 
   left(route: RouteSession): void {
     this.#deps.interest.forget(route);
+    const { aim, place, isProven, isSurplus, isUnsuited } = route;
+    if (aim !== null && !isProven) {
+      const why = isUnsuited ? "unsuited" : "rejected";
+      aim.target.abandoned(aim.account, isSurplus ? "duplicate" : why);
+    }
     const server = this.#servers.get(route.info.serverId);
-    if (server?.remove(route) && server.routes.length === 0) {
-      this.#servers.delete(server.id);
-      this.#deps.onServersChanged();
+    if (server?.remove(route)) {
+      // If the server's machine has rebooted, its other connections are dead too.
+      for (const other of server.routes) {
+        other.probe();
+      }
+      // The last list may have been lost with this connection.
+      server.sentPeers = "";
+      if (server.routes.length === 0) {
+        this.#servers.delete(server.id);
+        this.#deps.onServersChanged();
+      }
+      if (isProven) {
+        this.#deps.dials.lost(server.id, place?.account?.name ?? "");
+      }
     }
-    const { aim } = route;
-    if (aim !== null && route.place === null) {
-      this.#deps.dials.settled(aim);
+    if (aim !== null || place !== null) {
+      this.#update();
     }
-    const isWanted =
-      aim !== null && (aim.account === "" || this.#apart.names.includes(aim.account));
-    if (this.#isStopped || route.isSurplus || !isWanted) {
-      return;
-    }
-    const jitter = this.#deps.random.below(againJitterMillis);
-    const pause = aim.isConfigured ? againConfiguredMillis : 0;
-    const wait = jitter + (route.isUnsuited ? againUnsuitedMillis : pause);
-    const url = `nats://${hostAndPort(aim.url)}`;
-    route.log("debug", `Attempting reconnect for solicited route "${url}"`);
-    this.#deps.dials.pursue(aim, wait, true);
   }
 
-  /** Connections end, and no others are made. */
+  /** Stops dialling. Open connections end with the broker. */
   [Symbol.dispose](): void {
     this.#isStopped = true;
+    this.#missingTimer?.[Symbol.dispose]();
     this.#deps.dials[Symbol.dispose]();
   }
 }
 
-/** Sees to it that a connection is made again when it ends, by who wanted one. */
-function adopt(route: RouteSession, aim: RouteAim | null): void {
-  if (aim !== null && (route.aim === null || (aim.isConfigured && !route.aim.isConfigured))) {
-    route.aim = { ...aim, account: route.place?.account?.name ?? "" };
-  }
+/** True if the server that answered listens on another address than the one that was dialled. */
+function isIndirect(route: RouteSession, info: LinkInfo): boolean {
+  const { ip, host = "", port } = route.aim?.target.url ?? {};
+  const direct = directAddress(route, info);
+  return direct.port !== port || (isAddress(direct.host) && direct.host !== (ip ?? host));
 }
 
 /** Who dialled says which place a connection has. */

@@ -10,7 +10,7 @@ import { type AccountShare, linkKind } from "../../wasm/links.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
-import type { RouteAim } from "./route-dials.ts";
+import type { RouteAim } from "./route-target.ts";
 
 /** For an answer of a server that may have lost the connection without a word. */
 const doubtMillis = 2000;
@@ -21,8 +21,6 @@ export interface RouteKeeper {
   connectTo(aim: RouteAim): LinkConnect;
   /** What this server says of itself. */
   greetingFor(route: RouteSession): LinkInfo;
-  /** It is said when the other server has told its own, which decides the place of this connection, and its compression. */
-  greetsLater(route: RouteSession): boolean;
   /** Somebody dialled and says who it is. It may end the connection. */
   introduced(route: RouteSession, connect: LinkConnect): void;
   /** The first INFO: the connection gets its place, or ends. */
@@ -53,19 +51,18 @@ export interface RoutePlace {
 
 export class RouteSession extends LinkSession {
   readonly kind = "route" as const;
-  /** How the other server is reached again when this ends; null leaves that to it. */
-  aim: RouteAim | null;
-  /** Another connection did what this one should have: nobody dials again. */
+  /** Why this server dialled the connection. Null if the other server dialled. */
+  readonly aim: RouteAim | null;
+  /** It was closed because another connection serves the same purpose, or because it led back to this server. */
   isSurplus = false;
   /** As they are configured the two cannot be in one cluster. */
   isUnsuited = false;
   /** What the other server said first of itself, and of its permissions last. */
   info: LinkInfo = emptyLinkInfo;
   place: RoutePlace | null = null;
-  /** The other server was told who this one is, and its place. */
-  hasGreeted = false;
+  /** When the other server first answered a PING, which shows that it has admitted the connection too. */
+  provenMillis: number | null = null;
   #isIntroduced: boolean;
-  #isProven = false;
   #isDoubted = false;
   readonly #keeper: RouteKeeper;
 
@@ -82,15 +79,23 @@ export class RouteSession extends LinkSession {
     this.#isIntroduced = aim !== null;
   }
 
+  get isProven(): boolean {
+    return this.provenMillis !== null;
+  }
+
+  /** One connection to each server is enough to notice that the server has restarted. */
+  protected override get sendsProbes(): boolean {
+    return this.place?.index === 0;
+  }
+
   greet(): void {
     this.#open(false, true);
-    if (this.aim !== null) {
+    if (this.aim === null) {
+      this.tell(this.#keeper.greetingFor(this));
+    } else {
+      // The dialling side sends its INFO later, when it knows which server answered and has chosen a pool index.
       this.log("debug", "Route connect msg sent");
       this.connection.write(linkConnectLine(this.#keeper.connectTo(this.aim), false));
-    }
-    if (!this.#keeper.greetsLater(this)) {
-      this.hasGreeted = true;
-      this.tell(this.#keeper.greetingFor(this));
     }
     this.log("notice", "Route connection created");
   }
@@ -118,6 +123,7 @@ export class RouteSession extends LinkSession {
     this.#open(takesOrigin || info.takesNoLeafCluster, place.account === null, place.isOnly);
     this.register(place.account, { headers: info.headers, ...place.slotOptions });
     this.tellInterest();
+    this.ping();
   }
 
   /** All that stands here, and every change from now on. */
@@ -187,8 +193,8 @@ export class RouteSession extends LinkSession {
 
   protected override onRoundTrip(): void {
     this.#isDoubted = false;
-    if (this.place !== null && !this.#isProven) {
-      this.#isProven = true;
+    if (this.place !== null && !this.isProven) {
+      this.provenMillis = this.deps.clock.monotonicMillis();
       this.#keeper.proven(this);
     }
   }

@@ -1,7 +1,9 @@
 // Another server of the cluster with the connections that lead to it: some that all accounts share, each in its place, and
 // one for each account that has its own.
 
+import type { LinkUrl } from "../../config/link-options.ts";
 import type { LinkInfo } from "../link-info.ts";
+import type { AnnouncedServer } from "./route-dials.ts";
 import type { RouteSession } from "./route-session.ts";
 
 export class RoutedServer {
@@ -12,12 +14,19 @@ export class RoutedServer {
   readonly hasPool: boolean;
   /** It is leaving: clients shall not go there. */
   isLeaving = false;
+  /** Where other servers can dial it. */
+  readonly address: Pick<LinkUrl, "host" | "port">;
+  /** The servers that it has routes to, as it reported last. */
+  peers: readonly AnnouncedServer[] = [];
+  /** The peer list that it was sent last. */
+  sentPeers = "";
   readonly #shared: (RouteSession | undefined)[] = [];
   readonly #ofAccounts: Map<string, RouteSession> = new Map();
   /** How many they should be. */
   #places: number;
 
-  constructor(info: LinkInfo, hasPool: boolean, places: number) {
+  constructor(info: LinkInfo, address: RoutedServer["address"], hasPool: boolean, places: number) {
+    this.address = address;
     this.id = info.serverId;
     this.info = info;
     this.hasPool = hasPool;

@@ -1,7 +1,12 @@
 // The network between simulated machines: who is where, and the links between them, which have delay and can be cut, one way
 // or both. A machine may be without power; each process that runs on it has a network port of its own.
 
-import { dialFailure, dialTimeout, listenFailure } from "../../../src/host/network-failure.ts";
+import {
+  dialFailure,
+  dialTimeout,
+  listenFailure,
+  lookupFailure,
+} from "../../../src/host/network-failure.ts";
 import type { DialAddress, ListenAddress, Listener, Network } from "../../../src/ports/network.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import { SimulatedFlow, SimulatedLink } from "./simulated-link.ts";
@@ -51,6 +56,10 @@ class Station {
 export class SimulatedNetwork {
   /** Told of all bytes that arrive anywhere, and over which connection. */
   onBytes: (bytes: Uint8Array, to: SocketAddress, from: SocketAddress) => void = () => undefined;
+  /** Host names and their addresses. Dialling a name connects to its first address. */
+  readonly names: Map<string, readonly string[]> = new Map();
+  /** Virtual addresses of load balancers. The function picks the machine for each new connection. */
+  readonly balancers: Map<string, () => string> = new Map();
   readonly time: SimulatedTime;
   readonly #random: SimulatedRandom;
   readonly #stations: Map<string, Station> = new Map();
@@ -122,7 +131,9 @@ export class SimulatedNetwork {
   }
 
   find(host: string, from: Station): Station | null {
-    return ownNames.has(host) ? from : (this.#stations.get(host) ?? null);
+    const named = this.names.get(host)?.[0] ?? host;
+    const address = this.balancers.get(named)?.() ?? named;
+    return ownNames.has(address) ? from : (this.#stations.get(address) ?? null);
   }
 }
 
@@ -174,8 +185,21 @@ export class ProcessNetwork implements Network {
     return { host, port, stop, [Symbol.dispose]: stop };
   }
 
-  dial({ host, port, timeoutMillis }: DialAddress, open: Accept, fail: Fail): Disposable {
-    const target = this.#network.find(host, this.#station);
+  resolve(host: string, found: (addresses: readonly string[]) => void, fail: Fail): Disposable {
+    return this.#timers.after(0, () => {
+      const own = ownNames.has(host) ? "127.0.0.1" : host;
+      const addresses =
+        this.#network.names.get(host) ?? (this.#network.find(host, this.#station) ? [own] : []);
+      if (addresses.length > 0) {
+        found(addresses);
+      } else {
+        fail(lookupFailure(host, systemError("ENOTFOUND")));
+      }
+    });
+  }
+
+  dial({ host, ip, port, timeoutMillis }: DialAddress, open: Accept, fail: Fail): Disposable {
+    const target = this.#network.find(ip ?? host, this.#station);
     let isOver = false;
     const once = (act: () => void): void => {
       if (!(isOver || this.#isOver)) {

@@ -188,6 +188,8 @@ export class SimulatedSocket implements Socket {
 
   #giveUp(): void {
     this.fail("ETIMEDOUT", "connection timed out");
+    // The system drops its state, so it answers later segments with a reset.
+    this.#isForgotten = true;
   }
 
   #receive(chunk: Uint8Array): void {

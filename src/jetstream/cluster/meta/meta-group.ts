@@ -121,7 +121,8 @@ export class MetaGroup {
 
   /** "": this server belongs to none yet, or to one that it gives up when it meets another. */
   get lastingGroup(): string {
-    return this.#isAlone ? "" : this.#founding.group;
+    // Gateways connect right after a restart, before the only voter has elected itself.
+    return this.#isOnlyMember ? "" : this.#founding.group;
   }
 
   /** It knows what was decided before it came, and not only what it had written down. */
@@ -409,9 +410,14 @@ export class MetaGroup {
 
   /** Nobody else has a part in its group, and no stream has a log: others would have to know of those. */
   get #isAlone(): boolean {
-    const { members } = this.#group ?? {};
-    const hasOthers = members === undefined || this.isOfOthers || members.leaving.length > 0;
-    return !hasOthers && this.isLeading && this.#deps.replicator.names.every(isMetaGroup);
+    return this.#isOnlyMember && this.isLeading;
+  }
+
+  get #isOnlyMember(): boolean {
+    const group = this.#group;
+    const isVoter = group?.members.voters.includes(group.id) === true;
+    const hasOthers = this.isOfOthers || group?.members.leaving.length !== 0;
+    return isVoter && !hasOthers && this.#deps.replicator.names.every(isMetaGroup);
   }
 
   #ask(peer: PeerId): void {

@@ -127,6 +127,30 @@ describe("who comes in", () => {
     expect(rig.complaints.join()).toContain('Remote server has a duplicate name: "own"');
   });
 
+  test.each([
+    ["nats-server and older versions win", "Nz", 0, [true, false]],
+    ["a lower server id wins", "N0", 1, [true, false]],
+    ["a higher server id loses", "Nz", 1, [false, true]],
+  ])("when both dial at once, %s", async (_name, serverId, meshVersion, closed) => {
+    const rig = new RouteRig({ routes: [peerUrl] });
+    const said = { serverId, meshVersion, routePoolSize: 3 };
+    const dialled = new PlayedPeer("b", said);
+    dialled.answersPings = false;
+    rig.listen(dialled);
+    await rig.run(100);
+    dialled.tell();
+    await rig.run();
+    const dialling = await rig.join("b", said);
+    expect([dialled.isClosed, dialling.isClosed, rig.others]).toEqual([...closed, ["b"]]);
+  });
+
+  test("a pool connection that the other server has given up is replaced at once", async () => {
+    const rig = new RouteRig();
+    const lost = await rig.join("b", { routePoolSize: 3 });
+    const next = await rig.join("b", { routePoolSize: 3 });
+    expect([lost.isClosed, next.isClosed, rig.others]).toEqual([true, false, ["b"]]);
+  });
+
   test("of two servers with streams of their own one stays away", async () => {
     const jetStream = { ...defaultOptions.jetStream, isEnabled: true, storeDir: "/data" };
     const rig = new RouteRig({}, { jetStream });
@@ -175,7 +199,7 @@ describe("a cluster of several", () => {
 
   test("who is told of another dials it, unless it is there or itself", async () => {
     const rig = new RouteRig();
-    const third = new PlayedPeer("d");
+    const third = new PlayedPeer("d", { port: 7001 });
     rig.listen(third, 7001);
     const peer = await rig.join("b");
     const ip = "nats-route://10.0.0.9:7001/";
