@@ -5,7 +5,7 @@ import { runCluster } from "./cluster/cluster-run.ts";
 import { MetaRun } from "./meta/meta-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
 import { ReplicatedRun } from "./replication/replicated-run.ts";
-import { ClusterRun, type Story } from "./streams/stream-cluster-run.ts";
+import { ClusterRun } from "./streams/stream-cluster-run.ts";
 
 const reportMillis = 60_000;
 const grownBytes = 512 * 1024 * 1024;
@@ -26,17 +26,18 @@ const kinds: readonly Kind[] = [
   { name: "raft", share: 10, make: (seed) => new RaftRun(seed) },
   { name: "replication", share: 8, make: (seed) => new ReplicatedRun(seed) },
   { name: "meta", share: 3, make: (seed) => new MetaRun(seed) },
-  { name: "streams", share: 5, make: (seed) => streamsRun(seed, "faults") },
-  { name: "hazards", share: 3, make: (seed) => streamsRun(seed, "hazards") },
-  { name: "orders", share: 3, make: (seed) => streamsRun(seed, "orders") },
-  { name: "regions", share: 2, make: (seed) => streamsRun(seed, "regions") },
-  { name: "leafnodes", share: 2, make: (seed) => streamsRun(seed, "leafnodes") },
+  { name: "streams", share: 15, make: streamsRun },
   { name: "cluster", share: 1, make: (seed) => ({ history: [], play: () => runCluster(seed) }) },
 ];
 
-function streamsRun(seed: number, story: Story): Run {
-  const run = new ClusterRun(seed, story);
-  return { history: run.history, play: () => run.run() };
+function streamsRun(seed: number): Run {
+  const run = new ClusterRun(seed);
+  return {
+    get history(): readonly string[] {
+      return run.history;
+    },
+    play: () => run.run(),
+  };
 }
 
 function argument(name: string): string | undefined {

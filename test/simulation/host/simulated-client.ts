@@ -3,7 +3,6 @@
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 
-const reconnectMillis = 40;
 const dialMillis = 1000;
 const pullMillis = 2000;
 
@@ -32,6 +31,8 @@ export function isStatus({ headers, body }: Received): boolean {
 
 export class SimulatedClient {
   readonly name: string;
+  /** The delay between connection attempts. Long outages are cheaper to simulate with a longer one. */
+  reconnectMillis = 40;
   readonly #parts: ClientParts;
   readonly #subscriptions: Map<string, readonly [string, Receive]> = new Map();
   /** Those that wait for an answer, and what they do when the connection is lost. */
@@ -128,7 +129,7 @@ export class SimulatedClient {
     isLast: (message: Received) => boolean,
   ): Promise<boolean> {
     if (this.#socket === null) {
-      await this.#pause(reconnectMillis);
+      await this.#pause(this.reconnectMillis);
       return false;
     }
     const { promise, resolve } = Promise.withResolvers<boolean>();
@@ -156,7 +157,7 @@ export class SimulatedClient {
   ): Promise<readonly Received[] | null> {
     const { promise, resolve } = Promise.withResolvers<readonly Received[] | null>();
     if (this.#socket === null) {
-      return this.#pause(reconnectMillis);
+      return this.#pause(this.reconnectMillis);
     }
     this.#next += 1;
     const reply = `${this.#inbox}.${this.#next}`;
@@ -192,7 +193,7 @@ export class SimulatedClient {
   #dial(): void {
     const again = (): void => {
       if (!this.#isOver) {
-        this.#parts.timers.after(reconnectMillis, () => this.#dial());
+        this.#parts.timers.after(this.reconnectMillis, () => this.#dial());
       }
     };
     const { network, server } = this.#parts;

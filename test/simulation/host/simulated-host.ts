@@ -96,7 +96,8 @@ const memory: Memory = {
   prepare: () => undefined,
   preferLargePages: () => undefined,
   collect: () => Bun.gc(true),
-  collectBeside: () => Bun.gc(true),
+  // A real collection would stop every server of the simulation, and changes nothing they can observe.
+  collectBeside: () => undefined,
   copy: (from, start, end, into, place) => into.set(from.subarray(start, end), place),
 };
 

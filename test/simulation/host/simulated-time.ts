@@ -4,10 +4,23 @@
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 
-interface Armed {
+/** A pending timer. A class, because an object literal with a symbol key is several times slower to create. */
+class Armed implements Disposable {
   readonly due: number;
   readonly order: number;
   readonly action: () => void;
+  readonly #cancel: (armed: Armed) => void;
+
+  constructor(due: number, order: number, action: () => void, cancel: (armed: Armed) => void) {
+    this.due = due;
+    this.order = order;
+    this.action = action;
+    this.#cancel = cancel;
+  }
+
+  [Symbol.dispose](): void {
+    this.#cancel(this);
+  }
 }
 
 const startMillis = 1_795_390_340_000;
@@ -22,6 +35,12 @@ export class SimulatedTime implements Clock, Timers {
   /** The next to happen is the last. */
   #armed: Armed[] = [];
   #turnEnds: (() => void)[] = [];
+  readonly #cancel = (armed: Armed): void => {
+    const at = this.#placeOf(armed);
+    if (this.#armed[at] === armed) {
+      this.#armed.splice(at, 1);
+    }
+  };
 
   /** `now` is what the monotonic clock begins with. */
   constructor(now = 1000) {
@@ -52,16 +71,17 @@ export class SimulatedTime implements Clock, Timers {
 
   after(millis: number, action: () => void): Disposable {
     this.#order++;
-    const armed: Armed = { due: this.#now + Math.max(0, millis), order: this.#order, action };
-    this.#armed.splice(this.#placeOf(armed), 0, armed);
-    return {
-      [Symbol.dispose]: () => {
-        const at = this.#placeOf(armed);
-        if (this.#armed[at] === armed) {
-          this.#armed.splice(at, 1);
-        }
-      },
-    };
+    const armed = new Armed(this.#now + Math.max(0, millis), this.#order, action, this.#cancel);
+    // Most timers are due soon, so their position is near the end.
+    const all = this.#armed;
+    let at = all.length;
+    for (let other = all[at - 1]; other !== undefined && other.due <= armed.due; ) {
+      all[at] = other;
+      at--;
+      other = at > 0 ? all[at - 1] : undefined;
+    }
+    all[at] = armed;
+    return armed;
   }
 
   every(millis: number, action: () => void): Disposable {

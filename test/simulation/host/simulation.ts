@@ -1,7 +1,7 @@
 // A whole cluster in one process, from one seed: machines with disks, the network between them, and time that goes on when it
 // is told to. The same seed gives the same run, byte for byte, which `digest` shows.
 
-import { createHash, type Hash } from "node:crypto";
+import { createHash } from "node:crypto";
 import { SimulatedDisk } from "./simulated-disk.ts";
 import { SimulatedHost } from "./simulated-host.ts";
 import { SimulatedNetwork } from "./simulated-network.ts";
@@ -16,13 +16,14 @@ export class Simulation {
   readonly random: SimulatedRandom;
   readonly network: SimulatedNetwork;
   readonly #machines: Map<string, SimulatedMachine> = new Map();
-  readonly #hash: Hash = createHash("sha256");
+  /** A running checksum of all network traffic and of when it arrived. */
+  #traffic = 0;
 
   constructor(seed: number) {
     this.random = new SimulatedRandom(seed);
     this.network = new SimulatedNetwork(this.time, this.random);
     this.network.onBytes = (bytes) => {
-      this.#hash.update(`${this.time.monotonicMillis()} ${bytes.length} `).update(bytes);
+      this.#traffic = Bun.hash.crc32(bytes, (this.#traffic + this.time.monotonicMillis()) >>> 0);
     };
   }
 
@@ -38,7 +39,7 @@ export class Simulation {
 
   /** Of all that any socket was given until now, and when, and of what is on the disks. */
   digest(): string {
-    const hash = this.#hash.copy();
+    const hash = createHash("sha256").update(`${this.#traffic} `);
     for (const { address, disk } of this.#machines.values()) {
       for (const [path, bytes] of disk.files()) {
         hash.update(`${address} ${path} ${bytes.length} `).update(bytes);

@@ -1,6 +1,7 @@
-// What each server of a cluster has of a stream, as its own page says it: when nothing happens any more, all replicas are the same, with
-// their consumers, and nothing of them is lost.
+// Compares the replicas of a stream: their state and consumers as /jsz reports them, and their messages one by one.
 
+import { MessageView } from "../../../src/jetstream/store/message-view.ts";
+import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
 
 const patienceMillis = 40_000;
@@ -86,11 +87,82 @@ export async function agreedReplica(cluster: StreamCluster, stream: string): Pro
   return `${range}${floors.join("")}`;
 }
 
-/** Until they are; throws when they do not become so. */
-export async function untilReplicasAgree(cluster: StreamCluster, stream: string): Promise<void> {
-  await untilAll(cluster, stream, "the replicas differ", (replicas) =>
-    replicas.every((one) => one === replicas[0]),
-  );
+/**
+ * Waits until all replicas have the same state, consumers and messages, and returns the messages. Every message is read from each
+ * server's own store. Reading may uncover damage, which the server then has time to repair.
+ */
+export async function untilReplicasAgree(
+  cluster: StreamCluster,
+  stream: string,
+): Promise<readonly StoredMessage[]> {
+  let difference: string | null = null;
+  const areEqual = (replicas: readonly string[]): boolean => {
+    difference = firstDifference(cluster, stream);
+    return difference === null && replicas.every((one) => one === replicas[0]);
+  };
+  try {
+    await untilAll(cluster, stream, `the replicas of ${stream} differ`, areEqual);
+  } catch (failure) {
+    throw difference === null ? failure : new Error(difference, { cause: failure });
+  }
+  const [first] = localReplicas(cluster, stream).values();
+  return first === undefined ? [] : messagesOf(first);
+}
+
+export interface StoredMessage {
+  readonly sequence: number;
+  readonly subject: string;
+  readonly timeNanos: bigint;
+  readonly headers: string;
+  readonly body: string;
+}
+
+/** The replicas of a stream on the running servers, by server index. */
+export function localReplicas(cluster: StreamCluster, name: string): ReadonlyMap<number, Stream> {
+  const found = new Map<number, Stream>();
+  for (const at of cluster.alive) {
+    const stream = cluster.server(at)?.jetStream.engine?.account("$G")?.stream(name)?.stream;
+    if (stream) {
+      found.set(at, stream);
+    }
+  }
+  return found;
+}
+
+function messagesOf({ store }: Stream): readonly StoredMessage[] {
+  const messages: StoredMessage[] = [];
+  const view = new MessageView();
+  const { firstSequence, lastSequence } = store.state;
+  for (let sequence = Math.max(1, firstSequence); sequence <= lastSequence; sequence++) {
+    if (store.read(sequence, view)) {
+      const { subject, timeNanos } = view;
+      const [headers, body] = [textOf(view.headers), textOf(view.body)];
+      messages.push({ sequence, subject, timeNanos, headers, body });
+    }
+  }
+  return messages;
+}
+
+function textOf({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("latin1");
+}
+
+function firstDifference(cluster: StreamCluster, stream: string): string | null {
+  const [first, ...others] = [...localReplicas(cluster, stream)].map(([at, replica]) => ({
+    at,
+    messages: messagesOf(replica),
+  }));
+  const shown = (message: StoredMessage | undefined): string =>
+    message === undefined ? "nothing" : `${message.sequence} "${message.body.slice(0, 30)}"`;
+  for (const { at, messages } of others) {
+    for (let index = 0; index < Math.max(messages.length, first?.messages.length ?? 0); index++) {
+      const [one, other] = [first?.messages[index], messages[index]];
+      if (!Bun.deepEquals(one, other)) {
+        return `the messages of ${stream} differ: server ${first?.at} has ${shown(one)} where server ${at} has ${shown(other)}`;
+      }
+    }
+  }
+  return null;
 }
 
 /** Until no replica lacks messages that it had. */

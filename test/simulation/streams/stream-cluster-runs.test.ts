@@ -1,4 +1,4 @@
-// Seeds of stream-cluster-run.ts. MIDGE_SEEDS says how many, MIDGE_FIRST_SEED with which they begin.
+// Runs a few seeds of each story of stream-cluster-run.ts. MIDGE_SEEDS sets their number, and MIDGE_FIRST_SEED the first one.
 
 import { test } from "bun:test";
 import { ClusterRun } from "./stream-cluster-run.ts";
@@ -7,13 +7,12 @@ const seeds = process.env["MIDGE_SEEDS"];
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 test.each([
-  ["servers failed", "faults", 2],
-  ["happened to disks and clocks", "hazards", 1],
-  ["was ordered", "orders", 1],
-  ["happened between two clusters", "regions", 1],
-  ["happened between a hub and its leaf node", "leafnodes", 1],
+  ["crashes and partitions", "faults", 3],
+  ["membership changes", "orders", 2],
+  ["faults between two clusters", "regions", 1],
+  ["faults between a hub and its leaf nodes", "leafnodes", 1],
 ] as const)(
-  "what was acknowledged is there, and reaches the consumer, whatever %s",
+  "acknowledged messages survive %s, and all replicas agree",
   async (_what, story, usual) => {
     const end = firstSeed + Number(seeds ?? usual);
     for (let seed = firstSeed; seed < end; seed++) {

@@ -93,6 +93,11 @@ export class StreamCluster {
     this.#servers[at]?.reloads.now();
   }
 
+  /** Null while the server is down. */
+  server(at: number): Server | null {
+    return this.#servers[at] ?? null;
+  }
+
   machine(at: number): SimulatedMachine {
     return this.simulation.machine(addressOf(at));
   }
@@ -171,7 +176,9 @@ export class StreamCluster {
   /** Its process ends, and its disk is another one. */
   wipe(at: number): void {
     this.kill(at);
-    this.simulation.machine(addressOf(at)).disk.removeDirectory("/data");
+    const { disk } = this.machine(at);
+    disk.removeDirectory("/data");
+    disk.syncDirectoryNow("/");
   }
 
   stop(at: number): Promise<void> {

@@ -1,0 +1,369 @@
+// The faults of a simulated run. Each one ends with all servers running and the network healed. Any number of servers may be down
+// at once, but only one disk at a time loses data, so no acknowledged message may be lost.
+
+import { damageFile } from "./file-damage.ts";
+import { localReplicas } from "./replica-comparison.ts";
+import type { StreamCluster } from "./stream-cluster.ts";
+import type { Load, Workload } from "./workload.ts";
+
+const names = ["one", "two", "three", "four", "five"] as const;
+const founders: readonly number[] = [0, 1, 2];
+/** After this long without new entries, a follower trims its log. */
+const trimMillis = 12_000;
+const healthPatienceMillis = 60_000;
+const healthPollMillis = 400;
+
+export type FaultName = Exclude<keyof ClusterFaults, "history" | "untilHealthy" | "note">;
+
+export class ClusterFaults {
+  readonly history: string[] = [];
+  readonly #load: Load;
+  readonly #cluster: StreamCluster;
+  readonly #workload: Workload;
+  /** Damage can stay unnoticed for a while, so all damage of a run hits the same server. */
+  readonly #badDisk: number;
+
+  constructor(load: Load, workload: Workload) {
+    this.#load = load;
+    this.#cluster = load.cluster;
+    this.#workload = workload;
+    this.#badDisk = this.#below(founders.length);
+  }
+
+  note(event: string): void {
+    this.history.push(`${Math.round(this.#cluster.simulation.time.monotonicMillis())} ${event}`);
+  }
+
+  /** Waits until the health check of these servers passes, as an operator does before the next step. */
+  async untilHealthy(servers: readonly number[] = this.#cluster.alive): Promise<void> {
+    let problem = "";
+    const { time } = this.#cluster.simulation;
+    const deadline = time.monotonicMillis() + healthPatienceMillis;
+    for (const at of servers) {
+      do {
+        if (time.monotonicMillis() > deadline) {
+          throw new Error(`server ${at} does not become healthy: ${problem}`);
+        }
+        problem = await this.#healthProblem(at);
+        await this.#cluster.pause(problem === "" ? 0 : healthPollMillis);
+      } while (problem !== "");
+    }
+  }
+
+  // --- processes and the network
+
+  async crash(): Promise<void> {
+    const at = this.#anyServer();
+    await this.#end(at);
+    await this.#pause(4000);
+    await this.#start(at);
+  }
+
+  async blackout(): Promise<void> {
+    const { alive } = this.#cluster;
+    this.note("power cut on all servers");
+    for (const at of alive) {
+      this.#cluster.losePower(at);
+    }
+    await this.#startAll(alive);
+  }
+
+  async partition(): Promise<void> {
+    const at = this.#anyServer();
+    this.note(`isolate ${at}`);
+    this.#cluster.cutOff(at);
+    await this.#heal();
+  }
+
+  /** One direction between two servers fails or becomes slow. */
+  async badLink(): Promise<void> {
+    const [from = 0, to = 0] = this.#shuffled(founders);
+    const { network, random } = this.#cluster.simulation;
+    const link = network.link(
+      this.#cluster.machine(from).address,
+      this.#cluster.machine(to).address,
+    );
+    if (random.isOne(2)) {
+      this.note(`cut from ${from} to ${to}`);
+      link.cut();
+    } else {
+      this.note(`jitter from ${from} to ${to}`);
+      link.jitterMillis = 600;
+    }
+    await this.#heal();
+    link.jitterMillis = 0;
+  }
+
+  async stepdown(): Promise<void> {
+    this.note("stream leader steps down");
+    await this.#load.anyClient().request(`$JS.API.STREAM.LEADER.STEPDOWN.${this.#stream}`);
+  }
+
+  async metaStepdown(): Promise<void> {
+    this.note("meta leader steps down");
+    await this.#administer(this.#anyServer(), "$JS.API.META.LEADER.STEPDOWN", {});
+  }
+
+  /** The jump stays within the duplicate window, which follows this clock. */
+  async clockJump(): Promise<void> {
+    const at = this.#anyServer();
+    this.note(`clock of ${at} jumps`);
+    this.#cluster.machine(at).wallOffsetMillis = this.#below(40_000) - 20_000;
+    await this.#pause(500);
+  }
+
+  /** A server falls behind, and a server crashes while it catches up or just afterwards. */
+  async interruptedCatchUp(): Promise<void> {
+    const lagging = this.#anyServer();
+    await this.#fallBehind(lagging);
+    const behind = this.#lastSequence(lagging === 0 ? 1 : 0);
+    this.note(`start ${lagging}`);
+    this.#cluster.start(lagging);
+    const wanted = this.#below(2) === 0 ? behind : this.#below(behind);
+    for (let waited = 0; this.#lastSequence(lagging) < wanted && waited < 3000; waited += 25) {
+      await this.#cluster.pause(25);
+    }
+    await this.#pause(this.#below(2) === 0 ? 30 : 900);
+    const victim = this.#below(3) === 0 ? this.#anyServer() : lagging;
+    await this.#end(victim);
+    await this.#start(victim);
+  }
+
+  // --- disks
+
+  async damage(): Promise<void> {
+    await this.#end(this.#badDisk);
+    this.#damageFile();
+    await this.#start(this.#badDisk);
+  }
+
+  /** One replica lags, another is damaged, and the only complete one may be down for a while. */
+  async damageWhileLagging(): Promise<void> {
+    const others = this.#shuffled(founders.filter((at) => at !== this.#badDisk));
+    const [lagging = 0, intact = 0] = others;
+    await this.#fallBehind(lagging);
+    await this.#end(this.#badDisk);
+    this.#damageFile();
+    if (this.#below(4) === 0) {
+      await this.#startAll([this.#badDisk, lagging]);
+      return;
+    }
+    await this.#end(intact);
+    await this.#startAll([this.#badDisk, lagging]);
+    await this.#pause(4000);
+    await this.#start(intact);
+  }
+
+  /** The operator follows the manual: makes room, then restarts the server. */
+  async fullDisk(): Promise<void> {
+    const at = this.#anyServer();
+    const machine = this.#cluster.machine(at);
+    const { capacity } = machine.disk;
+    this.note(`disk of ${at} fills up`);
+    machine.disk.capacity = capacity - machine.disk.space().free + this.#below(3000);
+    await this.#run(1500);
+    await this.#pause(3000);
+    this.#cluster.kill(at);
+    machine.disk.capacity = capacity;
+    await this.#start(at);
+  }
+
+  /** One server loses its disk, possibly again while it rejoins. Another server may crash meanwhile. */
+  async wipe(): Promise<void> {
+    const at = this.#badDisk;
+    for (let left = 1 + this.#below(3); left > 0; left--) {
+      this.#wipe(at);
+      await this.#pause(this.#below(2) === 0 ? 400 : 2500);
+    }
+    if (this.#below(3) === 0) {
+      await this.crash();
+    }
+  }
+
+  /** Replaces every disk in turn, and waits only for the health check of the server that was replaced last. */
+  async rollingWipe(): Promise<void> {
+    for (const at of this.#shuffled(founders)) {
+      this.#wipe(at);
+      this.#load.burst(200);
+      await this.untilHealthy([at]);
+    }
+  }
+
+  // --- membership
+
+  async scale(): Promise<void> {
+    const replicas = 1 + this.#below(3);
+    await this.#update({ num_replicas: replicas });
+    await this.#interrupt();
+  }
+
+  async move(): Promise<void> {
+    this.note("move the stream");
+    await this.#administer(this.#anyServer(), `$JS.API.ACCOUNT.STREAM.MOVE.$G.${this.#stream}`, {});
+    await this.#interrupt();
+  }
+
+  async evacuate(): Promise<void> {
+    const at = this.#anyServer();
+    this.note(`evacuate ${at}`);
+    await this.#administer((at + 1) % 3, "$JS.API.SERVER.EVACUATE", { peer: names[at] });
+    await this.#interrupt();
+  }
+
+  async removeServer(): Promise<void> {
+    const at = this.#anyServer();
+    this.note(`kill and remove ${at}`);
+    this.#cluster.kill(at);
+    await this.#pause(4000);
+    await this.#administer((at + 1) % 3, "$JS.API.SERVER.REMOVE", { peer: names[at] });
+    await this.#pause(4000);
+    await this.#start(at);
+  }
+
+  // --- two clusters
+
+  async migrate(): Promise<void> {
+    const cluster = this.#below(2) === 0 ? "east" : "west";
+    await this.#update({ num_replicas: 2, placement: { cluster } });
+    await this.#interrupt();
+  }
+
+  async splitClusters(): Promise<void> {
+    this.note("cut off cluster west");
+    this.#cluster.cutOffRegion("west");
+    await this.#heal();
+  }
+
+  // --- steps
+
+  get #stream(): string {
+    return this.#workload.config.name;
+  }
+
+  #below(bound: number): number {
+    return this.#cluster.simulation.random.below(bound);
+  }
+
+  #anyServer(): number {
+    return this.#below(this.#load.size);
+  }
+
+  #shuffled(servers: readonly number[]): readonly number[] {
+    const left = [...servers];
+    return servers.flatMap(() => left.splice(this.#below(left.length), 1));
+  }
+
+  #pause(maxMillis: number): Promise<void> {
+    return this.#cluster.pause(this.#below(maxMillis));
+  }
+
+  /** Lets the clients work for a while. They are still active when this resolves. */
+  #run(maxMillis: number): Promise<void> {
+    const millis = this.#below(maxMillis);
+    this.#load.burst(millis + 100);
+    return this.#cluster.pause(millis);
+  }
+
+  async #end(at: number): Promise<void> {
+    const way = this.#cluster.simulation.random.pick(["kill", "power", "stop"] as const);
+    this.note(`${way} ${at}`);
+    if (way === "power") {
+      this.#cluster.losePower(at);
+      return;
+    }
+    if (way === "stop") {
+      await this.#cluster.stop(at);
+    }
+    this.#cluster.kill(at);
+  }
+
+  async #start(at: number): Promise<void> {
+    this.note(`start ${at}`);
+    this.#cluster.start(at);
+    await this.#run(300);
+  }
+
+  async #startAll(servers: readonly number[]): Promise<void> {
+    for (const at of this.#shuffled(servers)) {
+      await this.#pause(700);
+      this.note(`start ${at}`);
+      this.#cluster.start(at);
+    }
+    await this.#pause(1500);
+    await this.#run(500);
+  }
+
+  async #heal(): Promise<void> {
+    await this.#pause(3000);
+    await this.#run(800);
+    await this.#pause(3000);
+    this.note("heal the network");
+    this.#cluster.simulation.network.healAll();
+    await this.#run(300);
+  }
+
+  /** Takes a server down while the others go on, often until it can only catch up from a snapshot. */
+  async #fallBehind(at: number): Promise<void> {
+    await this.#end(at);
+    await this.#cluster.pause(2500);
+    await this.#run(1000);
+    const distance = this.#cluster.simulation.random.pick(["near", "near", "idle", "idle", "far"]);
+    if (distance === "far") {
+      this.note("publish more than the log keeps");
+      await this.#workload.fill();
+      await this.#cluster.pause(2500);
+    } else if (distance === "idle") {
+      await this.#cluster.pause(trimMillis);
+      // A leader keeps its log for the missing follower, but its successor has trimmed its own.
+      await this.stepdown();
+      await this.#cluster.pause(500);
+    }
+  }
+
+  #lastSequence(at: number): number {
+    return localReplicas(this.#cluster, this.#stream).get(at)?.store.state.lastSequence ?? 0;
+  }
+
+  #damageFile(): void {
+    const { disk } = this.#cluster.machine(this.#badDisk);
+    this.note(`${this.#badDisk}: ${damageFile(disk, this.#cluster.simulation.random)}`);
+  }
+
+  #wipe(at: number): void {
+    this.note(`wipe and start ${at}`);
+    this.#cluster.wipe(at);
+    this.#cluster.start(at);
+  }
+
+  /** Often crashes a server in the middle of a membership change. */
+  async #interrupt(): Promise<void> {
+    if (this.#below(2) === 0) {
+      await this.#pause(this.#below(2) === 0 ? 150 : 1500);
+      await this.crash();
+    }
+  }
+
+  async #update(change: object): Promise<void> {
+    this.note(`update ${JSON.stringify(change)}`);
+    const config = JSON.stringify({ ...this.#workload.config, ...change });
+    await this.#load.anyClient().request(`$JS.API.STREAM.UPDATE.${this.#stream}`, config);
+  }
+
+  /** Sends a request in the system account, and returns the body of the response. */
+  async #administer(at: number, subject: string, request: object): Promise<string | null> {
+    const client = this.#cluster.administrator(at);
+    client.reconnectMillis = 1000;
+    for (let tries = 0; tries < 12 && !client.isConnected; tries++) {
+      await this.#cluster.pause(100);
+    }
+    const reply = await client.request(subject, JSON.stringify(request));
+    return reply?.body ?? null;
+  }
+
+  /** Returns "" for a healthy server. */
+  async #healthProblem(at: number): Promise<string> {
+    const subject = `$SYS.REQ.SERVER.${this.#cluster.server(at)?.id}.HEALTHZ`;
+    const body = (await this.#administer(at, subject, {})) || "no response";
+    return /"status":\s*"ok"/.test(body) ? "" : body.slice(Math.max(0, body.indexOf('"data"')));
+  }
+}
