@@ -16,6 +16,7 @@ import type {
   ApiContext,
   ApiStream,
 } from "../jetstream/api/api-context.ts";
+import type { MissingLink } from "../links/missing-links.ts";
 import type { AccountTraffic } from "../system/server-facts.ts";
 import type { SystemView } from "../system/system-view.ts";
 
@@ -146,6 +147,8 @@ export interface ServerView extends SystemView {
   routes(): readonly RouteRecord[];
   /** The same. */
   leafnodes(): readonly LeafnodeRecord[];
+  /** Servers and clusters that are known to be up, and that this server has no route or gateway to. */
+  missingLinks(): readonly MissingLink[];
   /** Hubs of this leaf node that it has no link to. */
   missedHubs(): readonly LeafnodeRemote[];
   /** Says so when the JWTs of all operators have run out; else null. */

@@ -17,6 +17,7 @@ import { isKnownCertificate } from "../links/known-certificate.ts";
 import type { LinkConnect } from "../links/link-connect.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol, meshVersion } from "../links/link-info.ts";
 import type { LinkTiming } from "../links/link-session.ts";
+import { MissingLinkLog } from "../links/missing-links.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
 import { isLoopback } from "../links/route/gossip.ts";
 import { RouteDials } from "../links/route/route-dials.ts";
@@ -84,6 +85,7 @@ export class Cluster {
   readonly mesh: RouteMesh;
   readonly #deps: ClusterDeps;
   readonly #dials: RouteDials;
+  readonly #missingLog: MissingLinkLog;
   readonly #permissionSets: PermissionSets;
   #permissions: PermissionSet | null = null;
   #listener: Listener | null = null;
@@ -94,6 +96,7 @@ export class Cluster {
     const { host, broker, accounts, name } = deps;
     this.#deps = deps;
     this.#permissionSets = new PermissionSets(broker.fabric);
+    this.#missingLog = new MissingLinkLog(host, () => this.mesh.missing);
     this.#dials = new RouteDials({
       network: diallingMembers(host, deps.tls, {
         kind: "route",
@@ -104,7 +107,7 @@ export class Cluster {
       ...{ clock: host.clock, log: host.log, options: deps.options },
       resolver: host.network,
       mesh: () => this.mesh,
-      onProgress: () => undefined,
+      onProgress: () => this.#missingLog.update(),
       open: (socket, aim) => this.#open(socket, aim, null),
     });
     this.mesh = new RouteMesh({
@@ -242,6 +245,7 @@ export class Cluster {
   stop(): void {
     this.stopListening();
     this.mesh[Symbol.dispose]();
+    this.#missingLog[Symbol.dispose]();
   }
 
   // --- connections

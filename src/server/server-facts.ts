@@ -13,6 +13,7 @@ import type { LeafnodeRemote } from "../config/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options.ts";
 import { domainNames } from "../jetstream/account/account-domain.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
+import type { MissingLink } from "../links/missing-links.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
 import type {
   AccountDetail,
@@ -340,6 +341,11 @@ export class ServerFacts implements ServerView {
 
   operatorsExpiry(): string | null {
     return this.#from.state.tenancy.operatorsExpiry;
+  }
+
+  missingLinks(): readonly MissingLink[] {
+    const { cluster, gateways } = this.#from.state;
+    return [...cluster.mesh.missing, ...gateways.mesh.missing];
   }
 
   missedHubs(): readonly LeafnodeRemote[] {

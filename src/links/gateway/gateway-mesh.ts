@@ -14,6 +14,7 @@ import { violation } from "../../protocol/violation.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
+import { type MissingLink, MissingLinkLog } from "../missing-links.ts";
 import { regionConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import { gatewayHash } from "./gateway-hash.ts";
@@ -53,11 +54,13 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   readonly #deps: GatewayMeshDeps;
   readonly #clusters: Map<string, RemoteCluster> = new Map();
   readonly #inbound: Set<GatewaySession> = new Set();
+  readonly #missingLog: MissingLinkLog;
   #isStopped = false;
   #nearest = "";
 
   constructor(deps: GatewayMeshDeps) {
     this.#deps = deps;
+    this.#missingLog = new MissingLinkLog(deps.dials, () => this.missing);
   }
 
   /** Connections by which messages go to other clusters. */
@@ -70,6 +73,21 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   /** Connections by which they come. */
   get inbound(): readonly GatewaySession[] {
     return [...this.#inbound];
+  }
+
+  /** Clusters that have a gateway to this server, while this server has none to them. */
+  get missing(): readonly MissingLink[] {
+    const names = new Set(this.inbound.map(({ cluster }) => cluster));
+    const isReached = (name: string): boolean =>
+      name === this.#deps.options().name ||
+      this.#clusters.get(name)?.session?.isRegistered === true;
+    return [...names]
+      .filter((name) => !isReached(name))
+      .map((name) => ({
+        kind: "gateway",
+        name,
+        problem: `No outbound gateway to cluster ${goQuote(name)}, although it is connected to this server`,
+      }));
   }
 
   clusterNamed(name: string): RemoteCluster | undefined {
@@ -179,6 +197,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     } else {
       gateway.connection.closeFor(closedReason.wrongGateway);
     }
+    this.#missingLog.update();
   }
 
   /** Whether the other side is the cluster that was dialled. */
@@ -375,11 +394,13 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
         cluster.dialAgain(gateway.isUnsuited);
       }
     }
+    this.#missingLog.update();
   }
 
   /** Connections end, and no others are made. */
   [Symbol.dispose](): void {
     this.#isStopped = true;
+    this.#missingLog[Symbol.dispose]();
     for (const cluster of this.#clusters.values()) {
       cluster[Symbol.dispose]();
     }

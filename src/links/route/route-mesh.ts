@@ -5,7 +5,7 @@ import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
 import type { LinkUrl } from "../../config/link-options.ts";
-import { parseLinkUrl } from "../../config/link-url.ts";
+import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
@@ -15,6 +15,7 @@ import { isAddress } from "../dial-security.ts";
 import type { DialUrl } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
+import type { MissingLink } from "../missing-links.ts";
 import { bothStore, haveOwnStores } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import { AccountsApart, type AccountsApartDeps, requestToMove } from "./accounts-apart.ts";
@@ -90,9 +91,19 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     return [...this.#servers.keys()];
   }
 
-  /** Servers that a routed server has a route to, and this one has not. */
-  get missing(): readonly AnnouncedServer[] {
-    return [...this.#missing.values()];
+  /** Servers that are known to be up and lack some or all of their shared connections. */
+  get missing(): readonly MissingLink[] {
+    const unrouted = [...this.#missing.values()].map(({ serverName: name, url }) => ({
+      name,
+      problem: `No route to server ${goQuote(name)} at ${hostAndPort(url)}, although other servers are connected to it`,
+    }));
+    const incomplete = [...this.#servers.values()]
+      .filter(({ isComplete, isLeaving }) => !(isComplete || isLeaving))
+      .map(({ info: { serverName: name }, shared, places }) => ({
+        name,
+        problem: `Only ${shared.length} of ${places} route connections to server ${goQuote(name)} are established`,
+      }));
+    return [...unrouted, ...incomplete].map((link) => ({ kind: "route", ...link }));
   }
 
   /** Whether this server redials that one after a disconnect, and why. */
@@ -147,7 +158,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
   #dialMissing(): void {
     this.#missingTimer = null;
-    for (const server of this.missing.filter(
+    for (const server of [...this.#missing.values()].filter(
       ({ serverId }) => !this.#dialledMissing.has(serverId),
     )) {
       this.#dial(server, true, gossipMode.normal);

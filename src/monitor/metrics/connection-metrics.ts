@@ -161,7 +161,19 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
     ...{ name: `${core}_routez_num_routes`, help: "Connections to servers of the cluster" },
     value: () => routes.length,
   };
-  yield* exposition.numbers([count], serverLabel);
+  const missing = (kind: string, help: string): Column<void> => ({
+    name: `midge_missing_${kind}s`,
+    help,
+    value: () => view.missingLinks().filter((link) => link.kind === kind).length,
+  });
+  yield* exposition.numbers(
+    [
+      count,
+      missing("route", "Servers that are known to be up and lack route connections to this one"),
+      missing("gateway", "Clusters that are known to be up and have no outbound gateway from here"),
+    ],
+    serverLabel,
+  );
   const summed = ({ value, ...family }: Column<ConnectionRecord>): Column<Route> => ({
     ...family,
     value: ({ connections }) => connections.reduce((sum, one) => sum + (value(one) ?? 0), 0),

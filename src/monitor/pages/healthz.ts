@@ -53,7 +53,25 @@ interface Trouble {
 
 const well: Health = { code: ok, body: { status: "ok" } };
 
+/**
+ * Missing routes and gateways count only with `details`. A probe of plain /healthz would otherwise take both ends of one
+ * broken link out of service.
+ */
 export function healthz(view: ServerView, options: HealthzOptions): Health {
+  const health = localHealth(view, options);
+  const isAboutServer = options.hasDetails && options.account === "" && health.code !== badRequest;
+  const links = isAboutServer ? view.missingLinks() : [];
+  if (links.length === 0) {
+    return health;
+  }
+  const errors = links.map(({ problem }): Trouble => ({ type: "CONNECTION", error: problem }));
+  return {
+    code: health.code === ok ? serviceUnavailable : health.code,
+    body: { status: "error", errors: [...(health.body.errors ?? []), ...errors] },
+  };
+}
+
+function localHealth(view: ServerView, options: HealthzOptions): Health {
   const { account, stream, consumer } = options;
   const misuse = (what: string, checked: string): Health =>
     unwell(options, badRequest, "error", [{ type: "BAD_REQUEST", error: missing(what, checked) }]);

@@ -47,9 +47,16 @@ function* examineHealth(healthz: Fields): Iterable<Finding> {
     ...(single === "" ? [] : [single]),
   ];
   for (const problem of errors) {
+    const isMissingLink = /^(?:No route to|Only \d+ of \d+ route|No outbound gateway)/.test(
+      problem,
+    );
     yield {
-      ...{ severity: "error", subject: "health", problem },
-      advice: "the log of the server says when it began, and why",
+      severity: "error",
+      subject: isMissingLink ? "cluster" : "health",
+      problem,
+      advice: isMissingLink
+        ? "messages to that peer are lost: check the firewall, its advertised address, and the log for connection errors"
+        : "the log of the server says when it began, and why",
     };
   }
 }

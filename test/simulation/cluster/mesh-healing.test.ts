@@ -2,6 +2,7 @@
 // of a partition.
 
 import { describe, expect, test } from "bun:test";
+import { examineServer } from "../../../src/server/doctor/server-examination.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const healMillis = 2000;
@@ -157,6 +158,75 @@ describe("one route that stands for all servers", () => {
     const servers = new ConfiguredServers();
     servers.start(0, jetStream + clusterOf([ip(0)]));
     expect(await servers.millisUntil(() => groupOf(servers, 0) !== "")).toBeLessThan(healMillis);
+  });
+});
+
+describe("a peer that is up but not linked", () => {
+  /** What each of the four reports says of server `index`. */
+  async function reportsOf(servers: ConfiguredServers, index: number): Promise<string[]> {
+    const bodyOf = async (path: string): Promise<string> =>
+      (await servers.get(index, path)).split("\r\n\r\n")[1] ?? "";
+    const client = { get: async (url: string) => ({ status: 200, body: await bodyOf(url) }) };
+    const findings = await Array.fromAsync(examineServer(client, "", 0));
+    const metrics = (await servers.get(index, "/metrics")).match(
+      /^midge_missing_\w+\{.*\} [1-9]/gm,
+    );
+    return [
+      servers
+        .complaints(index)
+        .filter((line) => line.startsWith("No "))
+        .join(),
+      (await servers.get(index, "/healthz?details=1")).replace(/^\S+ (\d+).*\r\n\r\n/s, "$1 "),
+      (metrics ?? []).map((line) => line.replace(/\{.*\}/, "")).join(),
+      findings.map(({ subject, problem }) => `${subject}: ${problem}`).join(),
+    ];
+  }
+
+  test("is reported on both sides of a missing route, until the route is back", async () => {
+    const servers = new ConfiguredServers();
+    servers.simulation.network.cut(ip(1), ip(2));
+    for (const index of three) {
+      servers.start(index, `http: 8222\n${clusterOf([ip(0)])}`);
+    }
+    await servers.run(3000);
+    for (const [index, other] of [
+      [1, 2],
+      [2, 1],
+    ] as const) {
+      const problem = `No route to server "s${other}" at ${ip(other)}:6222, although other servers are connected to it`;
+      expect(await reportsOf(servers, index)).toEqual([
+        problem,
+        `503 {"status":"error","errors":[{"type":"CONNECTION","error":${JSON.stringify(problem)}}]}`,
+        "midge_missing_routes 1",
+        `cluster: ${problem}`,
+      ]);
+      expect(await servers.get(index, "/healthz")).toStartWith("HTTP/1.1 200");
+    }
+    servers.simulation.network.healAll();
+    await servers.run(healMillis);
+    expect((await reportsOf(servers, 1)).slice(1)).toEqual(['200 {"status":"ok"}', "", ""]);
+  });
+
+  test("is reported if its cluster cannot be dialled back", async () => {
+    const servers = new ConfiguredServers();
+    const first = `gateways: [{ name: g0, url: "nats://${ip(0)}:7222" }]`;
+    servers.start(0, "http: 8222\ngateway { name: g0, port: 7222 }");
+    servers.start(1, `gateway { name: g1, port: 7222, advertise: "${ip(1)}:1", ${first} }`);
+    await servers.run(3000);
+    const problem = 'No outbound gateway to cluster "g1", although it is connected to this server';
+    expect(await reportsOf(servers, 0)).toEqual([
+      problem,
+      expect.stringMatching(/^503 .*No outbound gateway/),
+      "midge_missing_gateways 1",
+      `cluster: ${problem}`,
+    ]);
+  });
+
+  test("is not confused with a server that is down", async () => {
+    const servers = await withOneSeed();
+    servers.kill(2);
+    await servers.run(50);
+    expect([0, 1].flatMap((index) => servers.at(index).cluster.mesh.missing)).toEqual([]);
   });
 });
 

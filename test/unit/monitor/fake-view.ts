@@ -109,6 +109,10 @@ export class FakeView implements ServerView {
     return null;
   }
 
+  missingLinks(): [] {
+    return [];
+  }
+
   missedHubs(): readonly LeafnodeRemote[] {
     return this.missed;
   }
