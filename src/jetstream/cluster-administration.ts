@@ -33,7 +33,6 @@ export interface ClusterAdministrationDeps {
   /** By account and name. */
   readonly streams: () => ReadonlyMap<string, KnownStream>;
   readonly hashOf: (name: string) => string;
-  readonly deleteStream: (account: string, stream: string) => void;
   /** Somebody else leads the stream's group soon. False: nobody can. */
   readonly handOver: (replica: ReplicaId, to?: ReplicaId) => boolean;
   readonly onRescued: (quorum: RescuedQuorum) => void;
@@ -197,17 +196,6 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     const { replicas: count, placement: place } = before.value.config;
     const config: StreamConfig = { ...known.config, replicas: count, placement: place };
     return placement.describe(known, config);
-  }
-
-  purgeAccount(account: string): number {
-    const { streams, deleteStream } = this.#deps;
-    const all = [...streams().values()]
-      .map(({ placed }) => placed.stream)
-      .filter((stream) => stream.account === account);
-    for (const { name } of all) {
-      deleteStream(account, name);
-    }
-    return all.length;
   }
 
   // --- servers

@@ -1,27 +1,18 @@
-// What a server says as a part of its cluster, beside what its streams say: which requests it answers, what administrators want done,
-// what pages show, and what is announced.
+// Builds the parts of a clustered server that face operators: administration, status, advisories and account usage.
 
-import type { PeerId, ReplicaId } from "../replication/replica-id.ts";
+import type { ReplicaId } from "../replication/replica-id.ts";
 import type { AccountAssets } from "./account/account-assets.ts";
 import type { AccountDeps } from "./account/account-deps.ts";
 import type { AccountClient } from "./account-client.ts";
 import { Advisories } from "./advisories.ts";
-import type { ApiDuty, AskedRequest, OnApiDone } from "./api/api-context.ts";
-import { apiErrors } from "./api-error.ts";
 import type { ClusterService } from "./cluster/cluster-service.ts";
-import type { MetaStream } from "./cluster/meta/meta-entry.ts";
 import { ClusterAdministration } from "./cluster-administration.ts";
 import { type AnnouncedReplica, ClusterAdvisories } from "./cluster-advisories.ts";
 import type { KnownStream } from "./cluster-streams.ts";
 import { ClusterUsage } from "./cluster-usage.ts";
 import { ClusterView } from "./cluster-view.ts";
-import { RequestDuties } from "./request-duties.ts";
 import type { StreamAccess } from "./stream/stream-access.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
-
-/** For others to hear of a deletion; one that hangs is not waited for any longer. */
-const knownCheckMillis = 2;
-const knownTriesMost = 250;
 
 export interface ClusterRequestsDeps {
   readonly service: ClusterService;
@@ -30,9 +21,6 @@ export interface ClusterRequestsDeps {
   readonly serverName: string;
   readonly serverId: string;
   readonly clusterName: () => string;
-  /** Of this name another server of the cluster has streams, too. */
-  readonly hasStreams: (serverName: string) => boolean;
-  readonly linked: () => readonly PeerId[];
   readonly systemAccount: string;
   readonly systemClient: AccountClient;
   readonly accounts: () => Iterable<AccountAssets>;
@@ -41,8 +29,6 @@ export interface ClusterRequestsDeps {
   readonly streams: () => ReadonlyMap<string, KnownStream>;
   /** The stream runs here without a log. */
   readonly isSoleHere: (account: string, stream: string) => boolean;
-  readonly isLedHere: (stream: KnownStream) => boolean;
-  readonly deleteStream: (account: string, stream: string) => void;
   readonly handOver: (replica: ReplicaId, to?: ReplicaId) => boolean;
   /** Streams with a log here. */
   readonly replicas: () => Iterable<AnnouncedReplica>;
@@ -56,8 +42,6 @@ export class ClusterRequests implements Disposable {
   readonly advisories: ClusterAdvisories;
   readonly usage: ClusterUsage;
   readonly #deps: ClusterRequestsDeps;
-  readonly #duties: RequestDuties;
-  #deletions: { readonly stream: MetaStream; readonly onDone: OnApiDone }[] = [];
 
   constructor(deps: ClusterRequestsDeps) {
     const { service, placement, accountDeps, systemClient, streams, isSoleHere } = deps;
@@ -67,22 +51,11 @@ export class ClusterRequests implements Disposable {
     const groups = { meta, replicator };
     const names = { serverName: deps.serverName, clusterName: deps.clusterName };
     const hashOf = (name: string): string => accountDeps.hashOf(name);
-    const find = (account: string, stream: string): KnownStream | null =>
-      streams().get(`${account} ${stream}`) ?? null;
     this.#deps = deps;
     this.administration = new ClusterAdministration({
       ...{ ...groups, timers, random: accountDeps.random, placement, streams, hashOf },
-      deleteStream: (account, stream) => deps.deleteStream(account, stream),
       handOver: deps.handOver,
       onRescued: (quorum) => this.advisories.rescued(quorum),
-    });
-    this.#duties = new RequestDuties({
-      ...{ ...groups, find, serverName: deps.serverName, hasStreams: deps.hasStreams },
-      linked: deps.linked,
-      isServing: (account, stream) => {
-        const known = find(account, stream);
-        return isSoleHere(account, stream) || (known !== null && deps.isLedHere(known));
-      },
     });
     this.view = new ClusterView({
       ...{ ...groups, ...names, systemAccount: deps.systemAccount, hashOf, streams, isSoleHere },
@@ -116,48 +89,6 @@ export class ClusterRequests implements Disposable {
     const led = group && this.#deps.service.replicator.group(group);
     if (change > 0 && led) {
       this.advisories.consumerLed(led, account, name, consumer);
-    }
-  }
-
-  dutyOf(request: AskedRequest): ApiDuty {
-    return this.#duties.dutyOf(request);
-  }
-
-  /** The meta group knows something new, or somebody else decides. */
-  changed(): void {
-    this.administration.changed();
-    const { service, advisoriesOf } = this.#deps;
-    const streams = service.meta.state?.streams;
-    const done = this.#deletions.filter(({ stream }) => streams?.has(stream.group) === false);
-    this.#deletions = this.#deletions.filter((one) => !done.includes(one));
-    for (const { stream, onDone } of done) {
-      this.#whenKnown(knownTriesMost, () => {
-        advisoriesOf(stream.account)?.stream(stream.name, "delete");
-        onDone(null);
-      });
-    }
-  }
-
-  /** All servers that are there know what this one does: none of them takes messages for a stream that is deleted. */
-  #whenKnown(triesLeft: number, onDone: () => void, index?: number): void {
-    const { service, accountDeps } = this.#deps;
-    const { group } = service.meta;
-    const applied = index ?? group?.applied ?? 0;
-    if (triesLeft === 0 || group?.isLeading !== true || group.isAppliedByAll(applied)) {
-      onDone();
-    } else {
-      const again = (): void => this.#whenKnown(triesLeft - 1, onDone, applied);
-      accountDeps.timers.after(knownCheckMillis, again);
-    }
-  }
-
-  /** By whoever decides: all others are silent about it. */
-  deleteStream(stream: MetaStream, onDone: OnApiDone): void {
-    const { group } = stream;
-    if (this.#deps.service.meta.propose({ kind: "streamGone", group })) {
-      this.#deletions.push({ stream, onDone });
-    } else {
-      onDone(apiErrors.clusterNotAvail);
     }
   }
 }

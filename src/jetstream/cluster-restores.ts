@@ -29,6 +29,7 @@ const decoder: TextDecoder = new TextDecoder();
 export interface ClusterRestoresDeps {
   readonly timers: Timers;
   readonly systemClient: AccountClient;
+  readonly serverName: string;
   readonly account: (name: string) => AccountAssets | null;
   /** The cluster that would have such a stream, for who asks from near these. */
   readonly clusterFor: (config: StreamConfig, near: NearClusters) => Result<string, ApiError>;
@@ -40,37 +41,36 @@ export interface ClusterRestoresDeps {
 
 export class ClusterRestores {
   readonly #deps: ClusterRestoresDeps;
-  readonly #names: Set<string> = new Set();
+  /** By account and name, with a space between. */
+  readonly #names: Map<string, StreamConfig> = new Map();
 
   constructor(deps: ClusterRestoresDeps) {
     this.#deps = deps;
   }
 
-  /** Nobody else may have the name. */
   isUnderWay(account: string, stream: string): boolean {
     return this.#names.has(`${account} ${stream}`);
   }
 
-  /** `checked`: no other stream has the name. */
-  begin(
-    name: string,
-    checked: Result<StreamConfig, ApiError>,
-    near: NearClusters,
-    onReady: OnRestore,
-  ): void {
+  /** The streams that are being restored count against the account's limits and subjects. */
+  configs(account: string): readonly StreamConfig[] {
+    return [...this.#names].flatMap(([key, config]) =>
+      key === `${account} ${config.name}` ? config : [],
+    );
+  }
+
+  /** `config` is validated, and no other stream has its name. */
+  begin(name: string, config: StreamConfig, near: NearClusters, onReady: OnRestore): void {
     const account = this.#deps.account(name);
-    const cluster = checked.ok ? this.#deps.clusterFor(checked.value, near) : checked;
-    if (!cluster.ok || !checked.ok || account === null) {
-      onReady(cluster.ok ? null : cluster.refusal, null);
+    const cluster = this.#deps.clusterFor(config, near);
+    if (!cluster.ok || account === null) {
+      onReady({
+        kind: "refused",
+        error: cluster.ok ? apiErrors.notEnabledForAccount : cluster.refusal,
+      });
       return;
     }
-    const config = checked.value;
-    const key = `${name} ${config.name}`;
-    if (this.#names.has(key)) {
-      onReady(apiErrors.streamNameExistRestoreFailed, null);
-      return;
-    }
-    this.#names.add(key);
+    this.#names.set(`${name} ${config.name}`, config);
     const restore = (): void => this.#restore(account, config, cluster.value, onReady);
     this.#whenFree(name, config.name, triesMost, restore);
   }
@@ -91,24 +91,33 @@ export class ClusterRestores {
     onReady: OnRestore,
   ): void {
     const key = `${account.name} ${config.name}`;
-    account.restoreStream({ ...config, replicas: 1, placement: null }, (failure, restore) => {
-      if (restore === null) {
+    account.restoreReplica(config, (result) => {
+      if (result.kind !== "done") {
         this.#names.delete(key);
-        onReady(failure, null);
+        onReady(result);
         return;
       }
       const onEnd = (): void => {
         this.#names.delete(key);
       };
-      const { timers, systemClient, adopt } = this.#deps;
-      const deps = { timers, systemClient, adopt, account, wanted: config, cluster, onEnd };
-      onReady(null, new ClusterRestore(restore, deps));
+      const { timers, systemClient, serverName, adopt } = this.#deps;
+      const deps = {
+        timers,
+        systemClient,
+        serverName,
+        adopt,
+        account,
+        wanted: config,
+        cluster,
+        onEnd,
+      };
+      onReady({ kind: "done", value: new ClusterRestore(result.value, deps) });
     });
   }
 }
 
 interface ClusterRestoreDeps
-  extends Pick<ClusterRestoresDeps, "timers" | "systemClient" | "adopt"> {
+  extends Pick<ClusterRestoresDeps, "timers" | "systemClient" | "serverName" | "adopt"> {
   readonly account: AccountAssets;
   readonly wanted: StreamConfig;
   /** Where it is to be, also if its configuration does not say so. */
@@ -205,9 +214,11 @@ class ClusterRestore implements StreamRestore {
   }
 
   #ask(verb: string, body: string, onDone: (failure: ApiError | null) => void): void {
-    const { account, wanted, systemClient } = this.#deps;
+    const { account, wanted, systemClient, serverName } = this.#deps;
     // As a server asks for a client of its own.
-    const asker = headerBlock([[requestInfoHeader, goJson({ acc: account.name })]]);
+    const asker = headerBlock([
+      [requestInfoHeader, goJson({ acc: account.name, server: serverName })],
+    ]);
     const subject = `$JS.API.STREAM.${verb}.${wanted.name}`;
     const take = (reply: PassingMessage | null): void => onDone(failureIn(reply));
     systemClient.request(subject, body, answerMillis, take, asker);

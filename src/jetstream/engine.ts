@@ -15,6 +15,7 @@ import { ApiCounts } from "./api/api-counts.ts";
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
 import type { ClusterStatus } from "./api/cluster-status.ts";
+import { LocalCatalog } from "./catalog/local-catalog.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
 import { TurnQueue } from "./consumer/turn-queue.ts";
 import { EngineCluster } from "./engine-cluster.ts";
@@ -72,13 +73,15 @@ export class Engine {
       new EngineCluster({
         ...{ ...cluster, serverName, serverId, accountDeps: this.#accountDeps },
         systemClient: deps.systemClient,
+        context: () => this.context,
+        execute: (request, execution) => this.#router.execute(request, execution),
         wantTurnEnd: wake,
         account: (name) => (this.#isRecovered ? this.#accountOrLater(name) : null),
         accounts: () => this.#accounts.values(),
         waiting: () => this.#router.waiting,
       });
     this.context = this.#apiContext();
-    this.#router = new ApiRouter(this.context);
+    this.#router = new ApiRouter(this.context, this.#cluster?.dispatch);
     this.#turnHook = turnEnd.beforeFlush((isEnd) => {
       if (!isEnd) {
         this.stores.commitPart();
@@ -398,6 +401,7 @@ export class Engine {
     const settings = (): EngineSettings => this.#settings;
     return {
       cluster: this.#cluster,
+      catalog: this.#cluster?.catalog ?? new LocalCatalog(() => this.context),
       serverName,
       serverId,
       version,

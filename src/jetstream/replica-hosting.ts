@@ -439,7 +439,7 @@ export function follow(replica: Replica, known: KnownStream | null): void {
     return;
   }
   if (!sameStreamConfig(hosted.access.config, known.config)) {
-    hosted.stream?.update(known.config);
+    hosted.configure(known.config);
     account.advisories.stream(hosted.access.name, "modify");
   }
 }

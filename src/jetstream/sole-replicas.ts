@@ -223,7 +223,7 @@ export class SoleReplicas {
       return;
     }
     sole.isBusy = true;
-    account.reconfigure(hosted, hosted.stream, wanted.config, (failure) => {
+    account.reconfigure(hosted, wanted.config, (failure) => {
       if (failure !== null) {
         const where = `'${account.name} > ${hosted.name}'`;
         this.#deps.accountDeps.log.error(`JetStream stream ${where}: ${failure.description}`);

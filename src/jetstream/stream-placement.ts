@@ -6,13 +6,14 @@ import { type PeerId, peerOf, type ReplicaId } from "../replication/replica-id.t
 import type { Replicator } from "../replication/replicator.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
-import type { MetaServer } from "./cluster/meta/meta-entry.ts";
+import type { MetaServer, MetaStream } from "./cluster/meta/meta-entry.ts";
 import type { MetaGroup } from "./cluster/meta/meta-group.ts";
 import type { MetaState, PlacedStream } from "./cluster/meta/meta-state.ts";
 import { choosePeers, hasTag } from "./cluster/meta/placement.ts";
 import type { KnownStream } from "./cluster-streams.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 import { encodeStreamDescription } from "./stream/config/stream-config-json.ts";
+import { resourcesExceeded } from "./tenancy.ts";
 
 const idLength = 8;
 
@@ -47,11 +48,44 @@ export interface Relocation {
 /** Clusters where a new stream may be that does not say in which one; the nearest to who wants it is the first. */
 export type NearClusters = readonly string[];
 
+/** A new or changed stream that this server has proposed as meta leader. */
+export interface ProposedStream {
+  readonly stream: MetaStream;
+  readonly config: StreamConfig;
+  readonly replicas: readonly ReplicaId[];
+  readonly index: number;
+  readonly term: number;
+}
+
 export class StreamPlacement {
   readonly #deps: StreamPlacementDeps;
+  #proposed: ProposedStream[] = [];
 
   constructor(deps: StreamPlacementDeps) {
     this.#deps = deps;
+  }
+
+  /** The proposals that are not applied yet, the newest first. */
+  get proposed(): readonly ProposedStream[] {
+    const { group } = this.#deps.meta;
+    this.#proposed = this.#proposed.filter(
+      ({ index, term }) => term === group?.term && index > group.applied,
+    );
+    return this.#proposed;
+  }
+
+  #propose(
+    stream: MetaStream,
+    config: StreamConfig,
+    replicas: readonly ReplicaId[],
+  ): ApiError | null {
+    const { meta } = this.#deps;
+    if (meta.group === null || !meta.propose({ kind: "stream", stream })) {
+      return apiErrors.clusterNotAvail;
+    }
+    const { log, term } = meta.group;
+    this.#proposed.unshift({ stream, config, replicas, index: log.lastIndex, term });
+    return null;
   }
 
   /** The cluster that would have such a stream. */
@@ -72,7 +106,7 @@ export class StreamPlacement {
     near: NearClusters,
     isGathering: boolean,
   ): ApiError | null {
-    const { storage, meta } = this.#deps;
+    const { storage } = this.#deps;
     const [nearest] = near;
     if (isGathering && nearest !== undefined && !this.#hasServers(nearest)) {
       return apiErrors.clusterNotAvail;
@@ -87,19 +121,25 @@ export class StreamPlacement {
     }
     const createdNanos = storage.clock.wallNanos();
     const description = encodeStreamDescription({ config, createdNanos });
-    const isPlaced = meta.propose({
-      kind: "stream",
-      stream: {
-        ...{ group, account, name: config.name, founders: founders.value, description },
-        ...{ isInMemory, maxBytes: Math.max(config.maxBytes, 0) },
-      },
-    });
-    return isPlaced ? null : apiErrors.clusterNotAvail;
+    const maxBytes = Math.max(config.maxBytes, 0);
+    const stream = {
+      group,
+      account,
+      name: config.name,
+      founders: founders.value,
+      description,
+      isInMemory,
+      maxBytes,
+    };
+    return this.#propose(stream, config, founders.value);
   }
 
   /** The same for one that is there; with another number of replicas, or another placement, some come or go. */
   change(known: KnownStream, config: StreamConfig): ApiError | null {
     const staying = this.#fitting(known, config);
+    if (!this.#hasRoom(known, config, staying.slice(0, config.replicas))) {
+      return resourcesExceeded(config.storage);
+    }
     if (staying.length !== config.replicas || config.replicas !== known.config.replicas) {
       const failure = this.relocate({ ...known, config }, { staying, excluded: [] });
       if (failure !== null) {
@@ -109,13 +149,28 @@ export class StreamPlacement {
     return this.describe(known, config);
   }
 
+  /** Whether these servers can reserve the bytes by which `max_bytes` grows. */
+  #hasRoom({ placed }: KnownStream, config: StreamConfig, peers: readonly PeerId[]): boolean {
+    const { state } = this.#deps.meta;
+    const { isInMemory, maxBytes } = placed.stream;
+    const growth = config.maxBytes - maxBytes;
+    if (growth <= 0 || state === null) {
+      return true;
+    }
+    const burdens = burdensIn(state, this.proposed, isInMemory);
+    return peers.every((peer) => {
+      const server = state.servers.get(peer);
+      const capacity = (isInMemory ? server?.memoryBytes : server?.fileBytes) ?? Infinity;
+      return (burdens.get(peer)?.reservedBytes ?? 0) + growth <= capacity;
+    });
+  }
+
   /** Its replicas stay where they are. */
   describe({ placed, createdNanos }: KnownStream, config: StreamConfig): ApiError | null {
     const description = encodeStreamDescription({ config, createdNanos });
     const maxBytes = Math.max(config.maxBytes, 0);
     const stream = { ...placed.stream, description, maxBytes };
-    const isTaken = this.#deps.meta.propose({ kind: "stream", stream });
-    return isTaken ? null : apiErrors.clusterNotAvail;
+    return this.#propose(stream, config, placed.replicas);
   }
 
   /** Null: the replicas will be there. */
@@ -179,7 +234,7 @@ export class StreamPlacement {
     if (state === null) {
       return refused("nobody is known");
     }
-    const burdens = burdensIn(state, kind === "memory");
+    const burdens = burdensIn(state, this.proposed, kind === "memory");
     const candidates = [...state.servers.values()].map((server) => {
       const { peer, cluster, tags: ownTags, fileBytes, memoryBytes } = server;
       const { reservedBytes, streams, replicated } = burdens.get(peer) ?? noBurden;
@@ -212,9 +267,17 @@ interface Burden {
 const noBurden: Burden = { streams: 0, replicated: 0, reservedBytes: 0 };
 
 /** What each server has already; reserved of one kind of storage. */
-function burdensIn({ streams }: MetaState, isInMemory: boolean): ReadonlyMap<PeerId, Burden> {
+function burdensIn(
+  { streams }: MetaState,
+  proposed: readonly ProposedStream[],
+  isInMemory: boolean,
+): ReadonlyMap<PeerId, Burden> {
   const burdens = new Map<PeerId, Burden>();
-  for (const { stream, replicas } of streams.values()) {
+  const all = new Map<string, Pick<PlacedStream, "stream" | "replicas">>(streams);
+  for (const one of proposed.toReversed()) {
+    all.set(one.stream.group, one);
+  }
+  for (const { stream, replicas } of all.values()) {
     for (const replica of replicas) {
       const peer = peerOf(replica);
       const burden = burdens.get(peer) ?? { ...noBurden };

@@ -5,7 +5,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { AccountUsageLimits } from "./api/api-context.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
-import type { Storage, StreamConfig } from "./stream/config/stream-config.ts";
+import type { Storage } from "./stream/config/stream-config.ts";
 import type { StorageBudget } from "./stream/stream-parts.ts";
 
 /** That the server is full is said in the log no more often than this. */
@@ -36,6 +36,15 @@ export const nothing: AccountUsageLimits = {
 
 /** Streams have one replica here. */
 export const tierHere = "R1";
+
+/** By number of replicas; 0 stands for the default of one. */
+const tierNames: readonly string[] = ["R1", "R1", "R2", "R3", "R4", "R5"];
+
+export function resourcesExceeded(storage: Storage): ApiError {
+  return storage === "memory"
+    ? apiErrors.memoryResourcesExceeded
+    : apiErrors.storageResourcesExceeded;
+}
 
 export type Amounts = { [Kind in Storage]: number };
 
@@ -77,34 +86,24 @@ export class AccountResources {
   /** In a cluster, where limits are by tier: what each may still store, by number of replicas. */
   tierRoom: ReadonlyMap<number, Readonly<Amounts>> | null = null;
   readonly server: ServerResources;
-  #granted: AccountUsageLimits;
-  #limits: AccountUsageLimits;
+  /** As configured, possibly by tier. */
+  granted: AccountUsageLimits;
 
   constructor(server: ServerResources, granted: AccountUsageLimits) {
     this.server = server;
-    this.#granted = granted;
-    this.#limits = this.limitsFor(1) ?? nothing;
+    this.granted = granted;
   }
 
-  /** As they were given, perhaps by tier. */
-  get granted(): AccountUsageLimits {
-    return this.#granted;
-  }
-
-  grant(limits: AccountUsageLimits): void {
-    this.#granted = limits;
-    this.#limits = this.limitsFor(1) ?? nothing;
-  }
-
-  /** Those in force for the streams here. */
-  get limits(): AccountUsageLimits {
-    return this.#limits;
+  get isTiered(): boolean {
+    return this.granted.tiers !== undefined;
   }
 
   /** Null: the account may have no streams with so many replicas. */
   limitsFor(replicas: number): AccountUsageLimits | null {
-    const { tiers } = this.#granted;
-    return tiers === undefined ? this.#granted : (tiers[`R${Math.max(replicas, 1)}`] ?? null);
+    const { tiers } = this.granted;
+    return tiers === undefined
+      ? this.granted
+      : (tiers[tierNames[Math.max(replicas, 0)] ?? `R${replicas}`] ?? null);
   }
 
   /** One for each stream, so that a stream that goes gives back what it held. */
@@ -112,8 +111,10 @@ export class AccountResources {
     return new StreamBudget(this, storage);
   }
 
-  maxOf(storage: Storage): number {
-    return storage === "memory" ? this.limits.maxMemory : this.limits.maxStorage;
+  /** Negative is no limit. */
+  maxOf(storage: Storage, replicas: number): number {
+    const limits = this.limitsFor(replicas) ?? nothing;
+    return storage === "memory" ? limits.maxMemory : limits.maxStorage;
   }
 
   /** What streams with so many replicas may still store, all replicas together. */
@@ -121,42 +122,9 @@ export class AccountResources {
     if (this.tierRoom !== null) {
       return this.tierRoom.get(replicas)?.[storage] ?? 0;
     }
-    const max = this.maxOf(storage);
-    return max < 0 ? Infinity : max - this.used[storage] - this.elsewhere[storage];
-  }
-
-  /** Whether `config` may be had beside what the others reserved; `others` gives their sum for its kind of storage. */
-  refusalOf(config: StreamConfig, others: () => number): ApiError | null {
-    return this.#refusal(config, config.maxBytes < 0 ? 1 : config.maxBytes, others);
-  }
-
-  /** The same for a stream that is there already with `former`. */
-  refusalOfUpdate(
-    config: StreamConfig,
-    former: StreamConfig,
-    others: () => number,
-  ): ApiError | null {
-    const more = Math.max(Math.max(config.maxBytes, 0) - Math.max(former.maxBytes, 0), 0);
-    return this.#refusal(config, more, () => others() + config.maxBytes - more);
-  }
-
-  #refusal(config: StreamConfig, bytes: number, others: () => number): ApiError | null {
-    const { maxConsumers } = this.limits;
-    if (config.maxConsumers > 0 && maxConsumers > 0 && config.maxConsumers > maxConsumers) {
-      return apiErrors.maximumConsumersLimit;
-    }
-    const { storage } = config;
-    const max = this.maxOf(storage);
-    const { server } = this;
-    const isTooMuch =
-      (max >= 0 && others() + bytes > max) ||
-      server.reserved[storage] + bytes > server.max[storage];
-    if (!isTooMuch) {
-      return null;
-    }
-    return storage === "memory"
-      ? apiErrors.memoryResourcesExceeded
-      : apiErrors.storageResourcesExceeded;
+    const max = this.maxOf(storage, replicas);
+    const total = this.isTiered ? max * replicas : max;
+    return max < 0 ? Infinity : total - this.used[storage] - this.elsewhere[storage];
   }
 }
 

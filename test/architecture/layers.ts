@@ -212,6 +212,7 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
     cluster: ["store", "stream", "consumer"],
     api: ["store", "stream", "consumer", "cluster"],
     account: ["store", "stream", "consumer", "cluster", "api"],
+    catalog: ["stream", "cluster", "api", "account"],
   },
   links: {
     route: [],

@@ -1,7 +1,7 @@
 // The streams of one account: made, changed and removed by request, within the account's limits, each subject by one
 // stream at most. What is promised is on disk before it is answered.
 
-import { type Result, refused } from "../../base/result.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
 import type { AccountClient } from "../account-client.ts";
 import { Advisories } from "../advisories.ts";
 import type {
@@ -23,14 +23,14 @@ import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
-import type { Stream } from "../stream/stream.ts";
 import { AccountResources, noAccountLimits } from "../tenancy.ts";
 import type { Tenant } from "../tenant.ts";
 import {
-  checkedNew,
-  checkedUpdate,
-  type StreamChecks,
-  sameStreamConfig,
+  changesConsumerLimits,
+  consumerLimitError,
+  type ValidationScope,
+  validateCreate,
+  validateUpdate,
 } from "./account-checks.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { OfflineStream } from "./account-offline.ts";
@@ -55,6 +55,8 @@ export class AccountAssets implements ApiAccount {
   readonly #streams: Map<string, AccountStream> = new Map();
   readonly #subjects: TakenSubjects = new TakenSubjects();
   readonly #changes: KeyedQueue = new KeyedQueue();
+  /** New configurations that are being written. */
+  readonly #updates: Set<StreamConfig> = new Set();
   readonly #restores: AccountRestores;
   #isEnabled: boolean;
   #isClosed = false;
@@ -104,8 +106,8 @@ export class AccountAssets implements ApiAccount {
     const counts = this.#streams.values().map(({ consumerCount }) => consumerCount);
     return {
       ...this.bytesUsed(),
-      reservedMemory: this.#reserved("memory", ""),
-      reservedStorage: this.#reserved("file", ""),
+      reservedMemory: this.#reserved("memory"),
+      reservedStorage: this.#reserved("file"),
       streams: this.#streams.size,
       consumers: counts.reduce((sum, count) => sum + count, 0),
     };
@@ -116,11 +118,11 @@ export class AccountAssets implements ApiAccount {
     return { memory: used.memory, storage: used.file, limits: granted };
   }
 
-  #reserved(storage: Storage, butFor: string): number {
+  #reserved(storage: Storage): number {
     let bytes = 0;
     for (const { access } of this.#streams.values()) {
       const { config } = access;
-      if (config.storage === storage && config.name !== butFor) {
+      if (config.storage === storage) {
         bytes += Math.max(config.maxBytes, 0);
       }
     }
@@ -138,13 +140,8 @@ export class AccountAssets implements ApiAccount {
     });
   }
 
-  updateStream(
-    stream: ApiStream,
-    wanted: StreamConfig,
-    isPedantic: boolean,
-    onDone: OnStream,
-  ): void {
-    const { name } = stream.access;
+  updateStream(wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
+    const { name } = wanted;
     this.#changes.run(name, (leave) => {
       this.#update(name, wanted, isPedantic, (failure, updated) => {
         leave();
@@ -154,13 +151,29 @@ export class AccountAssets implements ApiAccount {
   }
 
   restoreStream(wanted: StreamConfig, onReady: OnRestore): void {
-    this.#changes.run(wanted.name, (leave) => {
-      const checked = this.#streams.has(wanted.name)
+    this.#restore(wanted.name, () => this.#checkedNew(wanted, false), 1, onReady);
+  }
+
+  /** Restores the first replica of a stream that the meta leader has validated. */
+  restoreReplica(config: StreamConfig, onReady: OnRestore): void {
+    const first = (): Result<StreamConfig, ApiError> =>
+      accepted({ ...config, replicas: 1, placement: null });
+    this.#restore(config.name, first, config.replicas, onReady);
+  }
+
+  #restore(
+    name: string,
+    validate: () => Result<StreamConfig, ApiError>,
+    tierReplicas: number,
+    onReady: OnRestore,
+  ): void {
+    this.#changes.run(name, (leave) => {
+      const checked = this.#streams.has(name)
         ? refused(apiErrors.streamNameExistRestoreFailed)
-        : this.#checkedNew(wanted, false);
+        : validate();
       if (!checked.ok) {
         leave();
-        onReady(checked.refusal, null);
+        onReady({ kind: "refused", error: checked.refusal });
         return;
       }
       const config = checked.value;
@@ -169,14 +182,14 @@ export class AccountAssets implements ApiAccount {
         host: (createdNanos: bigint, store: MessageStore) => this.host(config, createdNanos, store),
         describe: (hosted: AccountStream, onDone: OnText) => this.#describe(hosted, config, onDone),
         drop: (hosted: AccountStream, onDone: () => void) => this.#drop(hosted, onDone),
+        tierReplicas,
         onEnd: leave,
       };
       this.#restores.begin(config, hooks, onReady);
     });
   }
 
-  deleteStream(stream: ApiStream, onDone: OnApiDone): void {
-    const { name } = stream.access;
+  deleteStream(name: string, onDone: OnApiDone): void {
     this.#changes.run(name, (leave) => {
       this.#delete(name, (failure) => {
         leave();
@@ -194,8 +207,7 @@ export class AccountAssets implements ApiAccount {
     }
     const config = checked.value;
     if (former !== undefined) {
-      const isSame = sameStreamConfig(former.access.config, config);
-      onDone(isSame ? null : apiErrors.streamNameExist, isSame ? former : null);
+      onDone(null, former);
       return;
     }
     let hosted: AccountStream;
@@ -230,44 +242,38 @@ export class AccountAssets implements ApiAccount {
       onDone(apiErrors.streamOfflineReason(hosted.offlineReason), null);
       return;
     }
-    const checked = checkedUpdate(this.checks(isPedantic), hosted, wanted);
+    const former = stream.config;
+    const consumerError = changesConsumerLimits(former, wanted)
+      ? consumerLimitError(hosted.hosted.all, wanted.consumerLimits)
+      : null;
+    const checked = validateUpdate(this.validationScope, former, wanted, isPedantic, consumerError);
     if (!checked.ok) {
       onDone(checked.refusal, null);
       return;
     }
-    this.reconfigure(hosted, stream, checked.value, (failure) =>
+    this.reconfigure(hosted, checked.value, (failure) =>
       onDone(failure, failure === null ? hosted : null),
     );
   }
 
   /** What was checked. Done when it is written down, and limits are kept. */
-  reconfigure(
-    hosted: AccountStream,
-    stream: Stream,
-    config: StreamConfig,
-    onDone: OnApiDone,
-  ): void {
+  reconfigure(hosted: AccountStream, config: StreamConfig, onDone: OnApiDone): void {
     const { config: former } = hosted.access;
     // Both hold until the new one is durable: nobody else may have what either needs.
     this.#subjects.take(hosted, [...new Set([...former.subjects, ...config.subjects])]);
     hosted.budget.reserve(Math.max(former.maxBytes, config.maxBytes));
+    this.#updates.add(config);
     this.#describe(hosted, config, (failure) => {
-      const counted = failure === null ? config : former;
-      this.#subjects.take(hosted, counted.subjects);
-      hosted.budget.reserve(counted.maxBytes);
+      this.#updates.delete(config);
       if (failure !== null) {
+        this.#claim(hosted, former);
         onDone(apiErrors.streamUpdate(failure));
         return;
       }
-      stream.update(config, () => {
+      hosted.configure(config);
+      hosted.whenConfigured((error) => {
         this.advisories.stream(hosted.name, "modify");
-        const isForConsumers = former.retention !== "interest" && config.retention === "interest";
-        if (isForConsumers && !hosted.hosted.hasAny) {
-          stream.purgeNow({ filter: "", sequence: 0, keep: 0 });
-          hosted.whenDurable(() => onDone(null));
-          return;
-        }
-        onDone(null);
+        onDone(error);
       });
     });
   }
@@ -373,13 +379,28 @@ export class AccountAssets implements ApiAccount {
     replica: ReplicaParts | null = null,
   ): AccountStream {
     const budget = this.resources.budgetFor(config.storage);
-    budget.replicas = replica === null ? 1 : config.replicas;
     // What a stream tells of later are changes to this.
     budget.changed(store.state.messages, store.state.bytes);
-    const stream = makeStream(this, this.#deps, { config, createdNanos, store, budget, replica });
+    const onConfigured = (current: StreamConfig): void => this.#claim(hosted, current);
+    const stream = makeStream(this, this.#deps, {
+      config,
+      createdNanos,
+      store,
+      budget,
+      replica,
+      onConfigured,
+    });
     const parts = this.#partsOf(config.name);
-    const hosted = new AccountStream(stream, stream, budget, parts, "", replica?.consumers);
-    this.#enlist(hosted, config);
+    const hosted: AccountStream = new AccountStream(
+      stream,
+      stream,
+      budget,
+      parts,
+      "",
+      replica?.consumers,
+    );
+    this.#streams.set(config.name, hosted);
+    this.#claim(hosted, config);
     return hosted;
   }
 
@@ -405,7 +426,7 @@ export class AccountAssets implements ApiAccount {
   /** Limits that a reload changed; null switches off: what is there stays on disk. */
   async configure(limits: AccountUsageLimits | null): Promise<void> {
     this.#isEnabled = limits !== null;
-    this.resources.grant(limits ?? noAccountLimits);
+    this.resources.granted = limits ?? noAccountLimits;
     if (limits === null) {
       // Other servers may count on the replicas that are here.
       await this.#closeStreams((hosted) => !hosted.isReplicated);
@@ -427,30 +448,23 @@ export class AccountAssets implements ApiAccount {
   // --- checks
 
   #checkedNew(wanted: StreamConfig, isPedantic: boolean): Result<StreamConfig, ApiError> {
-    const isThere = this.#streams.has(wanted.name);
-    if (!this.#isEnabled || this.#isClosed) {
-      return refused(apiErrors.notEnabledForAccount);
-    }
-    const checked = checkedNew(this.checks(isPedantic), wanted, isThere);
-    const collides = checked.ok && !isThere && this.#subjects.collides(checked.value.subjects);
-    return collides ? refused(apiErrors.streamSubjectOverlap) : checked;
+    return this.#isEnabled && !this.#isClosed
+      ? validateCreate(this.validationScope, wanted, isPedantic)
+      : refused(apiErrors.notEnabledForAccount);
   }
 
-  checks(isPedantic: boolean): StreamChecks {
-    const { limits } = this.resources;
+  /** The streams on this server. */
+  get validationScope(): ValidationScope {
     return {
       resources: this.resources,
-      context: {
-        isPedantic,
-        duplicateWindowLimitNanos: this.#deps.settings.duplicateWindowNanos,
-        maxBytesRequired: limits.maxBytesRequired,
-        maxStreamBytes: (storage) =>
-          storage === "memory" ? limits.memoryMaxStreamBytes : limits.storageMaxStreamBytes,
-        configOf: (stream) => this.#streams.get(stream)?.access.config ?? null,
-      },
-      streamCount: this.#streams.size,
-      reserved: (storage, butFor) => this.#reserved(storage, butFor),
-      overlaps: (hosted, subjects) => this.#subjects.collides(subjects, hosted),
+      isClustered: false,
+      duplicateWindowLimitNanos: this.#deps.settings.duplicateWindowNanos,
+      configOf: (stream) => this.stream(stream)?.access.config ?? null,
+      configs: () => [
+        ...this.#streams.values().map(({ access }) => access.config),
+        ...this.#updates,
+      ],
+      overlaps: ({ name, subjects }) => this.#subjects.collides(subjects, this.stream(name)),
     };
   }
 
@@ -465,10 +479,13 @@ export class AccountAssets implements ApiAccount {
     };
   }
 
-  #enlist(hosted: AccountStream, config: StreamConfig): void {
-    this.#streams.set(config.name, hosted);
-    this.#subjects.take(hosted, config.subjects);
-    hosted.budget.reserve(config.maxBytes);
+  /** Gives the stream the subjects and the reservation of this configuration. */
+  #claim(hosted: AccountStream, config: StreamConfig): void {
+    if (this.#streams.get(config.name) === hosted) {
+      this.#subjects.take(hosted, config.subjects);
+      hosted.budget.reserve(config.maxBytes);
+      hosted.budget.replicas = hosted.isReplicated ? config.replicas : 1;
+    }
   }
 
   /** It has not its name any more. */

@@ -3,7 +3,13 @@
 
 import { ServerError } from "../../base/server-error.ts";
 import type { Advisories } from "../advisories.ts";
-import type { ApiConsumer, ConsumerAction, OnApiDone, OnConsumer } from "../api/api-context.ts";
+import type {
+  AccountUsageLimits,
+  ApiConsumer,
+  ConsumerAction,
+  OnApiDone,
+  OnConsumer,
+} from "../api/api-context.ts";
 import type { RestoredConsumer } from "../api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
@@ -32,7 +38,7 @@ import { recoveredOnce, seeded } from "../store/seeded-journal.ts";
 import type { StateJournal } from "../store/state-journal.ts";
 import type { StreamPlace } from "../store/stores.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import type { AccountResources } from "../tenancy.ts";
+import { type AccountResources, nothing } from "../tenancy.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { reasonOf } from "./account-stores.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
@@ -211,12 +217,17 @@ export class AccountConsumers {
 
   // --- how
 
+  get #accountLimits(): AccountUsageLimits {
+    const { resources, stream } = this.#deps;
+    return resources.limitsFor(stream.config.replicas) ?? nothing;
+  }
+
   #limits(): ConsumerLimits {
     const { settings } = this.#deps.accountDeps;
     return {
       serverMaxAckPending: settings.maxAckPending,
       serverMaxRequestBatch: settings.maxRequestBatch,
-      accountMaxAckPending: this.#deps.resources.limits.maxAckPending,
+      accountMaxAckPending: this.#accountLimits.maxAckPending,
     };
   }
 
@@ -277,9 +288,9 @@ export class AccountConsumers {
     if (action === "update") {
       return apiErrors.consumerDoesNotExist;
     }
-    const { stream, resources, accountDeps } = this.#deps;
+    const { stream, accountDeps } = this.#deps;
     const ofStream = stream.config.maxConsumers;
-    const ofAccount = resources.limits.maxConsumers;
+    const ofAccount = this.#accountLimits.maxConsumers;
     const asked = ofStream <= 0 || (ofAccount > 0 && ofAccount < ofStream) ? ofAccount : ofStream;
     const max = asked > 0 ? asked : accountDeps.settings.defaultMaxConsumers;
     if (max > 0 && this.#byName.size >= max && this.#counted() >= max) {

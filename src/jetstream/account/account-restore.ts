@@ -6,7 +6,7 @@ import type { RestoredConsumer, StreamRestore } from "../api/backup/stream-resto
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
-import type { AccountResources } from "../tenancy.ts";
+import { type AccountResources, resourcesExceeded } from "../tenancy.ts";
 import { reasonOf } from "./account-stores.ts";
 import type { AccountStream } from "./account-stream.ts";
 
@@ -24,6 +24,8 @@ export interface RestoreHooks {
 
 export interface AccountRestoreDeps extends RestoreHooks {
   readonly config: StreamConfig;
+  /** Selects the tier whose limits apply: a cluster restores one replica first and adds the others afterwards. */
+  readonly tierReplicas: number;
   readonly store: MessageStore;
   readonly resources: AccountResources;
   readonly maxPayload: number;
@@ -65,19 +67,14 @@ export class AccountRestore implements StreamRestore {
     const { storage } = config;
     const { server } = resources;
     const { bytes } = store.state;
-    const max = resources.maxOf(storage);
+    const max = resources.maxOf(storage, this.#deps.tierReplicas);
     const isTooMuch =
       (max >= 0 && resources.used[storage] + bytes > max) ||
       server.used[storage] + bytes > server.max[storage];
     if (store.failure !== null) {
       return apiErrors.streamStoreFailed(store.failure);
     }
-    if (!isTooMuch) {
-      return null;
-    }
-    return storage === "memory"
-      ? apiErrors.memoryResourcesExceeded
-      : apiErrors.storageResourcesExceeded;
+    return isTooMuch ? resourcesExceeded(storage) : null;
   }
 
   sha256(bytes: Uint8Array): Uint8Array {

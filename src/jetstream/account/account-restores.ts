@@ -2,7 +2,8 @@
 
 import type { Advisories } from "../advisories.ts";
 import type { StreamRestore } from "../api/backup/stream-restore.ts";
-import { type ApiError, apiErrors } from "../api-error.ts";
+import type { OnChange } from "../api/stream-catalog.ts";
+import { apiErrors } from "../api-error.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { AccountResources } from "../tenancy.ts";
@@ -11,9 +12,10 @@ import { AccountRestore, type RestoreHooks } from "./account-restore.ts";
 import { discardStore, openStore, reasonOf } from "./account-stores.ts";
 import type { AccountStream } from "./account-stream.ts";
 
-export type OnRestore = (failure: ApiError | null, restore: StreamRestore | null) => void;
+export type OnRestore = OnChange<StreamRestore>;
 
 export interface RestoreOrder extends RestoreHooks {
+  readonly tierReplicas: number;
   /** The name is free for others, or the stream's own. */
   readonly onEnd: () => void;
 }
@@ -45,12 +47,13 @@ export class AccountRestores {
       store = openStore(stores, this.#account, config);
     } catch (failure) {
       order.onEnd();
-      onReady(apiErrors.streamStoreFailed(reasonOf(failure)), null);
+      onReady({ kind: "refused", error: apiErrors.streamStoreFailed(reasonOf(failure)) });
       return;
     }
     const { isFree, host, describe, drop } = order;
     const restore = new AccountRestore({
       config,
+      tierReplicas: order.tierReplicas,
       store,
       resources: this.#resources,
       maxPayload: settings.stream.maxPayload,
@@ -67,7 +70,7 @@ export class AccountRestores {
       },
     });
     this.#all.add(restore);
-    onReady(null, restore);
+    onReady({ kind: "done", value: restore });
   }
 
   /** None takes anything more, and their stores are closed, when it resolves. */

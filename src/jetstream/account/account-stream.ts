@@ -1,9 +1,10 @@
 // One stream as its account hosts it: the stream itself, or what stands for one that cannot be served, and its
 // consumers.
 
-import type { ApiConsumer, ApiStream, SourceStatus } from "../api/api-context.ts";
+import type { ApiConsumer, ApiStream, OnApiDone, SourceStatus } from "../api/api-context.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamBudget } from "../tenancy.ts";
@@ -18,6 +19,8 @@ export class AccountStream implements ApiStream {
   /** Taken in the account's index of subjects. */
   takenSubjects: readonly string[] = [];
   #offlineReason: string;
+  /** Callbacks that wait for the update in progress; null if there is none. */
+  #configuring: (() => void)[] | null = null;
   readonly #deps: ConsumersDeps;
   readonly #consumers: AccountConsumers;
   /** Of a stream with replicas. */
@@ -94,6 +97,36 @@ export class AccountStream implements ApiStream {
       onDone();
     } else {
       this.stream.whenDurable(() => onDone());
+    }
+  }
+
+  /** Applies a validated configuration, on the stream's leader. */
+  configure(config: StreamConfig): void {
+    const waiting = this.#configuring?.splice(0) ?? [];
+    this.#configuring = waiting;
+    this.stream?.update(config, () => {
+      if (this.#configuring === waiting) {
+        this.#configuring = null;
+        for (const proceed of waiting) {
+          proceed();
+        }
+      }
+    });
+  }
+
+  /** An update that an earlier leadership began was committed or dropped with it. */
+  forgetUpdate(): void {
+    this.#configuring = null;
+  }
+
+  /** Waits until the last configuration is applied, and the removals that it caused are durable. */
+  whenConfigured(onDone: OnApiDone): void {
+    const proceed = (): void =>
+      this.stream === null ? onDone(null) : this.stream.whenDurable(onDone);
+    if (this.#configuring === null) {
+      proceed();
+    } else {
+      this.#configuring.push(proceed);
     }
   }
 

@@ -70,6 +70,7 @@ export function hostReplica(
     },
     consumers: {
       lead: (replica, log) => {
+        made.hosted?.forgetUpdate();
         consumers.lead(replica, log);
         onLead();
       },

@@ -24,12 +24,13 @@ export interface StreamToMake {
   readonly store: MessageStore;
   readonly budget: StreamBudget;
   readonly replica: ReplicaParts | null;
+  readonly onConfigured: (config: StreamConfig) => void;
 }
 
 export function makeStream(
   { name: account, accountClient, advisories }: AccountAssets,
   deps: AccountDeps,
-  { config, createdNanos, store, budget, replica }: StreamToMake,
+  { config, createdNanos, store, budget, replica, onConfigured }: StreamToMake,
 ): Stream {
   const { clock, timers, longWork, random, log, settings } = deps;
   const place = { account, stream: config.name };
@@ -37,6 +38,7 @@ export function makeStream(
     ...{ place, config, createdNanos, store, accountClient, budget },
     ...{ clock, timers, longWork, random, log },
     events: {
+      onConfigured,
       onFailed: (reason) => deps.onFailed({ account, stream: config.name, consumer: "", reason }),
       onBatchAbandoned: (batch, reason) => advisories.batchAbandoned(config.name, batch, reason),
     },

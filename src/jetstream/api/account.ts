@@ -21,7 +21,7 @@ export function accountInfo(call: ApiCall): void {
     return;
   }
   const { account, context } = call;
-  const usage = context.cluster?.usageOf(account.name) ?? account.usage();
+  const usage = context.catalog.usage(account);
   const { total, errors, inflight } = account.counts;
   call.answer({
     ...usageJson(usage),
@@ -34,21 +34,15 @@ export function accountInfo(call: ApiCall): void {
 
 /** `ACCOUNT.PURGE.<account>`, by the system account: all its streams are deleted. */
 export function purgeAccount(call: ApiCall): void {
-  const { cluster = null } = call.context;
+  const { catalog } = call.context;
   const name = call.token(2);
   if (/[\\/]/.test(name)) {
     call.refuse(apiErrors.streamGeneral("account name can not contain path separators"));
     return;
   }
-  if (cluster !== null) {
-    const count = cluster.admin.purgeAccount(name);
-    call.context.log.notice(purgeNotice(name, count, count > 0));
-    call.answer({ initiated: true });
-    return;
-  }
-  const account = call.context.account(name);
-  const streams = account === null ? [] : [...account.streams()];
-  call.context.log.notice(purgeNotice(name, streams.length, account !== null));
+  const streams = catalog.configs(name);
+  const exists = call.context.account(name) !== null || streams.length > 0;
+  call.context.log.notice(purgeNotice(name, streams.length, exists));
   let waiting = 1;
   let failure: ApiError | null = null;
   const onDone = (error: ApiError | null): void => {
@@ -62,7 +56,10 @@ export function purgeAccount(call: ApiCall): void {
   };
   for (const stream of streams) {
     waiting += 1;
-    account?.deleteStream(stream, onDone);
+    catalog.delete(name, stream.name, (result) => {
+      const error = result.kind === "refused" ? result.error : apiErrors.clusterNotAvail;
+      onDone(result.kind === "done" || error === apiErrors.streamNotFound ? null : error);
+    });
   }
   onDone(null);
 }

@@ -1,28 +1,28 @@
-// One request to the API while it is served: what was asked, by whom, and the one answer it gets, counted and told to
-// those who audit. It knows no stream and no consumer; the handlers do.
+// One API request while it is executed: its content, its client, and its single reply, which is counted and audited.
 
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { jsonPieces } from "../../base/gradual-json.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
-import { headerBlock, headerValue } from "../../protocol/headers.ts";
-import type { AccountClient } from "../account-client.ts";
+import { headerValue } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { parseJsonText } from "../exact-json.ts";
 import { decodeRequest, type Kind } from "../json-kinds.ts";
-import type { ApiAccount, ApiContext, ApiMessage, ApiStream } from "./api-context.ts";
+import type { ApiAccount, ApiContext, ApiStream } from "./api-context.ts";
+import type { ApiOperation, ExecutionResult, HeaderLines } from "./request-dispatch.ts";
+import type { ChangeResult } from "./stream-catalog.ts";
 
-const auditSubject = "$JS.EVENT.ADVISORY.API";
+export const auditSubject = "$JS.EVENT.ADVISORY.API";
 const auditType = "io.nats.jetstream.advisory.v1.api_audit";
 const requiredLevelHeader = "Nats-Required-Api-Level";
 const responsePrefix = "io.nats.jetstream.api.v1.";
 /** A client that meets an asset out of order asks again at once: it is made to wait. */
 const offlineDelayMillis = 500;
-
-const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
-
-export type HeaderLines = readonly (readonly [string, string])[];
+const offlineCodes: readonly number[] = [
+  apiErrors.streamOffline.errCode,
+  apiErrors.streamOfflineReason("").errCode,
+];
 
 /** What the answers of one kind of request have in common. */
 export interface AnswerForm {
@@ -34,14 +34,6 @@ export interface AnswerForm {
   readonly isAnnounced?: boolean;
 }
 
-/** A request that came by way of another server, and of the system account. */
-export interface Relay {
-  /** As that server tells who asks. */
-  readonly client: ClientInfo | null;
-  /** Where the answer goes. */
-  readonly answers: AccountClient;
-}
-
 export class ApiCall {
   readonly context: ApiContext;
   readonly account: ApiAccount;
@@ -51,45 +43,34 @@ export class ApiCall {
   /** The body. */
   readonly text: string;
   readonly #form: AnswerForm;
-  readonly #reply: string;
-  /** A copy: the message is gone when its turn comes. */
-  readonly #headers: Uint8Array | null;
-  /** Null when nobody audits or watches, and nothing announces it. */
-  readonly #client: ClientInfo | null;
-  readonly #relay: Relay | null;
-  /** Where those who watch are shown the answer; "" when there are none. */
-  readonly #shownReply: string;
+  readonly #operation: ApiOperation;
+  readonly #onResult: (result: ExecutionResult) => void;
+  /** The subject on which watchers are shown the reply; "" when there are none. */
+  readonly #shownReply: string = "";
   onAnswered: () => void = () => undefined;
   #isAnswered = false;
-  /** Refusals are somebody else's. */
-  #isQuiet = false;
+  /** See `StreamChange.isObserved`. The meta leader sends any refusal. */
+  isObserved = false;
 
   constructor(
     context: ApiContext,
     account: ApiAccount,
     form: AnswerForm,
-    tokens: readonly string[],
-    message: ApiMessage,
-    relay: Relay | null = null,
+    operation: ApiOperation,
+    onResult: (result: ExecutionResult) => void,
   ) {
+    const { subject, skipped, text, client, isRelayed } = operation;
     this.context = context;
-    this.#relay = relay;
     this.account = account;
     this.#form = form;
-    this.subject = message.subject;
-    this.tokens = tokens;
-    this.text = message.bodyLength === 0 ? "" : decoder.decode(message.body);
-    this.#reply = message.reply;
-    this.#headers = message.headerLength === 0 ? null : message.headers.slice();
-    // What other servers ask passes by there already.
-    const isWatched = relay === null && !account.isSystem && context.watch.isOn;
-    this.#client =
-      isWatched || form.isAnnounced === true || account.accountClient.hasInterest(auditSubject)
-        ? (relay?.client ?? context.requester(message, account.name))
-        : null;
-    this.#shownReply = isWatched
-      ? context.watch.showRequest(this.subject, this.text, this.#client)
-      : "";
+    this.#operation = operation;
+    this.#onResult = onResult;
+    this.subject = subject;
+    this.tokens = subject.split(".").slice(skipped);
+    this.text = text;
+    if (!isRelayed && !account.isSystem && context.watch.isOn) {
+      this.#shownReply = context.watch.showRequest(subject, text, client);
+    }
     this.#countInflight(1);
   }
 
@@ -101,7 +82,13 @@ export class ApiCall {
 
   /** Null: it is not there. */
   header(key: string): string | null {
-    return this.#headers === null ? null : headerValue(this.#headers, key);
+    const { headers } = this.#operation;
+    return headers === ""
+      ? null
+      : headerValue(
+          Uint8Array.from(headers, (one) => one.charCodeAt(0)),
+          key,
+        );
   }
 
   /** Nothing, or an object without fields. */
@@ -153,9 +140,7 @@ export class ApiCall {
 
   /** Null: it was refused. */
   stream(name: string): ApiStream | null {
-    const { cluster = null } = this.context;
-    const isThere = cluster === null || cluster.has(this.account.name, name);
-    const stream = isThere ? this.account.stream(name) : null;
+    const stream = this.context.catalog.find(this.account, name);
     if (stream === null) {
       this.refuse(apiErrors.streamNotFound);
       return null;
@@ -169,12 +154,14 @@ export class ApiCall {
 
   /** Who asked; null when nobody wanted to know. */
   get client(): ClientInfo | null {
-    return this.#client && { ...this.#client, alts: undefined };
+    const { client } = this.#operation;
+    return client && { ...client, alts: undefined };
   }
 
   /** Of whoever asked by way of another server, or of this one in a cluster: his own, then the others, the nearest first. */
   get nearClusters(): readonly string[] {
-    const { cluster = "", alts = [] } = this.#relay?.client ?? {};
+    const { client, isRelayed } = this.#operation;
+    const { cluster = "", alts = [] } = (isRelayed ? client : null) ?? {};
     const others: readonly unknown[] = Array.isArray(alts) ? alts : [];
     const isName = (one: unknown): one is string => typeof one === "string" && one !== "";
     return [cluster, ...others].filter(isName);
@@ -182,10 +169,29 @@ export class ApiCall {
 
   // --- the answer
 
-  /** It may be answered here, and is not refused: somebody else would do that. */
-  beQuiet(): void {
-    this.#countInflight(-1);
-    this.#isQuiet = true;
+  get isEnded(): boolean {
+    return this.#isAnswered;
+  }
+
+  /** Passes a successful change to `onDone`, and handles every other result. */
+  afterChange<T>(onDone: (value: T) => void): (result: ChangeResult<T>) => void {
+    return (result) => {
+      if (result.kind === "done") {
+        onDone(result.value);
+      } else if (result.kind !== "refused") {
+        this.#end(result);
+      } else if (offlineCodes.includes(result.error.errCode)) {
+        this.refuseLater(result.error);
+      } else {
+        this.refuse(result.error);
+      }
+    };
+  }
+
+  /** Replies with the fields of a JSON object that is already encoded, followed by `more`. */
+  answerEncoded(json: string, more: object): void {
+    const parts = [goJson({ type: this.#type }), json, goJson(more)].map((one) => one.slice(1, -1));
+    this.#sendText(`{${parts.filter((part) => part !== "").join(",")}}`, false);
   }
 
   answer(fields: Readonly<Record<string, unknown>>, headers?: HeaderLines): void {
@@ -211,7 +217,7 @@ export class ApiCall {
   }
 
   refuse(error: ApiError, headers?: HeaderLines): void {
-    if (this.#isQuiet) {
+    if (this.isObserved) {
       this.drop();
       return;
     }
@@ -223,22 +229,20 @@ export class ApiCall {
     this.context.timers.after(offlineDelayMillis, () => this.refuse(error));
   }
 
-  /** Of a client of this server, by way of the system account: so it can be asked again in his name. */
-  get isOfOwnClient(): boolean {
-    return this.#relay?.client?.server === this.context.serverName;
-  }
-
-  /** All servers that are there now hear it, as if it came only now; this is done with. */
-  askAgain(): void {
-    if (this.#leave()) {
-      const options = { reply: this.#reply, headers: this.#headers ?? new Uint8Array(0) };
-      this.#relay?.answers.publish(this.subject, this.text, options);
-    }
-  }
-
-  /** No answer. */
+  /** Ends the call without a reply. */
   drop(): void {
-    this.#leave();
+    this.#end({ kind: "none" });
+  }
+
+  /** Gives the request back, unexecuted, to the server that accepted it. */
+  decline(): void {
+    this.#end({ kind: "retry" });
+  }
+
+  #end(result: ExecutionResult): void {
+    if (this.#leave()) {
+      this.#onResult(result);
+    }
   }
 
   get #type(): string {
@@ -269,12 +273,9 @@ export class ApiCall {
     }
   }
 
-  /** What is for somebody else to answer is no request here. */
   #countInflight(change: number): void {
-    if (!this.#isQuiet) {
-      this.context.counts.inflight += change;
-      this.account.counts.inflight += change;
-    }
+    this.context.counts.inflight += change;
+    this.account.counts.inflight += change;
   }
 
   /** False: it was answered before. */
@@ -288,11 +289,7 @@ export class ApiCall {
   }
 
   #publish(json: string, headers: HeaderLines = []): void {
-    if (this.#reply !== "") {
-      const options = headers.length === 0 ? undefined : { headers: headerBlock(headers) };
-      const answers = this.#relay?.answers ?? this.account.accountClient;
-      answers.publish(this.#reply, json, options);
-    }
+    this.#onResult({ kind: "reply", json, headers });
     if (this.#shownReply !== "") {
       this.context.watch.showAnswer(this.#shownReply, json);
     }
@@ -300,7 +297,7 @@ export class ApiCall {
 
   #audit(response: string): void {
     const { context, account } = this;
-    if (this.#client === null && !account.accountClient.hasInterest(auditSubject)) {
+    if (!account.accountClient.hasInterest(auditSubject)) {
       return;
     }
     const advisory = {

@@ -21,8 +21,8 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCounts } from "./api-counts.ts";
 import type { ApiWatch } from "./api-watch.ts";
 import type { StreamRestore } from "./backup/stream-restore.ts";
-import type { ClusterAdmin } from "./cluster-admin.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
+import type { OnChange, StreamCatalog } from "./stream-catalog.ts";
 
 /** Settings and facts of the server, as they count when they are asked for (a reload may change some). */
 export interface ApiContext {
@@ -42,8 +42,9 @@ export interface ApiContext {
   /** The share of a turn that all requests have together. */
   readonly work: TurnWork;
   readonly log: Log;
-  /** Null: the server is alone. */
-  readonly cluster?: ApiCluster | null;
+  readonly catalog: StreamCatalog;
+  /** For monitoring; null on a standalone server. */
+  readonly cluster?: { readonly status: ClusterStatus } | null;
   /** All accounts of the server together. */
   readonly counts: ApiCounts;
   /** For the advisory of dropped requests, in the system account. */
@@ -59,80 +60,6 @@ export interface ApiContext {
   readonly fetchAccount?: (name: string) => Promise<unknown> | null;
   /** Who sent it, for the audit; null when that cannot be told. */
   requester(message: Pick<PassingMessage, "origin">, account: string): ClientInfo | null;
-}
-
-/** A request, where it lies or kept for later. */
-export type ApiMessage = Pick<
-  PassingMessage,
-  "subject" | "reply" | "headers" | "headerLength" | "body" | "bodyLength" | "origin"
->;
-
-/**
- * "listen": it may turn out to be this server's to answer; refusals are somebody else's. "wait": nobody decides now, and who does next
- * answers it. "unavailable": nobody decides.
- */
-/**
- * Whose a request is: of whoever decides for all, of whoever leads a stream, or of either, as a change that another one may answer.
- * "show": of whoever leads the stream, or has it while nobody does. "leader": of whoever decides for all, and without one it is not answered.
- */
-export type ApiScope = "all" | "change" | "stream" | "show" | "leader" | "each";
-
-export type ApiDuty = "answer" | "listen" | "silent" | "wait" | "unavailable" | "offline";
-
-export interface AskedRequest {
-  readonly scope: ApiScope;
-  readonly account: string;
-  /** "" is none. */
-  readonly stream: string;
-  /** The name of the server at which it is asked; "" is not known. */
-  readonly server: string;
-  /** It came so long ago, while nobody decided. */
-  readonly waitedMillis?: number;
-}
-
-/** Who does what, where streams are on several servers, each of which hears every request. */
-export interface ApiCluster {
-  dutyOf(request: AskedRequest): ApiDuty;
-  /** Some other server hears what is asked here now. */
-  readonly isHeard: boolean;
-  /** As those of ApiAccount. Neither failure nor stream: somebody else answers. `near`: clusters, the nearest to who asks first. */
-  createStream(
-    account: ApiAccount,
-    config: StreamConfig,
-    isPedantic: boolean,
-    onDone: OnStream,
-    near: readonly string[],
-  ): void;
-  updateStream(
-    account: ApiAccount,
-    config: StreamConfig,
-    isPedantic: boolean,
-    onDone: OnStream,
-  ): void;
-  restoreStream(
-    account: ApiAccount,
-    config: StreamConfig,
-    onReady: (failure: ApiError | null, restore: StreamRestore | null) => void,
-    near: readonly string[],
-  ): void;
-  deleteStream(account: string, stream: string, onDone: OnApiDone): void;
-  /** Also when it is elsewhere. What is here and goes is not there any more. */
-  has(account: string, stream: string): boolean;
-  /** Wherever they are. */
-  streamsOf(account: string): readonly StreamConfig[];
-  /** One came, or went: 1 or -1. */
-  consumersChanged(stream: ApiStream, change: number, consumer: string): void;
-  /** Of the account on all servers. */
-  usageOf(account: string): AccountUsage | null;
-  readonly admin: ClusterAdmin;
-  readonly status: ClusterStatus;
-  /** The stream and its mirrors, where each of them is. */
-  alternates(account: string, stream: string): readonly StreamAlternate[];
-}
-
-export interface StreamAlternate {
-  readonly name: string;
-  readonly cluster: string;
 }
 
 export interface ApiAccount {
@@ -157,18 +84,10 @@ export interface ApiAccount {
    */
   createStream(config: StreamConfig, isPedantic: boolean, onDone: OnStream): void;
   /** As createStream; what may not change is refused. */
-  updateStream(
-    stream: ApiStream,
-    config: StreamConfig,
-    isPedantic: boolean,
-    onDone: OnStream,
-  ): void;
-  deleteStream(stream: ApiStream, onDone: OnApiDone): void;
+  updateStream(config: StreamConfig, isPedantic: boolean, onDone: OnStream): void;
+  deleteStream(name: string, onDone: OnApiDone): void;
   /** A stream to be filled from a backup; checks what createStream checks. */
-  restoreStream(
-    config: StreamConfig,
-    onReady: (failure: ApiError | null, restore: StreamRestore | null) => void,
-  ): void;
+  restoreStream(config: StreamConfig, onReady: OnChange<StreamRestore>): void;
   /** As createStream. `name` equals `durable` when that is given; with neither the consumer gets a random name of eight
    * letters and digits, and its configuration keeps none. */
   createConsumer(

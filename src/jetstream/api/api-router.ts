@@ -1,21 +1,28 @@
-// Hears the requests of all accounts, and has the queues in front of those who serve them, so that a flood of requests neither
-// starves messages nor grows without end. It knows nothing of what requests do.
+// Accepts the API requests of all accounts, has each one dispatched to the server that executes it, and sends the reply. On the
+// executing server it queues requests, so that a flood neither starves messages nor grows without limit.
 
+import { byteTextAt } from "../../base/byte-text.ts";
 import { parseJsonObject } from "../../base/decode.ts";
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request-info.ts";
-import { PassingMessage } from "../../broker/message.ts";
-import type { Subscriber } from "../../broker/subscriber.ts";
-import { headerValue } from "../../protocol/headers.ts";
+import type { PassingMessage } from "../../broker/message.ts";
+import { headerBlock, headerValue } from "../../protocol/headers.ts";
 import { apiErrors } from "../api-error.ts";
-import { ApiCall } from "./api-call.ts";
-import type { ApiAccount, ApiContext, ApiDuty, ApiMessage, AskedRequest } from "./api-context.ts";
+import { ApiCall, auditSubject } from "./api-call.ts";
+import type { ApiAccount, ApiContext } from "./api-context.ts";
 import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes.ts";
 import { consumerInfo } from "./consumers.ts";
+import type {
+  ApiOperation,
+  DispatchResult,
+  Execution,
+  ExecutionResult,
+  RequestDispatch,
+  RoutedRequest,
+} from "./request-dispatch.ts";
 import { type Serve, SlowRequests } from "./slow-requests.ts";
-import { WaitingRequests } from "./waiting-requests.ts";
 
 /**
  * What the API listens to, behind "API.": as near to everything as patterns come that leave out pulls and direct reads.
@@ -54,10 +61,9 @@ export const relayedRequests: readonly string[] = ownSubjects.map(
 /** The system account has no streams, and no consumers. */
 const systemSubjects: readonly string[] = [">"];
 const apiPrefix = "$JS.API.";
-/** No connection. */
-const fromInside = 0;
-/** Of a requester that is no client of this server. */
-const insideKind = "JetStream";
+/** Picks one server of a cluster for a request that its client's own server does not accept. */
+const acceptQueue = "_midge_api_";
+const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const domainQueue = "_midge_domain_";
 /** Written once for all accounts. */
 const ownPatterns: readonly string[] = ownSubjects.map((subject) => apiPrefix + subject);
@@ -65,6 +71,11 @@ const systemPatterns: readonly string[] = systemSubjects.map((subject) => apiPre
 
 const limitAdvisorySubject = "$JS.EVENT.ADVISORY.API.LIMIT_REACHED";
 const limitAdvisoryType = "io.nats.jetstream.advisory.v1.api_limit_reached";
+
+type ApiRequest = RoutedRequest<ApiOperation>;
+
+/** The subscription that delivered a request: a standalone server's, or in a cluster the plain one or the queue group's. */
+type Delivery = "only" | "broadcast" | "queue";
 
 interface Waiting {
   readonly isInfo: boolean;
@@ -81,14 +92,15 @@ export class ApiRouter {
   /** Requests beyond a turn's budget wait for the next, behind everybody's messages. */
   readonly #work: TurnWork;
   readonly #slow: SlowRequests;
-  readonly #leaderless: WaitingRequests;
-  /** Requests of accounts that are not here yet. */
+  /** Null on a standalone server. */
+  readonly #dispatch: RequestDispatch | null;
+  /** Requests that wait for their account to be fetched. */
   #kept = 0;
 
-  constructor(context: ApiContext) {
+  constructor(context: ApiContext, dispatch: RequestDispatch | null = null) {
     this.#context = context;
+    this.#dispatch = dispatch;
     this.#slow = new SlowRequests(context.clock, context.log);
-    this.#leaderless = new WaitingRequests(context.timers);
     this.#work = context.work;
     for (const route of routes) {
       const [first = ""] = route.pattern.split(".");
@@ -101,13 +113,13 @@ export class ApiRouter {
     this.close(account);
     const { domain } = this.#context;
     const { isSystem } = account;
-    // Other servers ask in the system account, with the name of who asks.
-    const { accountClient } = account;
-    const isAlone = (this.#context.cluster ?? null) === null;
+    // In a cluster, and on servers without JetStream, an import carries an account's requests into the system account.
     const subscriptions = isSystem
       ? this.#listen(account, 2, systemPatterns)
-      : (isAlone ? ownPatterns : []).map((pattern) =>
-          accountClient.subscribeHere(pattern, this.#subscriberFor(account, 2)),
+      : (this.#dispatch === null ? ownPatterns : []).map((pattern) =>
+          account.accountClient.subscribeHere(pattern, {
+            deliver: (message) => this.#accept(account, message, 2, "only"),
+          }),
         );
     if (domain !== "") {
       const ofDomain = `$JS.${domain}.API.`;
@@ -123,12 +135,16 @@ export class ApiRouter {
 
   /** `skipped` tokens stand before what is asked for. */
   #listen(account: ApiAccount, skipped: number, patterns: readonly string[]): Disposable[] {
-    const subscriber = this.#subscriberFor(account, skipped);
-    return patterns.map((pattern) => account.accountClient.subscribe(pattern, subscriber));
-  }
-
-  #subscriberFor(account: ApiAccount, skipped: number): Subscriber {
-    return { deliver: (message) => this.#take(account, message, skipped) };
+    const inCluster: readonly Delivery[] = account.isSystem ? ["broadcast", "queue"] : ["queue"];
+    const deliveries: readonly Delivery[] = this.#dispatch === null ? ["only"] : inCluster;
+    return deliveries.flatMap((delivery) => {
+      const deliver = (message: PassingMessage): void =>
+        this.#accept(account, message, skipped, delivery);
+      const queue = delivery === "queue" ? acceptQueue : undefined;
+      return patterns.map((pattern) =>
+        account.accountClient.subscribe(pattern, { deliver }, queue),
+      );
+    });
   }
 
   /** What was taken already is still served. */
@@ -139,130 +155,161 @@ export class ApiRouter {
     this.#open.delete(account);
   }
 
-  /** Accounts may come when somebody is in need of them: then the request is looked at again, once. */
-  #keep(account: ApiAccount, message: PassingMessage, skipped: number, asker: string): boolean {
-    const { fetchAccount, requestQueueLimit } = this.#context;
-    const fetched = this.#kept < requestQueueLimit ? fetchAccount?.(asker) : null;
-    if (fetched === null || fetched === undefined) {
-      return false;
+  // --- on the server that accepts a request
+
+  #accept(account: ApiAccount, message: PassingMessage, skipped: number, delivery: Delivery): void {
+    const { watch, requester } = this.#context;
+    const { subject, reply } = message;
+    if (account.isSystem && watch.isShown(reply)) {
+      return;
     }
-    const kept = message.keep();
-    const { headers, body } = kept;
+    const asker = account.isSystem ? relayedFor(message) : null;
+    // A request that came through a service import is for the account that exports the service.
+    const name = asker === null ? account.name : String(asker.svc ?? asker.acc);
+    const tokens = subject.split(".").slice(skipped);
+    const route = this.#routeOf(account.isSystem && name === account.name, tokens);
+    if (route === unknownRequest || !this.#isAcceptedHere(route, asker, delivery)) {
+      return;
+    }
+    const isClientWanted =
+      this.#dispatch !== null ||
+      route.isAnnounced ||
+      watch.isOn ||
+      account.accountClient.hasInterest(auditSubject);
+    const { scope = "stream", isInfo = false } = route;
+    const request: ApiRequest = {
+      scope,
+      account: name,
+      stream: tokens[route.pattern.split(".").findIndex((token) => /[*>]/.test(token))] ?? "",
+      isReadOnly: isInfo,
+      operation: {
+        kind: "api",
+        subject,
+        skipped,
+        text: message.bodyLength === 0 ? "" : decoder.decode(message.body),
+        headers: byteTextAt(message.headers, 0, message.headerLength),
+        client: asker ?? (isClientWanted ? requester(message, name) : null),
+        isRelayed: asker !== null,
+      },
+    };
+    const finish = (result: ExecutionResult): void => {
+      if (result.kind === "reply" && reply !== "") {
+        const options =
+          result.headers.length === 0 ? undefined : { headers: headerBlock(result.headers) };
+        account.accountClient.publish(reply, result.json, options);
+      }
+    };
+    if (this.#dispatch === null || scope === "each") {
+      this.execute(request, { isCurrent: () => true, finish, onAbandoned: () => undefined });
+    } else {
+      this.#dispatch.send(request, (result) => this.#conclude(request, route, result, finish));
+    }
+  }
+
+  /** Exactly one server accepts a request: the client's own if it can, otherwise one member of the queue group. */
+  #isAcceptedHere({ scope }: Route, asker: ClientInfo | null, delivery: Delivery): boolean {
+    const origin = typeof asker?.server === "string" ? asker.server : "";
+    const isOwn = origin === this.#context.serverName;
+    if (delivery === "only") {
+      // A standalone server receives the requests of its own clients in their accounts.
+      return !isOwn;
+    }
+    if (delivery === "broadcast") {
+      return isOwn || scope === "each";
+    }
+    return scope !== "each" && !isOwn && this.#dispatch?.acceptsOwnRequests(origin) === false;
+  }
+
+  #conclude(
+    request: ApiRequest,
+    route: Route,
+    result: DispatchResult,
+    finish: (result: ExecutionResult) => void,
+  ): void {
+    if (result.kind === "reply") {
+      finish(result);
+      return;
+    }
+    if (result.kind === "none" || (result.kind === "legacy" && route.scope !== "change")) {
+      return;
+    }
+    // Watchers are shown a request by the server that executes it, and older servers would execute a second copy.
+    const operation = { ...request.operation, isRelayed: true };
+    this.#withAccount(request.account, (account) => {
+      const call = new ApiCall(this.#context, account, route, operation, finish);
+      if (result.kind === "legacy") {
+        call.isObserved = true;
+        route.serve(call);
+      } else if (result.kind === "offline") {
+        const isOfConsumer = route.serve === consumerInfo;
+        call.refuseLater(isOfConsumer ? apiErrors.consumerOffline : apiErrors.streamOffline);
+      } else {
+        call.refuse(apiErrors.clusterNotAvail);
+      }
+    });
+  }
+
+  // --- on the server that executes it
+
+  execute({ account: name, operation, isReadOnly }: ApiRequest, execution: Execution): void {
+    this.#withAccount(
+      name,
+      (account) => {
+        const tokens = operation.subject.split(".").slice(operation.skipped);
+        const route =
+          account.name === name ? this.#routeOf(account.isSystem, tokens) : foreignRequest;
+        const call = new ApiCall(this.#context, account, route, operation, (result) =>
+          execution.finish(result),
+        );
+        let hasBegun = false;
+        execution.onAbandoned = (): void =>
+          hasBegun && !isReadOnly ? call.refuse(apiErrors.clusterNotAvail) : call.decline();
+        const serve = this.#slow.watch(call, () => {
+          // Leadership may have moved while the request was queued.
+          hasBegun = !call.isEnded && execution.isCurrent();
+          if (hasBegun) {
+            route.serve(call);
+          } else {
+            call.decline();
+          }
+        });
+        if (!this.#work.isSpent && !this.#isBehind) {
+          serve(call);
+        } else {
+          this.#enqueue({ isInfo: route.isInfo === true, serve, call });
+        }
+      },
+      () => execution.finish({ kind: "retry" }),
+    );
+  }
+
+  /** Fetches the account if necessary. The system account stands in for one that does not exist. */
+  #withAccount(name: string, use: (account: ApiAccount) => void, onClosed?: () => void): void {
+    const { fetchAccount, requestQueueLimit, systemClient } = this.#context;
+    const proceed = (): void => {
+      const account = this.#context.account(name) ?? this.#context.account(systemClient.account);
+      if (account === null) {
+        onClosed?.();
+      } else {
+        use(account);
+      }
+    };
+    const isWanted = this.#context.account(name) === null && this.#kept < requestQueueLimit;
+    const fetched = (isWanted ? fetchAccount?.(name) : null) ?? null;
+    if (fetched === null) {
+      proceed();
+      return;
+    }
     this.#kept++;
     void fetched.then(() => {
       this.#kept--;
-      const later = { ...kept, headerLength: headers.length, bodyLength: body.length };
-      this.#take(account, later, skipped);
+      proceed();
     });
-    return true;
   }
 
-  #take(account: ApiAccount, message: ApiMessage, skipped: number): void {
-    if (account.isSystem && this.#context.watch.isShown(message.reply)) {
-      return;
-    }
-    const tokens = message.subject.split(".").slice(skipped);
-    const asker = account.isSystem ? relayedFor(message) : null;
-    const { cluster = null } = this.#context;
-    if (asker !== null && asker.server === this.#context.serverName && cluster === null) {
-      // Who is here is heard in his own account.
-      return;
-    }
-    // What came through a service import is for the account that offers it.
-    const name = asker?.svc ?? asker?.acc ?? "";
-    const asking = asker === null ? null : this.#context.account(name);
-    const isLater = asker !== null && asking === null && message instanceof PassingMessage;
-    if (isLater && this.#keep(account, message, skipped, name)) {
-      return;
-    }
-    const route = this.#routeOf(asking ?? account, tokens);
-    if (asking !== null && route === unknownRequest) {
-      // Consumers and streams hear pulls and reads themselves.
-      return;
-    }
-    const relay = asking && { client: asker, answers: account.accountClient };
-    const owner = asking ?? account;
-    const request = this.#requestOf(route, owner, tokens, asker?.server ?? this.#serverOf(message));
-    const duty = this.#dutyOf(request);
-    if (duty !== "silent") {
-      const call = new ApiCall(this.#context, owner, route, tokens, message, relay);
-      this.#act(duty, route, call, request);
-    }
-  }
-
-  #act(duty: ApiDuty, route: Route, call: ApiCall, request: AskedRequest): void {
-    if (duty === "silent") {
-      call.drop();
-    } else if (duty === "wait") {
-      this.#wait(route, call, request);
-    } else if (duty === "unavailable") {
-      call.refuse(apiErrors.clusterNotAvail);
-    } else if (duty === "offline") {
-      const isOfConsumer = route.serve === consumerInfo;
-      call.refuseLater(isOfConsumer ? apiErrors.consumerOffline : apiErrors.streamOffline);
-    } else {
-      if (duty === "listen") {
-        call.beQuiet();
-      }
-      this.#serve(route, call);
-    }
-  }
-
-  #serve({ serve, isInfo = false }: Route, call: ApiCall): void {
-    const watched = this.#slow.watch(call, serve);
-    if (!this.#work.isSpent && !this.#isBehind) {
-      watched(call);
-    } else {
-      this.#enqueue({ isInfo, serve: watched, call });
-    }
-  }
-
-  #wait(route: Route, call: ApiCall, request: AskedRequest): void {
-    const { clock, cluster } = this.#context;
-    const since = clock.monotonicMillis();
-    // It came before this server had met any other: whoever leads next has never heard it.
-    const isUnheard = call.isOfOwnClient && cluster?.isHeard === false;
-    const isHeld = this.#leaderless.add(() => {
-      const duty = this.#dutyOf({ ...request, waitedMillis: clock.monotonicMillis() - since });
-      if (duty !== "wait" && duty !== "unavailable" && isUnheard && cluster.isHeard) {
-        call.askAgain();
-      } else if (duty !== "wait") {
-        this.#act(duty, route, call, request);
-      }
-      return duty !== "wait";
-    });
-    if (!isHeld) {
-      call.drop();
-    }
-  }
-
-  #dutyOf(request: AskedRequest): ApiDuty {
-    const { cluster = null } = this.#context;
-    return cluster === null || request.scope === "each" ? "answer" : cluster.dutyOf(request);
-  }
-
-  #requestOf(
-    { pattern, scope = "stream" }: Route,
-    { name: account }: ApiAccount,
-    tokens: readonly string[],
-    server: string,
-  ): AskedRequest {
-    const stream = tokens[pattern.split(".").findIndex((token) => /[*>]/.test(token))] ?? "";
-    return { scope, account, stream, server };
-  }
-
-  /** Where a user of the system account asks; "" is elsewhere. */
-  #serverOf(message: ApiMessage): string {
-    const { cluster = null, requester, serverName } = this.#context;
-    const isElsewhere =
-      cluster === null ||
-      (message.origin !== fromInside && requester(message, "")?.kind === insideKind);
-    return isElsewhere ? "" : serverName;
-  }
-
-  #routeOf(account: ApiAccount, tokens: readonly string[]): Route {
+  #routeOf(isSystem: boolean, tokens: readonly string[]): Route {
     const found = this.#routes.get(tokens[0] ?? "")?.find(({ pattern }) => fits(pattern, tokens));
-    if (account.isSystem) {
+    if (isSystem) {
       return found?.isSystem === undefined ? foreignRequest : found;
     }
     return found === undefined || found.isSystem === true ? unknownRequest : found;
@@ -342,7 +389,7 @@ function forwardPulls(account: ApiAccount, prefix: string): Disposable {
 }
 
 /** Who asks at another server, if it was there. */
-function relayedFor(message: ApiMessage): ClientInfo | null {
+function relayedFor(message: PassingMessage): ClientInfo | null {
   const info = message.headerLength === 0 ? null : headerValue(message.headers, requestInfoHeader);
   const parsed = info === null ? null : parseJsonObject(info);
   return parsed?.ok && typeof parsed.value["acc"] === "string"

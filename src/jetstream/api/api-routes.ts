@@ -3,7 +3,6 @@
 import { apiErrors } from "../api-error.ts";
 import { accountInfo, purgeAccount } from "./account.ts";
 import type { AnswerForm, ApiCall } from "./api-call.ts";
-import type { ApiScope } from "./api-context.ts";
 import {
   cancelMove,
   cancelMoveOf,
@@ -27,6 +26,7 @@ import {
   resetConsumer,
   unpinConsumer,
 } from "./consumers.ts";
+import type { ApiScope } from "./request-dispatch.ts";
 import type { Serve } from "./slow-requests.ts";
 import { zeroTime } from "./stream-info.ts";
 import { streamList, streamNames } from "./stream-lists.ts";
@@ -42,11 +42,12 @@ export interface Route extends AnswerForm {
   readonly isInfo?: boolean;
   /** Served in the system account alone, or there too. */
   readonly isSystem?: boolean | "too";
-  /** Whose it is in a cluster; left out: of whoever leads the stream. */
+  /** The default is "stream". */
   readonly scope?: ApiScope;
 }
 
 const noPage = { total: 0, offset: 0, limit: 0 };
+const noNames = { ...noPage, streams: null };
 const noStreams = { ...noPage, streams: [] };
 const noConsumers = { ...noPage, consumers: [] };
 const notPaused = { paused: false, pause_until: zeroTime };
@@ -57,7 +58,7 @@ export const routes: readonly Route[] = [
     type: "account_info",
     serve: accountInfo,
     isInfo: true,
-    scope: "all",
+    scope: "meta",
     isSystem: "too",
   },
   { pattern: "STREAM.CREATE.*", type: "stream_create", serve: createStream, scope: "change" },
@@ -66,9 +67,9 @@ export const routes: readonly Route[] = [
     pattern: "STREAM.NAMES",
     type: "stream_names",
     serve: streamNames,
-    always: noStreams,
+    always: noNames,
     isInfo: true,
-    scope: "all",
+    scope: "meta",
   },
   {
     pattern: "STREAM.LIST",
@@ -76,7 +77,7 @@ export const routes: readonly Route[] = [
     serve: streamList,
     always: noStreams,
     isInfo: true,
-    scope: "all",
+    scope: "meta",
   },
   {
     pattern: "STREAM.INFO.*",
@@ -86,7 +87,7 @@ export const routes: readonly Route[] = [
     isInfo: true,
     scope: "show",
   },
-  { pattern: "STREAM.DELETE.*", type: "stream_delete", serve: deleteStream, scope: "all" },
+  { pattern: "STREAM.DELETE.*", type: "stream_delete", serve: deleteStream, scope: "meta" },
   { pattern: "STREAM.PURGE.*", type: "stream_purge", serve: purgeStream, always: { purged: 0 } },
   { pattern: "STREAM.MSG.GET.*", type: "stream_msg_get", serve: getMessage },
   { pattern: "STREAM.MSG.DELETE.*", type: "stream_msg_delete", serve: deleteMessage },
@@ -100,18 +101,18 @@ export const routes: readonly Route[] = [
     pattern: "STREAM.RESTORE.*",
     type: "stream_restore",
     serve: restoreStream,
-    scope: "all",
+    scope: "meta",
     always: { deliver_subject: "" },
     isAnnounced: true,
   },
-  { pattern: "STREAM.PEER.REMOVE.*", type: "stream_remove_peer", serve: removePeer, scope: "all" },
+  { pattern: "STREAM.PEER.REMOVE.*", type: "stream_remove_peer", serve: removePeer, scope: "meta" },
   {
     pattern: "STREAM.PEER.EVACUATE.*",
     type: "stream_evacuate_peer",
     serve: removePeer,
-    scope: "all",
+    scope: "meta",
   },
-  { pattern: "STREAM.CANCEL_MOVE.*", type: "stream_cancel_move", serve: cancelMove, scope: "all" },
+  { pattern: "STREAM.CANCEL_MOVE.*", type: "stream_cancel_move", serve: cancelMove, scope: "meta" },
   { pattern: "STREAM.LEADER.STEPDOWN.*", type: "stream_leader_stepdown", serve: stepDownStream },
   { pattern: "CONSUMER.CREATE.>", type: "consumer_create", serve: createConsumer },
   { pattern: "CONSUMER.DURABLE.CREATE.*.*", type: "consumer_create", serve: createDurable },
@@ -153,24 +154,24 @@ export const routes: readonly Route[] = [
     pattern: "CONSUMER.PEER.REMOVE.*.*",
     type: "consumer_remove_peer",
     serve: removeConsumerPeer,
-    scope: "all",
+    scope: "meta",
   },
   {
     pattern: "CONSUMER.PEER.EVACUATE.*.*",
     type: "consumer_evacuate_peer",
     serve: removeConsumerPeer,
-    scope: "all",
+    scope: "meta",
   },
   ...[
     { pattern: "ACCOUNT.PURGE.*", type: "account_purge", serve: purgeAccount },
     { pattern: "META.LEADER.STEPDOWN", type: "meta_leader_stepdown", serve: stepDownMeta },
     { pattern: "SERVER.REMOVE", type: "meta_server_remove", serve: removeServer },
     { pattern: "SERVER.EVACUATE", type: "meta_server_evacuate", serve: evacuateServer },
-  ].map((route): Route => ({ ...route, isSystem: true, scope: "leader" })),
+  ].map((route): Route => ({ ...route, isSystem: true, scope: "meta" })),
   ...[
     { pattern: "ACCOUNT.STREAM.MOVE.*.*", type: "stream_update", serve: moveStream },
     { pattern: "ACCOUNT.STREAM.CANCEL_MOVE.*.*", type: "stream_cancel_move", serve: cancelMoveOf },
-  ].map((route): Route => ({ ...route, isSystem: "too", scope: "leader" })),
+  ].map((route): Route => ({ ...route, isSystem: "too", scope: "meta" })),
   // Of clusters.
   {
     pattern: "META.RESCUE",
@@ -183,13 +184,13 @@ export const routes: readonly Route[] = [
 ];
 
 /** Whoever asks what no route knows waits in vain: newer servers may know it. */
-export const unknownRequest: Route = { pattern: ">", type: "system", serve: ignore };
+export const unknownRequest: Route = { pattern: ">", type: "system", serve: ignore, scope: "each" };
 
 /** In the system account, a request that belongs to some other one. */
 export const foreignRequest: Route = {
   pattern: ">",
   type: "system",
-  scope: "all",
+  scope: "meta",
   serve: (call) => call.refuse(apiErrors.notEnabledForAccount),
 };
 

@@ -6,6 +6,8 @@ import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request
 import { headerBlock } from "../../protocol/headers.ts";
 import type { AccountClient } from "../account-client.ts";
 
+const shownReply = /^_R_\.\w{22}\.\d+$/;
+
 export class ApiWatch {
   readonly #accountClient: AccountClient;
   readonly #hasWatchers: () => boolean;
@@ -37,8 +39,8 @@ export class ApiWatch {
     this.#accountClient.publish(subject, json);
   }
 
-  /** What is shown comes by the API's own listener too. */
+  /** The API's own subscription receives the copies that this or another server shows; they must not be executed. */
   isShown(reply: string): boolean {
-    return reply.startsWith(this.#prefix);
+    return reply.startsWith(this.#prefix) || shownReply.test(reply);
   }
 }

@@ -39,6 +39,4 @@ export interface ClusterAdmin {
   evacuateServer(server: NamedServer): ApiError | null;
   /** Without a majority that will ever come back: so many servers decide for a while. */
   rescue(quorum: number): Result<RescuedQuorum, ApiError>;
-  /** All streams of the account go; gives how many. */
-  purgeAccount(account: string): number;
 }

@@ -15,7 +15,7 @@ import {
 import { placementKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ClusterAdmin, NamedServer } from "./cluster-admin.ts";
-import { requestInfo } from "./cluster-lists.ts";
+import { requestInfo } from "./info-request.ts";
 
 const stepDownFields = { placement: maybe(placementKind) };
 const stepDownKind: Kind<Shape<typeof stepDownFields>> = shape(
@@ -84,7 +84,7 @@ export function removeConsumerPeer(call: ApiCall): void {
   if (adminOf(call) === null || !isFilled(call)) {
     return;
   }
-  if (call.context.cluster?.has(call.account.name, stream) !== true) {
+  if (!call.context.catalog.configs(call.account.name).some(({ name }) => name === stream)) {
     call.refuse(apiErrors.streamNotFound);
     return;
   }
@@ -168,27 +168,22 @@ export function cancelMove(call: ApiCall): void {
   }
 }
 
-/** What servers of a cluster do not do yet. */
-export function notInCluster(call: ApiCall): void {
-  call.refuse(apiErrors.streamGeneral("this is not supported in a cluster yet"));
-}
-
 /** Null: it was refused. */
 function adminOf(call: ApiCall): ClusterAdmin | null {
-  const { cluster = null } = call.context;
-  if (cluster === null) {
+  const { admin } = call.context.catalog;
+  if (admin === null) {
     call.refuse(apiErrors.clusterRequired);
   }
-  return cluster?.admin ?? null;
+  return admin;
 }
 
 /** Null: a server alone does not answer this. */
 function leaderOf(call: ApiCall): ClusterAdmin | null {
-  const { cluster = null } = call.context;
-  if (cluster === null) {
+  const { admin } = call.context.catalog;
+  if (admin === null) {
     call.drop();
   }
-  return cluster?.admin ?? null;
+  return admin;
 }
 
 /** False: it was refused. */

@@ -52,7 +52,7 @@ function create(call: ApiCall, named: Named): void {
     return;
   }
   const request = decoded.value;
-  const refusal = refusalOf(named, request, (call.context.cluster ?? null) !== null);
+  const refusal = refusalOf(named, request, call.context.catalog.allowsReplicas);
   if (refusal !== null) {
     call.refuse(refusal);
     return;
@@ -88,7 +88,7 @@ function create(call: ApiCall, named: Named): void {
       call.refuse(failure);
     } else if (made !== null) {
       if (former === null) {
-        call.context.cluster?.consumersChanged(stream, 1, made.name);
+        call.context.catalog.consumersChanged(stream, 1, made.name);
       }
       const headers = isFollower ? ([[identityHeader, identityOf(call, stream)]] as const) : [];
       call.answer(consumerInfoJson(call.context, stream, made), headers);
@@ -114,10 +114,7 @@ function deadLetterFault(
   if (isSame || deadLetterSubjectOf(config) === "") {
     return null;
   }
-  const streams =
-    context.cluster?.streamsOf(account.name) ??
-    [...account.streams()].map(({ access }) => access.config);
-  return checkDeadLetters(config, stream.access.config, streams);
+  return checkDeadLetters(config, stream.access.config, context.catalog.configs(account.name));
 }
 
 /** False: the sequences of the mirror or source that asks are of another stream, or of what this one lost. */

@@ -46,13 +46,13 @@ export function consumerInfoJson(
 
 /** An ephemeral one has one replica as a rule; where messages wait for it, it has as many as its stream. */
 function clusterOf(
-  { cluster = null }: ApiContext,
+  { catalog }: ApiContext,
   { account, name, config: { replicas: most, retention } }: StreamAccess,
   { replicas, durable }: ConsumerConfig,
 ): object | undefined {
   const isSole = replicas === 0 && durable === "" && retention === "limits";
   const wanted = isSole ? 1 : replicas || most;
-  return cluster?.status.shownOfConsumer(account, name, Math.min(wanted, most));
+  return catalog.consumerClusterInfo(account, name, Math.min(wanted, most));
 }
 
 function positionJson(position: ConsumerPosition): object {

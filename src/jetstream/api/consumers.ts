@@ -112,7 +112,7 @@ export function deleteConsumer(call: ApiCall): void {
   }
   call.account.deleteConsumer(stream, consumer, (failure) => {
     if (failure === null) {
-      call.context.cluster?.consumersChanged(stream, -1, consumer.name);
+      call.context.catalog.consumersChanged(stream, -1, consumer.name);
       call.answer({ success: true });
     } else {
       call.refuse(failure);

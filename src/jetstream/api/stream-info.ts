@@ -56,7 +56,7 @@ export function streamInfoJson(
     state: stateJson(stream, wanted),
     domain: form === "create" ? undefined : omitEmpty(context.domain),
     cluster:
-      context.cluster?.status.shown(access.account, access.name) ??
+      context.catalog.clusterInfo(access.account, access.name) ??
       (form === "info" ? { leader: context.serverName } : undefined),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),
     sources: omitEmpty(stream.sourceStatus().map(sourceStatusJson)),
@@ -67,11 +67,11 @@ export function streamInfoJson(
 
 /** The stream and its mirrors; undefined when it has none. */
 function alternatesJson(
-  { cluster, domain }: ApiContext,
+  { catalog, domain }: ApiContext,
   { account, name }: ApiStream["access"],
   near: readonly string[] = [],
 ): readonly object[] | undefined {
-  const all = cluster?.alternates(account, name) ?? [];
+  const all = catalog.alternates(account, name);
   const places = [...near].reverse();
   const nearness = (one: { readonly cluster: string }): number => places.indexOf(one.cluster);
   return all.length < 2

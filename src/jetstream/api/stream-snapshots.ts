@@ -4,8 +4,7 @@
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
-import { type ApiError, apiErrors } from "../api-error.ts";
-import { keptMetadata, levelOfStream } from "../asset-level.ts";
+import { apiErrors } from "../api-error.ts";
 import type { JsonValue } from "../exact-json.ts";
 import {
   bits64,
@@ -19,7 +18,6 @@ import {
   timeNanos,
 } from "../json-kinds.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
-import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
@@ -28,6 +26,7 @@ import { RestoreReceiver } from "./backup/restore-receiver.ts";
 import { SnapshotSender } from "./backup/snapshot-sender.ts";
 import type { StreamRestore } from "./backup/stream-restore.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
+import { changeOf } from "./streams.ts";
 
 const chunkBounds = { least: 1024, most: 1 << 20, usual: 128 << 10 };
 const windowBounds = { least: 1024, most: 32 << 20, usual: 8 << 20 };
@@ -156,24 +155,12 @@ export function restoreStream(call: ApiCall): void {
   } else if (pathSeparators.test(name)) {
     call.refuse(apiErrors.streamNameContainsPathSeparators);
   } else {
-    const { cluster = null } = call.context;
-    const onReady = (failure: ApiError | null, restore: StreamRestore | null): void => {
-      if (failure !== null) {
-        call.refuse(failure);
-      } else if (restore !== null) {
-        receiveBackup(call, restore, wanted.state.first_seq, wanted.state.last_seq);
-      }
-    };
-    if (cluster === null) {
-      call.account.restoreStream(withLevel(config), onReady);
-    } else {
-      cluster.restoreStream(call.account, withLevel(config), onReady, call.nearClusters);
-    }
+    const { first_seq: first, last_seq: last } = wanted.state;
+    const onReady = call.afterChange<StreamRestore>((restore) =>
+      receiveBackup(call, restore, first, last),
+    );
+    call.context.catalog.restore(changeOf(call, config, false), onReady);
   }
-}
-
-function withLevel(config: StreamConfig): StreamConfig {
-  return { ...config, metadata: keptMetadata(config.metadata, levelOfStream(config)) };
 }
 
 function receiveBackup(

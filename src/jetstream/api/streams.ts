@@ -1,12 +1,12 @@
 // Requests that make, change, show, empty and remove one stream.
 
-import { type ApiError, apiErrors } from "../api-error.ts";
+import { apiErrors } from "../api-error.ts";
 import { keptMetadata, levelOfStream } from "../asset-level.ts";
 import { flag, integer, sequence, shape, subjectText } from "../json-kinds.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";
-import type { OnStream } from "./api-context.ts";
+import type { StreamChange } from "./stream-catalog.ts";
 import {
   countSubjects,
   maxSubjectDetails,
@@ -42,29 +42,20 @@ export function createStream(call: ApiCall): void {
   } else if (config.mirrorDirect && config.mirror === null) {
     call.refuse(apiErrors.streamInvalidConfig("stream has no mirror but does have mirror direct"));
   } else {
-    const { cluster = null } = call.context;
-    const onDone = answerStream(call, "create");
-    if (cluster === null) {
-      call.account.createStream(config, isPedantic, onDone);
-    } else {
-      cluster.createStream(call.account, config, isPedantic, onDone, call.nearClusters);
-    }
+    const onDone = (info: string): void => call.answerEncoded(info, { did_create: true });
+    call.context.catalog.create(changeOf(call, config, isPedantic), call.afterChange(onDone));
   }
 }
 
 /** `STREAM.UPDATE.<stream>` */
 export function updateStream(call: ApiCall): void {
   const request = streamRequest(call);
-  const { cluster = null } = call.context;
-  if (request !== null && cluster !== null) {
-    const { config, isPedantic } = request;
-    cluster.updateStream(call.account, config, isPedantic, answerStream(call, "update"));
-    return;
-  }
-  const stream = request === null ? null : call.stream(request.config.name);
-  if (request !== null && stream !== null) {
-    const { config, isPedantic } = request;
-    call.account.updateStream(stream, config, isPedantic, answerStream(call, "update"));
+  if (request !== null) {
+    const change = changeOf(call, request.config, request.isPedantic);
+    call.context.catalog.update(
+      change,
+      call.afterChange((info) => call.answerEncoded(info, {})),
+    );
   }
 }
 
@@ -108,25 +99,8 @@ export function deleteStream(call: ApiCall): void {
     call.refuse(apiErrors.notEmptyRequest);
     return;
   }
-  const onDone = (failure: ApiError | null): void => {
-    if (failure === null) {
-      call.answer({ success: true });
-    } else {
-      call.refuse(failure);
-    }
-  };
-  const { cluster = null } = call.context;
-  if (cluster !== null) {
-    cluster.deleteStream(call.account.name, call.token(2), onDone);
-    return;
-  }
-  // One that is offline may be deleted too.
-  const stream = call.account.stream(call.token(2));
-  if (stream === null) {
-    call.refuse(apiErrors.streamNotFound);
-  } else {
-    call.account.deleteStream(stream, onDone);
-  }
+  const onDone = call.afterChange<null>(() => call.answer({ success: true }));
+  call.context.catalog.delete(call.account.name, call.token(2), onDone);
 }
 
 /** `STREAM.PURGE.<stream>` */
@@ -175,25 +149,11 @@ function streamRequest(call: ApiCall): StreamRequest | null {
     call.refuse(apiErrors.streamMismatch);
     return null;
   }
-  return { config: withLevel(config), isPedantic };
+  return { config, isPedantic };
 }
 
-function withLevel(config: StreamConfig): StreamConfig {
-  return { ...config, metadata: keptMetadata(config.metadata, levelOfStream(config)) };
-}
-
-function answerStream(call: ApiCall, form: "create" | "update"): OnStream {
-  return (failure, stream): void => {
-    if (failure !== null) {
-      call.refuse(failure);
-    } else if (stream !== null) {
-      call.answer({
-        ...streamInfoJson(call.context, stream, { form }),
-        did_create: form === "create" ? true : undefined,
-      });
-    } else {
-      // Whoever leads it answers.
-      call.drop();
-    }
-  };
+export function changeOf(call: ApiCall, wanted: StreamConfig, isPedantic: boolean): StreamChange {
+  const { account, nearClusters: near, isObserved } = call;
+  const config = { ...wanted, metadata: keptMetadata(wanted.metadata, levelOfStream(wanted)) };
+  return { account, config, isPedantic, near, isObserved };
 }

@@ -25,6 +25,8 @@ export interface StorageBudget {
 }
 
 export interface StreamEvents {
+  /** A `configure` entry was applied, on the leader or on a follower. */
+  onConfigured?(config: StreamConfig): void;
   /** The store failed: once. The stream takes no more publishes. */
   onFailed(reason: string): void;
   /** A batch was given up: its id and why ("timeout", "large", "incomplete", "unsupported"). */

@@ -292,6 +292,7 @@ export class Stream implements StreamCore, PublishedStream {
     this.features.batches?.followed(entry);
     if (entry.kind === "configure") {
       this.#followed = entry.config;
+      this.events.onConfigured?.(entry.config);
       this.#retention.configure(entry.config);
       this.#publishing.configure(entry.config, this.#deps.random);
     }
@@ -477,11 +478,15 @@ export class Stream implements StreamCore, PublishedStream {
   // --- configuration
 
   #configured(former: StreamConfig, current: StreamConfig): void {
+    this.events.onConfigured?.(current);
     this.#retention.narrow(current);
     this.#publishing.configure(current, this.#deps.random);
     this.#expiry.configured();
     if (former.retention !== current.retention) {
       this.reconcile();
+      if (current.retention === "interest" && this.listenerCount === 0) {
+        this.purgeNow({ filter: "", sequence: 0, keep: 0 });
+      }
     }
     if (this.#isRunning) {
       this.#subscribe();

@@ -110,7 +110,7 @@ test("what is no backup leaves nothing, and the name is free again", async () =>
     const broken = chunks.map((chunk) => "y".repeat(chunk.length));
     expect(await restore(cluster, 1, { request, chunks: broken })).toContain('"error"');
     const names = await cluster.ask(2, "$JS.API.STREAM.NAMES", "", success);
-    expect(JSON.parse(names).streams).toEqual([]);
+    expect(JSON.parse(names).streams).toBeNull();
     for (const at of [0, 1, 2]) {
       const { disk } = cluster.simulation.machine(`10.0.0.${at + 1}`);
       const folder = "/data/jetstream/$G/streams";
@@ -146,7 +146,7 @@ test("of a backup whose receiver dies nothing is left when it is back", async ()
     }
     await cluster.pause(8000);
     const names = await cluster.ask(2, "$JS.API.STREAM.NAMES", "", success);
-    expect(JSON.parse(names).streams).toEqual([]);
+    expect(JSON.parse(names).streams).toBeNull();
     const restored = JSON.parse(await restore(cluster, 2, { request, chunks }));
     expect(restored).toMatchObject({ config: { num_replicas: 3 }, state: { messages: 5 } });
   });

@@ -1,4 +1,4 @@
-// Every server of a cluster hears every request, and one of them answers: also before there is a leader, and while leaders change.
+// Each API request gets one reply: also before the cluster has a leader, and while leaders change.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";
@@ -15,6 +15,7 @@ interface Answer {
 class Questions {
   readonly answers: Map<string, Answer[]> = new Map();
   readonly #cluster: StreamCluster;
+  #count = 0;
 
   constructor(cluster: StreamCluster) {
     this.#cluster = cluster;
@@ -31,7 +32,7 @@ class Questions {
     const end = time.monotonicMillis() + millis;
     while (time.monotonicMillis() < end) {
       for (const request of requests) {
-        const count = this.answers.size;
+        const count = this.#count++;
         const at = count % 3;
         const client = this.#cluster.client(at);
         if (client.isConnected) {

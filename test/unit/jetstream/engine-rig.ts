@@ -184,7 +184,7 @@ export class EngineRig {
     const outcome = pending<AccountStream>();
     const stream = this.stream(name);
     const whole = { ...stream.access.config, ...config };
-    this.account().updateStream(stream, whole, false, (failure) =>
+    this.account().updateStream(whole, false, (failure) =>
       settle(outcome, failure, this.account().stream(name)),
     );
     this.turn();
@@ -193,7 +193,7 @@ export class EngineRig {
 
   remove(name: string): Outcome<null> {
     const outcome = pending<null>();
-    this.account().deleteStream(this.stream(name), (failure) => settle(outcome, failure, null));
+    this.account().deleteStream(name, (failure) => settle(outcome, failure, null));
     return outcome;
   }
 

@@ -127,7 +127,7 @@ export class MetaGroup {
 
   /** It knows what was decided before it came, and not only what it had written down. */
   get isCurrent(): boolean {
-    return this.isLeading || this.#leaderTicks >= currentTicks;
+    return this.#replica?.hasLed === true || this.#leaderTicks >= currentTicks;
   }
 
   /** It belongs to its group for good, and knows who leads. */

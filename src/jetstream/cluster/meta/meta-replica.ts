@@ -41,6 +41,8 @@ export class MetaReplica implements ReplicatedState {
   state: MetaState = new MetaState();
   durableIndex = 0;
   isLeading = false;
+  /** It has led in this process, so it has applied everything that was committed before the process started. */
+  hasLed = false;
   readonly #file: ReplacedFile;
   readonly #listener: MetaListener;
   #index = 0;
@@ -92,6 +94,7 @@ export class MetaReplica implements ReplicatedState {
 
   lead(): void {
     this.isLeading = true;
+    this.hasLed = true;
     this.#listener.leads(true);
   }
 

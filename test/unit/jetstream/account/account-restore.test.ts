@@ -28,9 +28,9 @@ function begin(
     restore: null,
     failure: null,
   };
-  rig.account().restoreStream({ ...plainConfig, ...config }, (failure, restore) => {
-    begun.restore = restore;
-    begun.failure = failure;
+  rig.account().restoreStream({ ...plainConfig, ...config }, (result) => {
+    begun.restore = result.kind === "done" ? result.value : null;
+    begun.failure = result.kind === "refused" ? result.error : null;
   });
   return begun;
 }

@@ -18,6 +18,7 @@ import { ApiCounts } from "../../../../src/jetstream/api/api-counts.ts";
 import { ApiRouter } from "../../../../src/jetstream/api/api-router.ts";
 import { ApiWatch } from "../../../../src/jetstream/api/api-watch.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
+import { LocalCatalog } from "../../../../src/jetstream/catalog/local-catalog.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
@@ -228,17 +229,23 @@ export class StageAccount implements ApiAccount {
     onDone(null, stream);
   }
 
-  updateStream(_stream: ApiStream, config: StreamConfig, _: boolean, onDone: OnStream): void {
-    this.createStream(config, false, onDone);
+  updateStream(config: StreamConfig, _: boolean, onDone: OnStream): void {
+    const former = this.stream(config.name);
+    if (former === null) {
+      onDone(apiErrors.streamNotFound, null);
+    } else if (former.offlineReason !== "") {
+      onDone(apiErrors.streamOfflineReason(former.offlineReason), null);
+    } else {
+      this.createStream(config, false, onDone);
+    }
   }
 
   restoreStream(): void {
     throw new Error("nothing is restored on this stage");
   }
 
-  deleteStream(stream: ApiStream, onDone: OnApiDone): void {
-    this.all.delete(stream.access.name);
-    onDone(null);
+  deleteStream(name: string, onDone: OnApiDone): void {
+    onDone(this.all.delete(name) ? null : apiErrors.streamNotFound);
   }
 
   createConsumer(
@@ -363,7 +370,8 @@ export class Stage {
       },
     };
     const endOfTurn = (action: () => void): void => void stage.#endings.push(action);
-    return {
+    const context: ApiContext = {
+      catalog: new LocalCatalog(() => context),
       serverName: "S1",
       serverId: "SID",
       version: "2.14.0",
@@ -399,5 +407,6 @@ export class Stage {
       account: (name) => [this.account, this.system].find((each) => each.name === name) ?? null,
       requester: () => null,
     };
+    return context;
   }
 }

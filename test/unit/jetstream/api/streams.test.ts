@@ -109,7 +109,7 @@ test("names come in order, page by page, filtered by subject", () => {
   expect(stage.ask("$JS.API.STREAM.NAMES", '{"subject":"s.>"}')?.["streams"]).toEqual(["S"]);
   expect(stage.ask("$JS.API.STREAM.NAMES", '{"offset":9}')).toMatchObject({
     offset: 2,
-    streams: [],
+    streams: null,
   });
 });
 
@@ -206,7 +206,7 @@ test("subjects beyond a turn's time are counted in the next ones, of a stream th
   expect(answer).toMatchObject({ total: 20_000 });
   expect(stage.ask("$JS.API.STREAM.INFO.S", wanted)).toBeNull();
   if (stream !== null) {
-    stage.account.deleteStream(stream, () => undefined);
+    stage.account.deleteStream(stream.access.name, () => undefined);
   }
   stage.endTurn();
   expect(stage.takeAnswer()).toMatchObject({ error: { err_code: 10059 } });

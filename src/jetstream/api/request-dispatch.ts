@@ -1,0 +1,83 @@
+// How a request gets from the server that accepted it to the server that executes it. On a standalone server these are the
+// same; the implementation for clusters is cluster-dispatch.ts.
+
+import type { ClientInfo } from "../../broker/imports/request-info.ts";
+
+/**
+ * Which server executes a request. "meta": the meta leader. "change": the same, for a request that creates or updates a stream.
+ * "stream": the stream's leader. "show": the same, or any replica while the stream has no leader. "each": every server.
+ */
+export type ApiScope = "meta" | "change" | "stream" | "show" | "each";
+
+export type HeaderLines = readonly (readonly [string, string])[];
+
+/** A client's request. */
+export interface ApiOperation {
+  readonly kind: "api";
+  readonly subject: string;
+  /** The number of subject tokens up to and including "API". */
+  readonly skipped: number;
+  readonly text: string;
+  /** The header block as byte text; "" is none. */
+  readonly headers: string;
+  readonly client: ClientInfo | null;
+  /** It came through the system account, where tools that watch the API have already seen it. */
+  readonly isRelayed: boolean;
+}
+
+/** What the meta leader asks of a stream's leader. */
+export type CatalogOperation =
+  /** Replies with the stream's info once it runs with the configuration that the meta log has at `index`. */
+  | { readonly kind: "confirm"; readonly form: "create" | "update"; readonly index: number }
+  /** Replies with an error if an existing consumer exceeds these limits. */
+  | {
+      readonly kind: "checkConsumers";
+      readonly inactiveNanos: string;
+      readonly maxAckPending: number;
+    };
+
+export interface RoutedRequest<Operation = ApiOperation | CatalogOperation> {
+  readonly scope: ApiScope;
+  readonly account: string;
+  /** "" is none. */
+  readonly stream: string;
+  /** It changes nothing, so it may be sent again when its executor fails. */
+  readonly isReadOnly: boolean;
+  readonly operation: Operation;
+}
+
+export interface Reply {
+  readonly kind: "reply";
+  readonly json: string;
+  readonly headers: HeaderLines;
+}
+
+/** "none": executed, and there is no reply. "retry": not executed. */
+export type ExecutionResult = Reply | { readonly kind: "none" | "retry" };
+
+/**
+ * "unavailable": there is no leader, or it failed before it replied. "offline": every replica of the stream is down. "legacy": the
+ * leader runs the previous release, which receives every client request directly and replies by itself.
+ */
+export type DispatchResult =
+  | Reply
+  | { readonly kind: "none" | "unavailable" | "offline" | "legacy" };
+
+/** One attempt to execute a request on this server. */
+export interface Execution {
+  /** False once another server has to execute the request. */
+  isCurrent(): boolean;
+  /** Only the first call counts. */
+  finish(result: ExecutionResult): void;
+  /** Set by the executor. Called when this server lost its leadership and the attempt will never finish. */
+  onAbandoned: () => void;
+}
+
+export type Execute<Operation> = (request: RoutedRequest<Operation>, execution: Execution) => void;
+
+export interface RequestDispatch {
+  /** Whether this other server accepts the requests of its own clients. */
+  acceptsOwnRequests(serverName: string): boolean;
+  /** Has the request executed at most once, and calls `onResult` once. */
+  send(request: RoutedRequest, onResult: (result: DispatchResult) => void): void;
+}

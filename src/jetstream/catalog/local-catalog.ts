@@ -1,0 +1,149 @@
+// The stream catalog of a standalone server: every stream is on this server, and its account's files are the only record of it.
+
+import { readableText } from "../../base/byte-text.ts";
+import { goJson } from "../../base/go-json.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { GradualList } from "../../base/gradual-json.ts";
+import { sorted } from "../../base/gradual-sort.ts";
+import { collide } from "../../subjects/overlap.ts";
+import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
+import type {
+  AccountUsage,
+  ApiAccount,
+  ApiContext,
+  ApiStream,
+  OnStream,
+} from "../api/api-context.ts";
+import type { StreamRestore } from "../api/backup/stream-restore.ts";
+import {
+  type OnChange,
+  resultOf,
+  type StreamAlternate,
+  type StreamCatalog,
+  type StreamChange,
+  type StreamPage,
+} from "../api/stream-catalog.ts";
+import { streamInfoJson } from "../api/stream-info.ts";
+import { pageOf } from "../api/stream-lists.ts";
+import { apiErrors } from "../api-error.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+
+/** Streams whose subjects are compared in one step, which takes less than a millisecond. */
+const filterBatchSize = 100;
+
+export class LocalCatalog implements StreamCatalog {
+  readonly allowsReplicas = false;
+  readonly admin: null = null;
+  readonly #context: () => ApiContext;
+
+  constructor(context: () => ApiContext) {
+    this.#context = context;
+  }
+
+  create({ account, config, isPedantic }: StreamChange, onDone: OnChange<string>): void {
+    account.createStream(config, isPedantic, this.#withInfo("create", onDone));
+  }
+
+  update({ account, config, isPedantic }: StreamChange, onDone: OnChange<string>): void {
+    account.updateStream(config, isPedantic, this.#withInfo("update", onDone));
+  }
+
+  #withInfo(form: "create" | "update", onDone: OnChange<string>): OnStream {
+    return (error, stream) => {
+      const info = stream === null ? "" : goJson(streamInfoJson(this.#context(), stream, { form }));
+      onDone(resultOf(error, info));
+    };
+  }
+
+  delete(name: string, stream: string, onDone: OnChange<null>): void {
+    const account = this.#context().account(name);
+    if (account === null) {
+      onDone(resultOf(apiErrors.streamNotFound, null));
+    } else {
+      account.deleteStream(stream, (error) => onDone(resultOf(error, null)));
+    }
+  }
+
+  restore({ account, config }: StreamChange, onReady: OnChange<StreamRestore>): void {
+    account.restoreStream(config, onReady);
+  }
+
+  find(account: ApiAccount, stream: string): ApiStream | null {
+    return account.stream(stream);
+  }
+
+  configs(account: string): readonly StreamConfig[] {
+    return [...(this.#context().account(account)?.streams() ?? [])].map(
+      ({ access }) => access.config,
+    );
+  }
+
+  *names(account: ApiAccount, subject: string): Gradual<readonly string[]> {
+    // Clients look up a literal subject before they subscribe, and at most one stream can have it.
+    const isLiteral = isValidSubject(subject) && !hasWildcard(subject);
+    const only = isLiteral ? account.streamOn?.(subject) : null;
+    if (only) {
+      return [only.access.name];
+    }
+    const names = yield* namesWithSubject(this.configs(account.name), subject);
+    return names.filter((name) => account.stream(name) !== null);
+  }
+
+  list(
+    account: ApiAccount,
+    names: readonly string[],
+    limit: number,
+    onPage: (page: StreamPage) => void,
+  ): void {
+    const all = names.flatMap((name) => account.stream(name) ?? []);
+    const { online, offline } = pageOf(all, 0, limit);
+    const nameOf = ({ access }: ApiStream): string => readableText(access.name);
+    onPage({
+      // The reply is built over several turns, during which a stream may be deleted.
+      streams: new GradualList(online, (stream) =>
+        account.stream(stream.access.name) === stream
+          ? streamInfoJson(this.#context(), stream, { form: "list" })
+          : undefined,
+      ),
+      missing: offline.map(nameOf),
+      offline: Object.fromEntries(offline.map((stream) => [nameOf(stream), stream.offlineReason])),
+    });
+  }
+
+  usage(account: ApiAccount): AccountUsage {
+    return account.usage();
+  }
+
+  consumersChanged(): void {
+    // No other server has to be notified.
+  }
+
+  clusterInfo(): undefined {
+    return undefined;
+  }
+
+  consumerClusterInfo(): undefined {
+    return undefined;
+  }
+
+  alternates(): readonly StreamAlternate[] {
+    return [];
+  }
+}
+
+/** The sorted names of the streams whose subjects overlap `subject`; "" selects all. */
+export function* namesWithSubject(
+  configs: readonly StreamConfig[],
+  subject: string,
+): Gradual<readonly string[]> {
+  const found: string[] = [];
+  for (const [at, { name, subjects }] of configs.entries()) {
+    if (subject === "" || subjects.some((own) => collide(subject, own))) {
+      found.push(name);
+    }
+    if (subject !== "" && (at + 1) % filterBatchSize === 0) {
+      yield;
+    }
+  }
+  return yield* sorted(found, (one, other) => (one < other ? -1 : 1));
+}

@@ -1,0 +1,470 @@
+// The stream catalog of a cluster, kept in the meta group's log. The meta leader validates a change against the applied state and
+// its own proposals in flight, proposes it, and after the commit asks the stream's leader for the info to reply with. Changes to
+// one stream run one after the other.
+
+import { readableText } from "../../base/byte-text.ts";
+import { isJsonObject, parseJsonObject } from "../../base/decode.ts";
+import { goJson, omitEmpty } from "../../base/go-json.ts";
+import type { Gradual } from "../../base/gradual.ts";
+import { type Result, refused } from "../../base/result.ts";
+import { collide } from "../../subjects/overlap.ts";
+import type { AccountAssets } from "../account/account-assets.ts";
+import {
+  changesConsumerLimits,
+  consumerLimitError,
+  sameStreamConfig,
+  type ValidationScope,
+  validateCreate,
+  validateUpdate,
+} from "../account/account-checks.ts";
+import type { AccountStream } from "../account/account-stream.ts";
+import { KeyedQueue } from "../account/keyed-queue.ts";
+import type { AccountUsage, ApiAccount, ApiContext, ApiStream } from "../api/api-context.ts";
+import type { StreamRestore } from "../api/backup/stream-restore.ts";
+import type { ClusterAdmin } from "../api/cluster-admin.ts";
+import { requestInfo } from "../api/info-request.ts";
+import type {
+  CatalogOperation,
+  DispatchResult,
+  Execution,
+  RequestDispatch,
+  RoutedRequest,
+} from "../api/request-dispatch.ts";
+import {
+  type ChangeResult,
+  type OnChange,
+  resultOf,
+  type StreamAlternate,
+  type StreamCatalog,
+  type StreamChange,
+  type StreamPage,
+} from "../api/stream-catalog.ts";
+import { streamInfoJson } from "../api/stream-info.ts";
+import { type ApiError, apiErrors } from "../api-error.ts";
+import { hiddenMetadata } from "../asset-level.ts";
+import type { MetaGroup } from "../cluster/meta/meta-group.ts";
+import type { ClusterRequests } from "../cluster-requests.ts";
+import type { ClusterRestores } from "../cluster-restores.ts";
+import { alternatesOf, type KnownStream, knownStream } from "../cluster-streams.ts";
+import type { RequestRouting } from "../request-routing.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+import type { StreamPlacement } from "../stream-placement.ts";
+import { namesWithSubject } from "./local-catalog.ts";
+import { MetaWaits } from "./meta-waits.ts";
+
+/** A change that waits for a stream without a quorum holds up the next change to that stream for this long. */
+const maxHoldMillis = 2000;
+/** How long a create waits for servers that are connected and about to join the meta group. */
+const gatherMillis = 4000;
+const gatherRetryMillis = 50;
+
+/** The streams on this server. */
+export interface LocalStreams {
+  /** The stream, if it runs here without a Raft group. */
+  unreplicated(account: string, stream: string): AccountStream | null;
+  /** The stream, if this server leads it and it runs with this configuration. */
+  configured(known: KnownStream): AccountStream | null;
+  /** Deletes a stream that the meta group does not know. False if there is none. */
+  eraseUnassigned(account: string, stream: string, onDone: () => void): boolean;
+}
+
+export interface MetaCatalogDeps {
+  readonly context: () => ApiContext;
+  readonly account: (name: string) => AccountAssets | null;
+  readonly meta: MetaGroup;
+  /** By account and name, with a space between. */
+  readonly streams: () => ReadonlyMap<string, KnownStream>;
+  readonly local: LocalStreams;
+  readonly placement: StreamPlacement;
+  readonly restores: ClusterRestores;
+  readonly requests: ClusterRequests;
+  readonly routing: RequestRouting;
+  readonly dispatch: RequestDispatch;
+  /** Whether some connected servers have not joined the meta group yet. */
+  readonly isGathering: () => boolean;
+}
+
+type Form = "create" | "update";
+
+export class MetaCatalog implements StreamCatalog {
+  readonly allowsReplicas = true;
+  readonly #deps: MetaCatalogDeps;
+  readonly #queue: KeyedQueue = new KeyedQueue();
+  readonly #waits: MetaWaits;
+
+  constructor(deps: MetaCatalogDeps) {
+    this.#deps = deps;
+    this.#waits = new MetaWaits(deps.meta, () => deps.context().timers);
+  }
+
+  get admin(): ClusterAdmin {
+    return this.#deps.requests.administration;
+  }
+
+  /** The meta group applied entries, or changed its leader. */
+  metaChanged(): void {
+    this.#waits.check();
+  }
+
+  // --- changes, on the meta leader
+
+  create(change: StreamChange, onDone: OnChange<string>): void {
+    if (change.isObserved) {
+      this.#observe(change, "create", onDone);
+    } else {
+      const { account, config } = change;
+      this.#inOrder(account.name, config.name, onDone, (done) => this.#create(change, 0, done));
+    }
+  }
+
+  #create(change: StreamChange, waitedMillis: number, onDone: OnChange<string>): void {
+    const { placement, restores, isGathering, context } = this.#deps;
+    const { name: account } = change.account;
+    const checked = this.#validate(change, null, null);
+    if (!this.#mayPropose) {
+      onDone({ kind: "retry" });
+    } else if (!checked.ok || restores.isUnderWay(account, change.config.name)) {
+      onDone(resultOf(checked.ok ? apiErrors.streamNameExist : checked.refusal, ""));
+    } else if (this.#find(account, change.config.name) !== null) {
+      this.#confirm(account, change.config.name, "create", onDone);
+    } else {
+      const mayWait = isGathering() && waitedMillis < gatherMillis;
+      const error = placement.place(account, checked.value, change.near, mayWait);
+      if (error !== null && mayWait) {
+        const again = (): void => this.#create(change, waitedMillis + gatherRetryMillis, onDone);
+        context().timers.after(gatherRetryMillis, again);
+      } else {
+        this.#afterCommit(error, onDone, () =>
+          this.#confirm(account, change.config.name, "create", onDone),
+        );
+      }
+    }
+  }
+
+  update(change: StreamChange, onDone: OnChange<string>): void {
+    if (change.isObserved) {
+      this.#observe(change, "update", onDone);
+      return;
+    }
+    const { account, config } = change;
+    this.#inOrder(account.name, config.name, onDone, (done) => {
+      const known = this.#find(account.name, config.name);
+      if (known === null || !changesConsumerLimits(known.config, config)) {
+        this.#update(change, null, done);
+        return;
+      }
+      const { inactiveThresholdNanos, maxAckPending } = config.consumerLimits;
+      const inactiveNanos = String(inactiveThresholdNanos);
+      const operation = { kind: "checkConsumers", inactiveNanos, maxAckPending } as const;
+      this.#askLeader(account.name, config.name, operation, (result) =>
+        this.#update(change, result.kind === "refused" ? result.error : null, done),
+      );
+    });
+  }
+
+  #update(change: StreamChange, consumerError: ApiError | null, onDone: OnChange<string>): void {
+    const { placement, routing } = this.#deps;
+    const [account, stream] = [change.account.name, change.config.name];
+    const known = this.#find(account, stream);
+    if (!this.#mayPropose) {
+      onDone({ kind: "retry" });
+    } else if (known === null || routing.isOffline(known.placed)) {
+      onDone(resultOf(known === null ? apiErrors.streamNotFound : apiErrors.streamOffline, ""));
+    } else {
+      const checked = this.#validate(change, known, consumerError);
+      const error = checked.ok ? placement.change(known, checked.value) : checked.refusal;
+      this.#afterCommit(error, onDone, () => this.#confirm(account, stream, "update", onDone));
+    }
+  }
+
+  delete(account: string, stream: string, onDone: OnChange<null>): void {
+    const { meta, local } = this.#deps;
+    this.#inOrder(account, stream, onDone, (done) => {
+      const placed = meta.state?.find(account, stream);
+      const succeed = (): void => done(resultOf(null, null));
+      if (placed === undefined && local.eraseUnassigned(account, stream, succeed)) {
+        return;
+      }
+      if (!this.#mayPropose) {
+        done({ kind: "retry" });
+      } else if (placed === undefined) {
+        done(resultOf(apiErrors.streamNotFound, null));
+      } else {
+        const isProposed = meta.propose({ kind: "streamGone", group: placed.stream.group });
+        this.#afterCommit(isProposed ? null : apiErrors.clusterNotAvail, done, () =>
+          // No server should still take messages for a stream whose deletion was confirmed.
+          this.#waits.whenAppliedEverywhere(() => {
+            this.#deps.account(account)?.advisories.stream(stream, "delete");
+            succeed();
+          }),
+        );
+      }
+    });
+  }
+
+  restore(change: StreamChange, onReady: OnChange<StreamRestore>): void {
+    const { restores, local } = this.#deps;
+    const [account, stream] = [change.account.name, change.config.name];
+    this.#inOrder(account, stream, onReady, (done) => {
+      const exists = (this.#find(account, stream) ?? local.unreplicated(account, stream)) !== null;
+      const checked =
+        exists || restores.isUnderWay(account, stream)
+          ? refused(apiErrors.streamNameExistRestoreFailed)
+          : this.#validate(change, null, null);
+      if (checked.ok) {
+        restores.begin(account, checked.value, change.near, done);
+      } else {
+        done({ kind: "refused", error: checked.refusal });
+      }
+    });
+  }
+
+  get #mayPropose(): boolean {
+    const { isLeading, group } = this.#deps.meta;
+    return isLeading && group?.refusal === null;
+  }
+
+  #inOrder<T>(
+    account: string,
+    stream: string,
+    onDone: OnChange<T>,
+    change: (onDone: OnChange<T>) => void,
+  ): void {
+    const { placement, context } = this.#deps;
+    this.#queue.run(`${account} ${stream}`, (leave) => {
+      const timer = context().timers.every(maxHoldMillis, () => {
+        if (!this.#waits.hasUncommitted && placement.proposed.length === 0) {
+          leave();
+        }
+      });
+      change((result) => {
+        timer[Symbol.dispose]();
+        onDone(result);
+        leave();
+      });
+    });
+  }
+
+  /** `error` is the result of proposing a change. */
+  #afterCommit<T>(error: ApiError | null, onDone: OnChange<T>, onCommitted: () => void): void {
+    if (error !== null) {
+      onDone({ kind: "refused", error });
+      return;
+    }
+    this.#waits.whenDecided((outcome) => {
+      if (outcome === "committed") {
+        onCommitted();
+      } else if (outcome === "discarded") {
+        onDone({ kind: "retry" });
+      } else {
+        onDone({ kind: "refused", error: apiErrors.clusterNotAvail });
+      }
+    });
+  }
+
+  #validate(
+    { account: { name }, config, isPedantic }: StreamChange,
+    known: KnownStream | null,
+    consumerError: ApiError | null,
+  ): Result<StreamConfig, ApiError> {
+    const { account, placement, restores } = this.#deps;
+    const assets = account(name);
+    if (assets === null) {
+      return refused(apiErrors.notEnabledForAccount);
+    }
+    const proposed = placement.proposed.filter(({ stream }) => stream.account === name);
+    const all = [
+      ...proposed.map((one) => one.config),
+      ...this.configs(name),
+      ...restores.configs(name),
+    ];
+    const scope: ValidationScope = {
+      ...assets.validationScope,
+      isClustered: true,
+      configOf: (stream) => all.find((one) => one.name === stream) ?? null,
+      configs: () => all,
+      overlaps: ({ name: own, subjects }) =>
+        all.some(
+          (other) =>
+            other.name !== own &&
+            other.subjects.some((taken) => subjects.some((subject) => collide(subject, taken))),
+        ),
+    };
+    return known === null
+      ? validateCreate(scope, config, isPedantic)
+      : validateUpdate(scope, known.config, config, isPedantic, consumerError);
+  }
+
+  /** A meta leader of the previous release leaves the reply to a successful change to the stream's leader. */
+  #observe(change: StreamChange, form: Form, onDone: OnChange<string>): void {
+    const [account, stream] = [change.account.name, change.config.name];
+    const isApplied = (): boolean => {
+      const known = this.#find(account, stream);
+      const checked = known && this.#validate(change, form === "update" ? known : null, null);
+      return (
+        known !== null && checked?.ok === true && sameStreamConfig(checked.value, known.config)
+      );
+    };
+    this.#waits.when(isApplied, (isMet) =>
+      isMet ? this.#confirm(account, stream, form, onDone) : onDone({ kind: "none" }),
+    );
+  }
+
+  #confirm(account: string, stream: string, form: Form, onDone: OnChange<string>): void {
+    const index = this.#waits.appliedIndex;
+    this.#askLeader(account, stream, { kind: "confirm", form, index }, onDone);
+  }
+
+  #askLeader(
+    account: string,
+    stream: string,
+    operation: CatalogOperation,
+    onDone: OnChange<string>,
+  ): void {
+    const request = { scope: "stream", account, stream, isReadOnly: true, operation } as const;
+    this.#deps.dispatch.send(request, (result) => onDone(changeResultOf(result)));
+  }
+
+  // --- on the stream's leader
+
+  execute(
+    { account, stream, operation }: RoutedRequest<CatalogOperation>,
+    execution: Execution,
+  ): void {
+    const reply = (body: object): void =>
+      execution.finish({ kind: "reply", json: goJson(body), headers: [] });
+    const known = this.#find(account, stream);
+    const hosted = known && this.#deps.local.configured(known);
+    if (known === null) {
+      // It was deleted under a later meta leader, so its info is no longer available.
+      reply({ error: apiErrors.clusterNotAvail });
+    } else if (hosted === null) {
+      execution.finish({ kind: "retry" });
+    } else if (hosted.offlineReason !== "") {
+      reply({ error: apiErrors.streamOfflineReason(hosted.offlineReason) });
+    } else if (operation.kind === "checkConsumers") {
+      const { inactiveNanos, maxAckPending } = operation;
+      const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
+      reply({ error: consumerLimitError(hosted.hosted.all, limits) ?? undefined });
+    } else {
+      hosted.whenConfigured((error) => {
+        if (!execution.isCurrent()) {
+          execution.finish({ kind: "retry" });
+        } else {
+          const { form } = operation;
+          reply(
+            error === null ? streamInfoJson(this.#deps.context(), hosted, { form }) : { error },
+          );
+        }
+      });
+    }
+  }
+
+  // --- reads
+
+  find(account: ApiAccount, stream: string): ApiStream | null {
+    // A stream that was deleted stays among the account's streams until its files are erased.
+    const isListed = this.#find(account.name, stream) !== null;
+    return isListed ? account.stream(stream) : this.#deps.local.unreplicated(account.name, stream);
+  }
+
+  configs(name: string): readonly StreamConfig[] {
+    const { meta, account, streams } = this.#deps;
+    if (meta.group === null) {
+      return [...(account(name)?.streams() ?? [])].map(({ access }) => access.config);
+    }
+    const own = streams()
+      .values()
+      .filter(({ placed }) => placed.stream.account === name);
+    return own.map(({ config }) => config).toArray();
+  }
+
+  names(account: ApiAccount, subject: string): Gradual<readonly string[]> {
+    return namesWithSubject(this.configs(account.name), subject);
+  }
+
+  list(
+    { name: account }: ApiAccount,
+    all: readonly string[],
+    limit: number,
+    onPage: (page: StreamPage) => void,
+  ): void {
+    const names = all.slice(0, limit);
+    const infos: (object | null)[] = names.map(() => null);
+    let waiting = 1;
+    const received = (): void => {
+      if (--waiting === 0) {
+        const missing = names.filter((_, at) => infos[at] === null).map(readableText);
+        onPage({ streams: infos.filter((info) => info !== null), missing, offline: {} });
+      }
+    };
+    for (const [at, name] of names.entries()) {
+      const known = this.#find(account, name);
+      if (known === null || !this.#deps.routing.isOffline(known.placed)) {
+        waiting++;
+        requestInfo(this.#deps.context(), account, `STREAM.INFO.${name}`, (info) => {
+          infos[at] = info && withoutServerMetadata(info);
+          received();
+        });
+      }
+    }
+    received();
+  }
+
+  usage(account: ApiAccount): AccountUsage {
+    const assets = this.#deps.account(account.name);
+    return assets === null
+      ? account.usage()
+      : this.#deps.requests.usage.of(assets, this.configs(account.name));
+  }
+
+  consumersChanged({ access }: ApiStream, change: number, consumer: string): void {
+    this.#deps.requests.consumersChanged(access, change, consumer);
+  }
+
+  clusterInfo(account: string, stream: string): object | undefined {
+    return this.#deps.requests.view.shown(account, stream);
+  }
+
+  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
+    return this.#deps.requests.view.shownOfConsumer(account, stream, replicas);
+  }
+
+  alternates(account: string, stream: string): readonly StreamAlternate[] {
+    const { meta, streams } = this.#deps;
+    return alternatesOf(meta.state, streams().values(), account, stream);
+  }
+
+  #find(account: string, stream: string): KnownStream | null {
+    const placed = this.#deps.meta.state?.find(account, stream);
+    return placed === undefined ? null : knownStream(placed);
+  }
+}
+
+function changeResultOf(result: DispatchResult): ChangeResult<string> {
+  if (result.kind === "legacy" || result.kind === "none") {
+    return { kind: "none" };
+  }
+  if (result.kind !== "reply") {
+    const isOffline = result.kind === "offline";
+    return resultOf(isOffline ? apiErrors.streamOffline : apiErrors.clusterNotAvail, "");
+  }
+  const parsed = parseJsonObject(result.json);
+  const error = parsed.ok ? parsed.value["error"] : {};
+  if (!isJsonObject(error)) {
+    return resultOf(null, result.json);
+  }
+  const { code, errCode, description } = error;
+  const isValid =
+    typeof code === "number" && typeof errCode === "number" && typeof description === "string";
+  return resultOf(isValid ? { code, errCode, description } : apiErrors.clusterNotAvail, "");
+}
+
+/** A list omits the metadata that an info adds about the server. */
+function withoutServerMetadata(info: Readonly<Record<string, unknown>>): object {
+  const config = info["config"] as { readonly metadata?: Readonly<Record<string, string>> };
+  return {
+    ...info,
+    config: { ...config, metadata: omitEmpty(hiddenMetadata(config.metadata ?? {})) },
+  };
+}

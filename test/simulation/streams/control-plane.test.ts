@@ -1,0 +1,224 @@
+// API requests in a cluster take effect at most once and get exactly one reply, and concurrent requests keep the rules that
+// sequential ones do.
+
+import { expect, test } from "bun:test";
+import type { Received } from "../host/simulated-client.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+interface Reply {
+  readonly error?: { readonly err_code: number; readonly description: string };
+  readonly streams?: readonly string[] | null;
+  readonly config?: { readonly max_msgs: number };
+  readonly state?: { readonly messages: number };
+  readonly cluster?: { readonly leader: string };
+  readonly purged?: number;
+}
+
+const succeeded = ({ body }: Received): Reply | null =>
+  body.includes('"error"') ? null : JSON.parse(body);
+const codesOf = (replies: readonly (readonly Reply[])[]): readonly number[] =>
+  replies
+    .flat()
+    .map(({ error }) => error?.err_code ?? 0)
+    .sort();
+
+/** Sends each request once, and keeps every reply to it. */
+class Requests {
+  readonly #cluster: StreamCluster;
+  #sent = 0;
+
+  constructor(cluster: StreamCluster) {
+    this.#cluster = cluster;
+  }
+
+  /** The list fills as replies arrive. */
+  send(at: number, subject: string, body: object | "" = ""): readonly Reply[] {
+    const replies: Reply[] = [];
+    const inbox = `replies.${this.#sent++}`;
+    const client = this.#cluster.client(at);
+    client.subscribe(inbox, (reply) => replies.push(JSON.parse(reply.body)));
+    client.publish(`$JS.API.${subject}`, body === "" ? "" : JSON.stringify(body), inbox);
+    return replies;
+  }
+
+  /** Six requests at the same instant, two through each server. */
+  async together(
+    request: (index: number) => readonly [string, object | ""],
+  ): Promise<readonly (readonly Reply[])[]> {
+    const replies = [0, 1, 2, 3, 4, 5].map((index) => this.send(index % 3, ...request(index)));
+    await this.#cluster.pause(1500);
+    expect(replies.map(({ length }) => length)).toEqual([1, 1, 1, 1, 1, 1]);
+    return replies;
+  }
+
+  /** Repeats a request until it succeeds. */
+  ask(subject: string, body: object | "" = "", at = 0): Promise<Reply> {
+    return this.#cluster.ask(at, `$JS.API.${subject}`, body, succeeded);
+  }
+}
+
+function scenario(
+  name: string,
+  story: (cluster: StreamCluster, requests: Requests) => Promise<void>,
+  seed = 31,
+): void {
+  test(name, async () => {
+    const cluster = new StreamCluster(seed, [0, 1, 2], { maxStore: 10_000_000 });
+    await cluster.play(async () => {
+      const requests = new Requests(cluster);
+      await requests.ask("STREAM.CREATE.S", { name: "S", subjects: ["s"], num_replicas: 3 });
+      await story(cluster, requests);
+    });
+  }, 60_000);
+}
+
+function stepDownMeta(cluster: StreamCluster): Promise<Reply> {
+  return cluster.ask(cluster.administrator(0), "$JS.API.META.LEADER.STEPDOWN", "", succeeded);
+}
+
+scenario(
+  "a deleted stream stays deleted when the meta leader steps down",
+  async (cluster, requests) => {
+    for (let round = 0; round < 3; round++) {
+      for (const name of ["A", "B", "C", "D"].map((letter) => letter + round)) {
+        await requests.ask(`STREAM.CREATE.${name}`, { name });
+        await requests.ask(`STREAM.DELETE.${name}`);
+      }
+      await stepDownMeta(cluster);
+      await cluster.pause(2000);
+      expect((await requests.ask("STREAM.NAMES")).streams).toEqual(["S"]);
+    }
+  },
+);
+
+for (const delayMillis of [1, 7]) {
+  scenario(
+    `requests around step-downs run once and get one reply, with links of ${delayMillis} ms`,
+    async (cluster, requests) => {
+      cluster.delayAll(delayMillis);
+      const replies: (readonly Reply[])[] = [];
+      for (let index = 0; index < 150; index++) {
+        if (index % 50 === 5) {
+          replies.push(requests.send(index % 3, "STREAM.LEADER.STEPDOWN.S"));
+        } else if (index % 50 === 15) {
+          void stepDownMeta(cluster);
+        }
+        // A second execution would fail: the consumer or stream is gone by then.
+        const name = `N${index}`;
+        const consumer = {
+          stream_name: "S",
+          config: { durable_name: name, ack_policy: "explicit" },
+        };
+        const isStream = index % 5 === 0;
+        const asset = isStream ? ["STREAM", name] : ["CONSUMER", `S.${name}`];
+        const created = requests.send(
+          index % 3,
+          `${asset[0]}.CREATE.${asset[1]}`,
+          isStream ? { name } : consumer,
+        );
+        replies.push(created, requests.send(index % 3, "STREAM.PURGE.S"));
+        void cluster
+          .pause(1000)
+          .then(() => replies.push(requests.send(0, `${asset[0]}.DELETE.${asset[1]}`)));
+        await cluster.pause(3);
+      }
+      await cluster.pause(6000);
+      expect(replies.filter(({ length }) => length !== 1)).toEqual([]);
+      expect(new Set(codesOf(replies))).toEqual(new Set([0]));
+      expect((await requests.ask("STREAM.NAMES")).streams).toEqual(["S"]);
+      expect(await requests.ask("CONSUMER.NAMES.S")).toMatchObject({ consumers: [] });
+    },
+  );
+}
+
+scenario(
+  "a purge that reaches a server late does not run again when that server leads",
+  async (cluster, requests) => {
+    const leader = cluster.at((await requests.ask("STREAM.INFO.S")).cluster?.leader ?? "");
+    const [origin, next] = [(leader + 1) % 3, (leader + 2) % 3];
+    const link = cluster.simulation.network.link(`10.0.0.${origin + 1}`, `10.0.0.${next + 1}`);
+    link.delayMillis = 900;
+    const replies = requests.send(origin, "STREAM.PURGE.S");
+    await cluster.pause(50);
+    await cluster.ask(leader, "s", "newer", succeeded);
+    const preferred = ["one", "two", "three"][next];
+    await requests.ask("STREAM.LEADER.STEPDOWN.S", { placement: { preferred } }, leader);
+    await cluster.pause(3000);
+    const { state, cluster: group } = await requests.ask("STREAM.INFO.S", "", next);
+    expect([group?.leader, state?.messages, replies.length]).toEqual([preferred, 1, 1]);
+  },
+);
+
+for (const fault of ["kill", "cutOff"] as const) {
+  scenario(
+    `a change whose leader fails (${fault}) still gets one reply`,
+    async (cluster, requests) => {
+      cluster.delayAll(5);
+      const leader = cluster.at((await requests.ask("STREAM.INFO.S")).cluster?.leader ?? "");
+      const config = { durable_name: "C", ack_policy: "explicit" };
+      const replies = [
+        requests.send((leader + 1) % 3, "CONSUMER.CREATE.S.C", { stream_name: "S", config }),
+      ];
+      await cluster.pause(12);
+      cluster[fault](leader);
+      replies.push(
+        requests.send((leader + 1) % 3, "STREAM.PURGE.S"),
+        requests.send((leader + 2) % 3, "STREAM.CREATE.T", { name: "T" }),
+      );
+      await cluster.pause(15_000);
+      expect(replies.map(({ length }) => length)).toEqual([1, 1, 1]);
+    },
+  );
+}
+
+scenario("concurrent changes give the result of a serial order", async (_cluster, requests) => {
+  const create = (name: string, config: object): readonly [string, object] => [
+    `STREAM.CREATE.${name}`,
+    { name, num_replicas: 3, ...config },
+  ];
+  const oneOf = (code: number): readonly number[] => [0, code, code, code, code, code];
+  const subject = await requests.together((index) => create(`O${index}`, { subjects: ["o.>"] }));
+  expect(codesOf(subject)).toEqual(oneOf(10_065));
+  const sameName = await requests.together((index) => create("T", { max_msgs: index + 1 }));
+  expect(codesOf(sameName)).toEqual(oneOf(10_058));
+  const room = await requests.together((index) => create(`R${index}`, { max_bytes: 8_000_000 }));
+  expect(codesOf(room)).toEqual(oneOf(10_005));
+  const updates = await requests.together((index) => [
+    "STREAM.UPDATE.T",
+    { name: "T", num_replicas: 3, max_msgs: 10 + index },
+  ]);
+  expect(updates.map(([reply]) => reply?.config?.max_msgs)).toEqual([10, 11, 12, 13, 14, 15]);
+  expect(codesOf(await requests.together(() => ["STREAM.DELETE.T", ""]))).toEqual(oneOf(10_059));
+});
+
+for (const replicas of [1, 3]) {
+  scenario(
+    `an update of an R${replicas} stream is checked and takes effect as on a standalone server`,
+    async (cluster, requests) => {
+      const stream = { name: "U", subjects: ["u"], num_replicas: replicas, max_bytes: 1_000_000 };
+      const attempt = async (subject: string, body: object): Promise<Reply | undefined> => {
+        const replies = requests.send(1, subject, body);
+        await cluster.pause(500);
+        return replies[0];
+      };
+      await requests.ask("STREAM.CREATE.U", stream);
+      const config = { durable_name: "C", ack_policy: "explicit", max_ack_pending: 100 };
+      await requests.ask("CONSUMER.CREATE.U.C", { stream_name: "U", config });
+      const narrowed = await attempt("STREAM.UPDATE.U", {
+        ...stream,
+        consumer_limits: { max_ack_pending: 10 },
+      });
+      expect(narrowed?.error?.description).toBe("change to limits violates consumers: C");
+      await requests.ask("CONSUMER.DELETE.U.C");
+      await cluster.ask(0, "u", "unwanted", succeeded);
+      const interest = await attempt("STREAM.UPDATE.U", { ...stream, retention: "interest" });
+      expect(interest?.state?.messages).toBe(0);
+      const tooLarge = await attempt("STREAM.UPDATE.U", {
+        ...stream,
+        retention: "interest",
+        max_bytes: 11_000_000,
+      });
+      expect(tooLarge?.error?.err_code).toBe(10_047);
+    },
+  );
+}
