@@ -1,39 +1,53 @@
-// Who a connection is once it was let in: its account, its name and what its configuration grants it.
+// The result of authentication: the account of a connection, its user, and the permissions, limits and expiry that apply to it.
 
-import type { ConnectionType, PermissionOptions } from "../config/options.ts";
+import type { AccountLimits, ConnectionType, PermissionOptions } from "../config/options.ts";
 import type { Claim } from "./claim.ts";
 import type { UserClaims } from "./jwt/user-claims.ts";
 
-/** What holds of a user only because its token says so. */
+/** How a connection proved its identity. */
+export type Proof =
+  /** It did not have to. Its claim is only what it sent. */
+  | "none"
+  /** It is the user for connections without credentials: no_auth_user, default_sentinel, or the choice of an auth callout. */
+  | "default"
+  /** It named a user that has no password. */
+  | "name"
+  /** A password, a token, a signature or a bearer JWT. */
+  | "secret"
+  | "certificate";
+
+/** The user JWT from which an identity was derived. */
 export interface TokenGrant {
   readonly user: UserClaims;
-  /** A service said who it is; the claims are what it answered. */
+  /** The JWT is the reply of an auth callout. */
   readonly isByCallout: boolean;
-  /** As the account's token calls it. */
+  /** The name in the account's JWT. */
   readonly accountName: string;
-  /** Of this connection; -1 is no limit. */
-  readonly maxSubscriptions: number;
-  readonly maxPayload: number;
-  /** Wall time, when it must go; 0 is never. */
-  readonly untilMillis: number;
 }
 
 export interface Identity {
   readonly account: string;
-  /** Nobody proved anything when authentication is not required; the claim is then only what the client said. */
-  readonly isProven: boolean;
+  readonly proof: Proof;
   readonly claim: Claim;
-  /** As monitoring shows it: name, public key, a shadow subscription for a token, or "". */
+  /** As monitoring shows it: a name, a public key, a placeholder for a token, or "". */
   readonly user: string;
   readonly nkey: string | null;
-  /** Null allows everything. Defaults of account or server are already in. */
+  /** Null allows everything. The defaults of the account or the server are already applied. */
   readonly permissions: PermissionOptions | null;
+  /** The user's own limits, in addition to those of the account and the server. */
+  readonly limits: Pick<AccountLimits, "maxPayload" | "maxSubscriptions"> | null;
+  /** The wall time at which the connection is closed; 0 is never. */
+  readonly expiresAtMillis: number;
   /** Empty allows every type. */
   readonly allowedConnectionTypes: readonly ConnectionType[];
-  /** It may only come through a trusted proxy. */
-  readonly needsProxy?: boolean;
+  /** The connection must come through a trusted proxy. */
+  readonly needsProxy: boolean;
   /** Null for users of the configuration. */
   readonly token: TokenGrant | null;
+}
+
+export function hasSecret({ proof }: Identity): boolean {
+  return proof === "secret" || proof === "certificate";
 }
 
 /** An empty list allows every type. */

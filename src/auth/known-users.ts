@@ -5,7 +5,7 @@ import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Options } from "../config/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { Passwords } from "./passwords.ts";
-import { listUsers, type UserList } from "./user-list.ts";
+import { listLeafnodeUsers, listUsers, type UserList } from "./user-list.ts";
 
 export class KnownUsers {
   readonly #passwords: Passwords;
@@ -20,6 +20,13 @@ export class KnownUsers {
   }
 
   of(options: Options): UserList {
-    return this.#lists.get(options) ?? atOnce(listUsers(options, this.#passwords));
+    const list = this.#lists.get(options) ?? atOnce(listUsers(options, this.#passwords));
+    this.#lists.set(options, list);
+    return list;
+  }
+
+  /** Null if the leafnodes block has no users of its own. */
+  ofLeafnodes(options: Options): UserList | null {
+    return listLeafnodeUsers(options, this.#passwords);
   }
 }

@@ -1,7 +1,6 @@
-// All configured users, of accounts and of the authorization block, by name and by public key. It knows what each may
-// do and how to check a password; which method applies is for others to choose.
+// Lists the configured users by name and by public key, with their permissions and passwords.
 
-import type { Gradual } from "../base/gradual.ts";
+import { atOnce, type Gradual } from "../base/gradual.ts";
 import type {
   AccountOptions,
   ConnectionType,
@@ -12,6 +11,7 @@ import type {
 import { isConnectionTypeAllowed } from "./identity.ts";
 import type { Password } from "./password.ts";
 import type { Passwords } from "./passwords.ts";
+import { isLeafnode } from "./transport-facts.ts";
 
 export const globalAccount = "$G";
 
@@ -22,24 +22,74 @@ export interface ConfiguredUser {
   readonly password: Password;
   readonly permissions: PermissionOptions | null;
   readonly allowedConnectionTypes: readonly ConnectionType[];
-  /** It has no password, and some listener knows users by their certificates: no other proof will do. */
+  /** It has no password and some listener maps certificates to it, so its name alone is not accepted on any listener. */
   readonly needsCertificate: boolean;
   readonly needsProxy: boolean;
 }
 
+const certificateTypes: readonly ConnectionType[] = [
+  "STANDARD",
+  "WEBSOCKET",
+  "LEAFNODE",
+  "LEAFNODE_WS",
+];
 const defaultResponses = { max: 1, millis: 2 * 60 * 1000 };
 
-/** One by one, for there may be very many. */
-export function* listUsers(options: Options, passwords: Passwords): Gradual<UserList> {
+/** The users of the accounts and of the authorization block. It yields after each one, because there may be very many. */
+export function listUsers(options: Options, passwords: Passwords): Gradual<UserList> {
+  const { users, defaultPermissions } = options.authorization;
+  const groups = [...options.accounts, { name: globalAccount, users, defaultPermissions }];
+  // Leaf nodes log in as these users only if the leafnodes block has none of its own.
+  const types = certificateTypes.filter(
+    (type) =>
+      mapsCertificates(options, type) && !(isLeafnode(type) && options.leafnodes?.authorization),
+  );
+  return collectUsers(groups, types, passwords);
+}
+
+/** The users of the leafnodes block, or null if it has none. */
+export function listLeafnodeUsers(options: Options, passwords: Passwords): UserList | null {
+  const block = options.leafnodes?.authorization ?? null;
+  if (block === null) {
+    return null;
+  }
+  const groups = (block.user === null ? block.users : [block.user]).map((user) => ({
+    name: user.account ?? globalAccount,
+    users: [user],
+    defaultPermissions: null,
+  }));
+  const types = mapsCertificates(options, "LEAFNODE") ? (["LEAFNODE"] as const) : [];
+  return atOnce(collectUsers(groups, types, passwords));
+}
+
+/** Whether verify_and_map is set for connections of this type. */
+export function mapsCertificates(
+  { tls, websocket, leafnodes }: Options,
+  type: ConnectionType,
+): boolean {
+  if (isLeafnode(type)) {
+    // As in nats-server, a single leaf node user with a password logs in by that password.
+    return leafnodes?.tls?.mapsUsers === true && !leafnodes.authorization?.user?.password;
+  }
+  return (type === "WEBSOCKET" ? websocket?.tls : tls)?.mapsUsers === true;
+}
+
+/** `mappedTypes` are the connection types on which a certificate can name one of these users. */
+function* collectUsers(
+  groups: readonly Pick<AccountOptions, "name" | "users" | "defaultPermissions">[],
+  mappedTypes: readonly ConnectionType[],
+  passwords: Passwords,
+): Gradual<UserList> {
   const byName = new Map<string, ConfiguredUser>();
   const byKey = new Map<string, ConfiguredUser>();
   let decoy: Password | null = null;
   let hasPlainPasswords = false;
-  const { users, defaultPermissions } = options.authorization;
-  const withoutAccount = { name: globalAccount, users, defaultPermissions };
-  for (const account of [...options.accounts, withoutAccount]) {
+  for (const account of groups) {
     for (const user of account.users) {
-      const needsCertificate = !user.password && mayBeMapped(user, options);
+      const needsCertificate =
+        !user.password &&
+        user.nkey === null &&
+        mappedTypes.some((type) => isConnectionTypeAllowed(user.allowedConnectionTypes, type));
       const configured = configuredUser(user, account, passwords, needsCertificate);
       if (user.nkey === null) {
         const { name, password } = configured;
@@ -98,15 +148,6 @@ export class UserList {
   byKey(publicKey: string): ConfiguredUser | null {
     return this.#byKey.get(publicKey) ?? null;
   }
-}
-
-function mayBeMapped({ allowedConnectionTypes }: UserOptions, options: Options): boolean {
-  const { tls, websocket } = options;
-  return (
-    (tls?.mapsUsers === true && isConnectionTypeAllowed(allowedConnectionTypes, "STANDARD")) ||
-    (websocket?.tls?.mapsUsers === true &&
-      isConnectionTypeAllowed(allowedConnectionTypes, "WEBSOCKET"))
-  );
 }
 
 function configuredUser(

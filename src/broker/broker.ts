@@ -15,6 +15,7 @@ import type { Timers } from "../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { AccountIndex, Fabric } from "../wasm/fabric.ts";
+import { Admissions } from "./admission/admissions.ts";
 import { ClosingSlots } from "./connection/closing-slots.ts";
 import type { Connection } from "./connection/connection.ts";
 import type { ConnectionDeps } from "./connection/connection-deps.ts";
@@ -37,7 +38,7 @@ import type { AccountIndexes } from "./imports/import-routing.ts";
 import { InterestFeed } from "./interest-feed.ts";
 import type { InternalClient, InternalDelivery } from "./internal-client.ts";
 import { InternalClients } from "./internal-clients.ts";
-import { closeSurplus, renewAccounts, renewTenancy, renewTokenUsers } from "./reloading.ts";
+import { closeSurplus, renewAccounts, renewTenancy } from "./reloading.ts";
 import { Router } from "./router.ts";
 import { ClientSessions } from "./session/client-sessions.ts";
 import { SlotRequesters } from "./session/requesters.ts";
@@ -91,6 +92,7 @@ export class Broker implements AccountIndexes {
   readonly fabric: Fabric;
   readonly router: Router;
   readonly connections: ConnectionRegistry;
+  readonly admissions: Admissions;
   readonly keepalive: Keepalive;
   readonly flushList: FlushList;
   readonly slowConsumers: SlowConsumers;
@@ -125,6 +127,7 @@ export class Broker implements AccountIndexes {
     this.fabric = fabric;
     this.router = new Router(fabric);
     this.connections = new ConnectionRegistry(limits.maxClosedClients);
+    this.admissions = this.#openAdmissions();
     this.#lingering = new Lingering(clock, timers);
     const longWork = new TurnWork(clock, (run) => timers.endOfTurn(run));
     this.#closingSlots = new ClosingSlots(fabric, longWork);
@@ -227,6 +230,7 @@ export class Broker implements AccountIndexes {
   stop(): void {
     this.closeAll(closedReason.serverShutdown);
     this.flushList.flushNow();
+    this.admissions[Symbol.dispose]();
     this.#wheel.stop();
     this.imports.stop();
     this.slowConsumers.stop();
@@ -302,9 +306,7 @@ export class Broker implements AccountIndexes {
     this.keepalive.applyLimits(limits);
     this.connections.closedMax = limits.maxClosedClients;
     this.#clients.applyInfo();
-    for (const { session } of this.connections.clients) {
-      session.renew(null);
-    }
+    this.admissions.renewSlots();
     closeSurplus(this);
   }
 
@@ -323,9 +325,10 @@ export class Broker implements AccountIndexes {
     this.flushList.want();
   }
 
-  /** Tokens of these accounts were exchanged. */
+  /** The JWTs of these accounts were replaced, or have expired. */
   applyTokens(accounts: ReadonlySet<Account>): void {
-    renewTokenUsers(this, accounts);
+    this.admissions.review(this.#authenticator, accounts);
+    this.admissions.closeBeyondLimits(accounts);
     this.flushList.want();
   }
 
@@ -365,6 +368,19 @@ export class Broker implements AccountIndexes {
 
   // --- what connections ask
 
+  #openAdmissions(): Admissions {
+    const { fabric, clock, timers, log } = this.#deps;
+    return new Admissions({
+      fabric,
+      clock,
+      timers,
+      log,
+      authenticator: () => this.#authenticator,
+      serverLimits: () => this.#limits,
+      accountNamed: (name) => this.accountNamed(name),
+    });
+  }
+
   #connectionDeps(): ConnectionDeps {
     const { fabric, clock, log, timers } = this.#deps;
     return {
@@ -392,6 +408,7 @@ export class Broker implements AccountIndexes {
     const opened = this.connections.at(connection.slot);
     assert(opened !== undefined, "a closing connection is registered");
     logClosing(log, opened, reason);
+    this.admissions.close(connection.cid);
     this.#linkShares.noteClosing(opened, reason);
     this.imports.onSlotClosing(connection.slot);
     this.requesters.forget(connection.slot);

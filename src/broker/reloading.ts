@@ -1,72 +1,38 @@
-// Carries a reload to what is connected: accounts come and go, users lose what they may no longer do, and those who may
-// no longer be here are told and closed. What changed in the configuration others have worked out.
+// Applies changes of accounts, users and limits to the open connections, in the order that keeps the fabric consistent. The
+// decision about each session is made in src/broker/admission/.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges } from "../accounts/account-registry.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
-import { claimText } from "../auth/claim.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
 import { violation } from "../protocol/violation.ts";
-import { stayingFault } from "./account-limits.ts";
 import type { Broker } from "./broker.ts";
-import type { OpenClient, OpenConnection } from "./connection/connection-registry.ts";
+import type { OpenConnection } from "./connection/connection-registry.ts";
 
-/** `former` let in those who are connected; the broker obeys another authenticator already. */
+/** `former` accepted the open connections; the broker already has the new authenticator. */
 export function renewTenancy(
   broker: Broker,
   former: Authenticator,
   changes: AccountChanges | null,
 ): void {
   openAdded(broker, changes);
-  for (const client of [...broker.connections.clients]) {
-    const { session } = client;
-    const { connectionType } = session;
-    renew(client, broker.authenticator.for(connectionType), former.for(connectionType));
-    session.judgeAgain();
-  }
+  broker.admissions.review(former);
   expire(broker, changes);
   reroute(broker, changes);
-  closeBeyondAccountLimits(broker);
+  broker.admissions.closeBeyondLimits();
 }
 
-/** What the tokens of accounts say of their users changed: some must go, others may do other things. */
-export function renewTokenUsers(broker: Broker, accounts: ReadonlySet<Account>): void {
-  for (const { connection, session } of [...broker.connections.clients]) {
-    const { identity, connectionType } = session;
-    if (identity === null || !accounts.has(session.account)) {
-      continue;
-    }
-    const authenticator = broker.authenticator.for(connectionType);
-    const verdict = authenticator.renewedByToken(identity, session.authClient);
-    if (verdict?.ok === false) {
-      connection.tell(verdict.refusal.violation);
-    } else if (verdict !== null) {
-      session.renew(verdict.value);
-      const { subscriptions } = broker.fabric.slotCounters(connection.slot);
-      const { maxSubscriptions } = broker.limits;
-      const fault = stayingFault(session.limits, { earlier: 0, subscriptions, maxSubscriptions });
-      if (fault !== null) {
-        session.exceed(session.account, fault);
-      }
-    }
-  }
-}
-
-/** Accounts came, changed and went while everybody's credentials stand. */
+/** Accounts were added, changed or removed, while all credentials stay valid. */
 export function renewAccounts(broker: Broker, changes: AccountChanges): void {
   openAdded(broker, changes);
   expire(broker, changes);
   const changed = new Set([...changes.changed, ...changes.rerouted]);
   if (changed.size > 0) {
-    for (const { session } of [...broker.connections.clients]) {
-      if (changed.has(session.account)) {
-        session.renew(null);
-      }
-    }
+    broker.admissions.renewSlots(changed);
   }
   reroute(broker, changes);
   if (changed.size > 0) {
-    closeBeyondAccountLimits(broker);
+    broker.admissions.closeBeyondLimits(changed);
   }
 }
 
@@ -96,23 +62,6 @@ function reroute(broker: Broker, changes: AccountChanges | null): void {
   broker.internals.renewShadows(changes.withOtherStreamImports);
   for (const account of changes.removed) {
     broker.closeAccount(account);
-  }
-}
-
-/** Of an account with too many connections the latest go, and everywhere those with too many subscriptions. */
-function closeBeyondAccountLimits(broker: Broker): void {
-  const { maxSubscriptions } = broker.limits;
-  const counts = new Map<Account, number>();
-  for (const { connection, session } of [...broker.connections.clients]) {
-    const { account } = session;
-    const earlier = counts.get(account) ?? 0;
-    const { subscriptions } = broker.fabric.slotCounters(connection.slot);
-    const fault = stayingFault(session.limits, { earlier, subscriptions, maxSubscriptions });
-    if (fault === null) {
-      counts.set(account, earlier + 1);
-    } else {
-      session.exceed(account, fault);
-    }
   }
 }
 
@@ -150,43 +99,6 @@ export function closeAccountSurplus(broker: Broker, account: Account): void {
   );
   for (const { connection } of own.slice(-surplus)) {
     connection.tell(violation.maxAccountConnections);
-  }
-}
-
-function renew(
-  { connection, session }: OpenClient,
-  authenticator: Authenticator,
-  former: Authenticator,
-): void {
-  const { identity } = session;
-  if (identity === null) {
-    if (authenticator.isRequired && session.isOpenToAll) {
-      session.refuse("authentication error");
-    } else {
-      session.renew(null);
-    }
-    return;
-  }
-  if (!authenticator.trustsProxyOf(session.authClient)) {
-    session.refuse("authentication error", violation.proxyNotTrusted);
-    return;
-  }
-  const byToken = authenticator.renewedByToken(identity, session.authClient);
-  if (byToken !== null) {
-    // Tokens are none of what a configuration file changes.
-    session.renew(byToken.ok ? byToken.value : identity);
-    return;
-  }
-  const now = authenticator.renewed(identity, former, session.gaveCredentials, session.authClient);
-  if (now === null) {
-    const { claim } = identity;
-    const whose = claim.kind === "none" ? "" : ` - ${claimText(claim)}`;
-    session.refuse(`authentication error${whose}`);
-  } else if (now.account !== session.account.name) {
-    // Elsewhere it would have other subscriptions: it must come again.
-    connection.closeFor(closedReason.clientClosed);
-  } else {
-    session.renew(now);
   }
 }
 

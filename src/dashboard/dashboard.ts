@@ -6,12 +6,12 @@ import { wayFromRoot } from "../monitor/pages/root.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
-import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { accountsPage } from "./accounts-page.ts";
 import { History } from "./history.ts";
 import { jsonAnswer } from "./json-answer.ts";
 import { DashboardPage, prefersHtml } from "./page.ts";
-import { type Admission, SessionPages } from "./session/session-pages.ts";
+import type { ClientDeps } from "./session/session-client.ts";
+import { type LoginPolicy, SessionPages } from "./session/session-pages.ts";
 import { streamPage, streamsPage } from "./stream-pages.ts";
 
 const usualRows = 50;
@@ -19,8 +19,7 @@ const usualRows = 50;
 export interface DashboardDeps {
   readonly view: ServerView;
   readonly host: Host;
-  /** Who connects inside this process. */
-  readonly accept: (socket: Socket) => SocketHandlers;
+  readonly accept: ClientDeps["accept"];
   /** Whoever is here has shown a password for this port. */
   readonly isGuarded: () => boolean;
   /** In front of every path; "" or "/some/where". */
@@ -44,9 +43,15 @@ export class Dashboard implements Disposable {
     this.#page = new DashboardPage(builtPage, way, host.crypto, host.compression);
     this.#history = new History(view, host.clock, host.timers);
     const { clock, timers, random, crypto, openPipe } = host;
-    const admission = (): Admission => admissionOf(view, isGuarded());
+    const loginPolicy = (): LoginPolicy => loginPolicyOf(view, isGuarded());
     this.#sessions = new SessionPages({
-      ...{ accept, openPipe, clock, timers, random, crypto, admission },
+      accept,
+      openPipe,
+      clock,
+      timers,
+      random,
+      crypto,
+      loginPolicy,
     });
     this.#answers = new Map<string, Answer>([
       ["history", (query) => jsonAnswer(this.#history.since(numberOf(query, "since", 0)))],
@@ -106,12 +111,10 @@ export class Dashboard implements Disposable {
   }
 }
 
-function admissionOf(view: ServerView, isPortGuarded: boolean): Admission {
-  const { client, noAuthUser, tls } = view.options();
+function loginPolicyOf(view: ServerView, isPortGuarded: boolean): LoginPolicy {
+  const { client, tls } = view.options();
   return {
     notReady: view.notReady(),
-    isOpen: !view.isAuthRequired(),
-    openUser: noAuthUser ?? "",
     clientHost: client.host,
     needsCertificate: tls?.verifiesClients ?? false,
     isPortGuarded,

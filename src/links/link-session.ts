@@ -153,16 +153,21 @@ export abstract class LinkSession implements Link {
 
   /** The other side has said who it is: messages and interest pass, and it is pinged from now on. */
   protected register(account: Account | null, options: Partial<SlotOptions> = {}): void {
-    const { broker, random } = this.deps;
+    const { random } = this.deps;
     this.account = account;
     this.#isRegistered = true;
-    const common = linkSlotOptions(account ?? broker.globalAccount);
-    broker.fabric.setSlotOptions(this.connection.slot, { ...common, connected: true, ...options });
+    this.applySlotOptions(options);
     const spread = Math.floor(firstPingMillis * spreadShare);
     const soon = Math.min(firstPingMillis, this.#timing.pingIntervalMillis);
     const firstMillis = soon + random.below(spread);
     this.#nextPingMillis = this.deps.clock.monotonicMillis() + firstMillis;
     this.connection.dueAfter(firstMillis);
+  }
+
+  protected applySlotOptions(options: Partial<SlotOptions>): void {
+    const { broker } = this.deps;
+    const common = linkSlotOptions(this.account ?? broker.globalAccount);
+    broker.fabric.setSlotOptions(this.connection.slot, { ...common, connected: true, ...options });
   }
 
   get isRegistered(): boolean {
@@ -269,6 +274,7 @@ export abstract class LinkSession implements Link {
   #endByError(op: PendingOp): void {
     const { maxPayload, maxControlLine } = violation;
     if (op.error === parseError.payloadTooLarge) {
+      this.log("error", "maximum payload exceeded");
       this.end(maxPayload);
     } else if (op.error === parseError.controlLineTooLong) {
       this.end(maxControlLine);

@@ -25,6 +25,7 @@ type ClosingName =
   | "unknownOperation"
   | "authorization"
   | "authenticationTimeout"
+  | "secretRequired"
   | "proxyRequired"
   | "proxyNotTrusted"
   | "userExpired"
@@ -59,6 +60,8 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   unknownOperation: closing("Unknown Protocol Operation", closedReason.protocolViolation),
   authorization: closing("Authorization Violation", closedReason.authenticationViolation),
   authenticationTimeout: closing("Authentication Timeout", closedReason.authenticationTimeout),
+  /** Only dashboard sessions receive it. */
+  secretRequired: closing("Credentials Required", closedReason.authenticationViolation),
   proxyRequired: closing("Authorization Violation", closedReason.proxyRequired),
   proxyNotTrusted: closing("Authorization Violation", closedReason.proxyNotTrusted),
   userExpired: closing("User Authentication Expired", closedReason.authenticationExpired),

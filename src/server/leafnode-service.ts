@@ -2,7 +2,6 @@
 // src/links/leafnode/ knows.
 
 import type { Account } from "../accounts/account.ts";
-import { makeNonce } from "../auth/authenticator.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { deafHandlers } from "../broker/connection/connection-opener.ts";
 import { openEntrance } from "../broker/connection/entrance.ts";
@@ -23,7 +22,6 @@ import { DialSecurity } from "../links/dial-security.ts";
 import { type AcceptedDeps, AcceptedLeafnode } from "../links/leafnode/accepted-leafnode.ts";
 import { ConfiguredHub, type HubDeps, uncompressed } from "../links/leafnode/configured-hub.ts";
 import { ImportedStreams } from "../links/leafnode/imported-streams.ts";
-import { LeafnodeLogin } from "../links/leafnode/leafnode-login.ts";
 import type { LeafnodeDeps, LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { Leafnodes } from "../links/leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "../links/leafnode/stream-extension.ts";
@@ -291,33 +289,22 @@ export class LeafnodeService implements Disposable {
     }
   }
 
-  /** Users are others now, and accounts may be. */
-  applyUsers(): void {
+  /** A reload may have changed what accounts import. */
+  applyImports(): void {
     for (const { account } of [...this.leafnodes.joined]) {
       if (account !== null) {
         this.#renewImports(account);
       }
     }
-    for (const session of [...this.leafnodes.joined]) {
-      if (session instanceof AcceptedLeafnode) {
-        session.renew();
-      }
-    }
   }
 
   #sessions(): SessionFactory {
-    const { host, accounts, broker } = this.#server;
-    const { authorization, minVersion, isolatesInterest, authTimeoutMillis, tls } = this.#options;
-    const { crypto, random } = host;
-    const login = new LeafnodeLogin(authorization, {
-      accounts,
-      crypto,
-      authenticator: () => broker.authenticator,
-    });
+    const { host } = this.#server;
+    const { minVersion, isolatesInterest, authTimeoutMillis, tls } = this.#options;
     const deps: AcceptedDeps = {
       ...this.#deps,
-      ...{ login, minVersion, isolatesInterest },
-      makeNonce: () => makeNonce(random),
+      minVersion,
+      isolatesInterest,
       refused: (record, reason) =>
         this.#server.system?.events.onAuthenticationFailed(record, reason),
     };

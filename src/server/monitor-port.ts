@@ -1,5 +1,6 @@
 // The port for monitoring: the pages for tools and the dashboard for browsers, behind one listener.
 
+import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
 import { MonitorServer } from "../monitor/monitor-server.ts";
@@ -53,7 +54,8 @@ export class MonitorPort implements Disposable {
     const { basePath } = this.pages;
     this.#dashboard = new Dashboard({
       ...{ view: this.#view, host, basePath },
-      accept: (socket) => this.#server.accept(socket),
+      accept: (socket, requiresSecret) =>
+        this.#server.broker.accept(socket, dashboardOrigin(requiresSecret)),
       isGuarded: () => this.#login.isOn,
     });
     tls.pagesListener = https === null ? null : this.#listener;

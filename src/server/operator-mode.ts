@@ -11,13 +11,13 @@ import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/token-users.ts
 import type { Trust } from "../auth/jwt/trust.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { Expiries } from "../broker/admission/expiries.ts";
 import type { OperatorModeOptions } from "../config/operator-mode-options.ts";
 import { emptyAccount, type Options } from "../config/options.ts";
 import type { Host } from "../ports/host.ts";
 import type { TlsSettings } from "../ports/tls.ts";
 import { goQuote } from "../protocol/go-quote.ts";
 import { inDefaultDomain } from "./default-domains.ts";
-import { Expiries } from "./expiries.ts";
 import { operatorTrustOf, trustContextOf } from "./operator-trust.ts";
 import { olderTokenFault, type PushTarget } from "./pushed-tokens.ts";
 import type { TokenFolder } from "./token-folder.ts";
@@ -164,6 +164,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return known !== undefined && !this.#hasExpired(known)
       ? accepted(known)
       : this.#load(publicKey);
+  }
+
+  loaded(publicKey: string): TrustedAccount | null {
+    return this.#known.get(publicKey) ?? null;
   }
 
   /** One that is to be in force when this resolves. Null: it is. */

@@ -3,6 +3,7 @@
 
 import type { Account } from "../accounts/account.ts";
 import type { PreparedAccounts } from "../accounts/account-registry.ts";
+import { mapsCertificates } from "../auth/user-list.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
@@ -51,6 +52,8 @@ export function* reload(
 interface Prepared {
   readonly next: Options;
   readonly changes: readonly ConfigChange[];
+  /** A new authenticator is needed. */
+  readonly changesLogins: boolean;
   /** Null where no account differs. */
   readonly accounts: Result<PreparedAccounts, readonly string[]> | null;
 }
@@ -63,10 +66,11 @@ function* prepare(server: Server, old: Options, next: Options): Gradual<Prepared
   }
   const kinds = kindsOf(changes);
   const accounts = kinds.has("accounts") ? yield* prepareAccounts(server, next) : null;
-  if (accounts !== null || touchesUsers(kinds)) {
+  const changesLogins = accounts !== null || touchesUsers(kinds) || changesMapping(old, next);
+  if (changesLogins) {
     yield* server.tenancy.prepareUsers(next);
   }
-  return { next, changes, accounts };
+  return { next, changes, accounts, changesLogins };
 }
 
 function prepareAccounts(
@@ -105,14 +109,14 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
   if (!sameValue(limits, server.broker.limits)) {
     server.broker.applyLimits(limits);
   }
-  if (accountChanges !== null || touchesUsers(kinds)) {
+  if (prepared.changesLogins) {
     server.jetStream.dropAccounts(accountChanges?.removed ?? []);
     const authenticator = server.tenancy.authenticatorFor(next);
     server.broker.applyTenancy(
       authenticator,
       accountChanges && { ...accountChanges, rerouted: [] },
     );
-    server.leafnodes.applyUsers();
+    server.leafnodes.applyImports();
   }
   if (accountChanges !== null) {
     server.system?.importIntoAccounts(accountChanges.added);
@@ -153,6 +157,12 @@ function kindsOf(changes: readonly ConfigChange[]): ReadonlySet<Kind> {
 
 function touchesUsers(kinds: ReadonlySet<Kind>): boolean {
   return kinds.has("authorization") || kinds.has("no-auth-user");
+}
+
+/** Whether verify_and_map was turned on or off for any listener. */
+function changesMapping(old: Options, next: Options): boolean {
+  const types = ["STANDARD", "WEBSOCKET", "LEAFNODE"] as const;
+  return types.some((type) => mapsCertificates(old, type) !== mapsCertificates(next, type));
 }
 
 // What reaches further than the options that modules read anew.

@@ -121,7 +121,7 @@ export class ServerFacts implements ServerView {
   }
 
   isAuthRequired(): boolean {
-    return this.#from.broker.authenticator.isRequired;
+    return this.#from.broker.authenticator.requirementsFor("STANDARD").isRequired;
   }
 
   certificateExpiryMillis(listener: "clients" | "websockets"): number | null {
@@ -426,7 +426,7 @@ export class ServerFacts implements ServerView {
     }
     const { facts, identity } = opened.session;
     const token = identity?.token ?? null;
-    const untilMillis = token?.untilMillis ?? 0;
+    const untilMillis = identity?.expiresAtMillis ?? 0;
     const left = untilMillis === 0 ? 0 : untilMillis - this.#from.host.clock.wallMillis();
     return {
       user: facts.user,

@@ -23,7 +23,6 @@ import { OperatorMode } from "./operator-mode.ts";
 import { PushedTokens } from "./pushed-tokens.ts";
 import type { Server } from "./server.ts";
 import type { ServerTls } from "./server-tls.ts";
-import { UserExpiry } from "./user-expiry.ts";
 
 /** An account that could not be had is not asked for again so soon. */
 const missingMillis = 5000;
@@ -163,16 +162,12 @@ export class Tenancy implements Disposable {
   join(server: Server): void {
     const { accounts, broker } = server;
     this.#server = server;
-    const expiry = this.#resources.use(new UserExpiry(broker, this.#host));
     if (this.#operators !== null) {
       this.#resources.use(this.#operators);
       this.#operators.join({
         accounts,
         carryOut: (changes) => carryOut(server, changes),
-        renewUsers: (account) => {
-          broker.applyTokens(new Set([account]));
-          expiry.renew(account);
-        },
+        renewUsers: (account) => broker.applyTokens(new Set([account])),
         ask: (publicKey, timeoutMillis) =>
           server.system?.lookUpClaims(publicKey, timeoutMillis) ?? null,
       });

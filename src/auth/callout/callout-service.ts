@@ -7,13 +7,14 @@ import type { ConnectionType } from "../../config/options.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Boxes, Crypto } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
-import type { PeerCertificate, TlsSession } from "../../ports/tls.ts";
+import type { PeerCertificate } from "../../ports/tls.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { headerBlock } from "../../protocol/headers.ts";
 import { decodeTokenOf, type Token, timeFault, tokenBeginning } from "../jwt/token.ts";
 import { readUserClaims, type UserClaims } from "../jwt/user-claims.ts";
 import { encodePublicNkey } from "../nkey.ts";
 import type { ServerIdentity } from "../server-identity.ts";
+import { isLeafnode, type TransportFacts } from "../transport-facts.ts";
 import { CurveBox } from "./curve-box.ts";
 import { signClaims } from "./sign-claims.ts";
 
@@ -33,18 +34,6 @@ export interface CalloutTransport {
   request(account: string, body: Uint8Array, headers: Uint8Array): Promise<Uint8Array | null>;
 }
 
-export interface CalloutClient {
-  readonly id: number;
-  readonly host: string;
-  readonly nonce: string;
-  readonly connectionType: ConnectionType;
-  readonly tls: Pick<TlsSession, "version" | "cipher" | "verifiedChain"> | null;
-  /** Null without TLS, and where none was asked for. */
-  readonly certificate: PeerCertificate | null;
-  /** The key of the trusted proxy that it came through. Left out or "": none. Null: one that is not trusted. */
-  readonly proxy?: string | null;
-}
-
 export interface CalloutQuestion {
   /** Where the service listens. */
   readonly account: string;
@@ -53,7 +42,7 @@ export interface CalloutQuestion {
   /** The service's key; "" asks in the clear. */
   readonly xkey: string;
   readonly request: ConnectOptions;
-  readonly client: CalloutClient;
+  readonly client: TransportFacts;
   /** As it is shown. */
   readonly user: string;
   readonly userName: string;
@@ -143,7 +132,7 @@ export class CalloutService {
           name: omitEmpty(request.name),
           tags: omitEmpty(question.userTags),
           name_tag: omitEmpty(question.userName),
-          kind: "Client",
+          kind: isLeafnode(client.connectionType) ? "Leafnode" : "Client",
           type: typeOf(client.connectionType),
           nonce: request.signature === "" ? undefined : client.nonce,
         },
@@ -237,7 +226,7 @@ function connectOptions(request: ConnectOptions): unknown {
 
 /** A certificate that nobody verified is given by itself. */
 function tlsFacts(
-  { version, cipher, verifiedChain }: NonNullable<CalloutClient["tls"]>,
+  { version, cipher, verifiedChain }: NonNullable<TransportFacts["tls"]>,
   certificate: PeerCertificate | null,
 ): unknown {
   const chain = verifiedChain().map(pemOf);
@@ -251,7 +240,11 @@ function pemOf(der: Uint8Array): string {
   return ["-----BEGIN CERTIFICATE-----", ...lines, "-----END CERTIFICATE-----", ""].join("\n");
 }
 
-function typeOf(type: ConnectionType): string {
+/** Leaf nodes have no client type. */
+function typeOf(type: ConnectionType): string | undefined {
+  if (isLeafnode(type)) {
+    return undefined;
+  }
   if (type === "WEBSOCKET") {
     return "websocket";
   }

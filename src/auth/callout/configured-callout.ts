@@ -7,9 +7,10 @@ import { sameValue } from "../../config/same-value.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type Claim, claimOf, shownUser } from "../claim.ts";
 import type { Identity } from "../identity.ts";
-import { identityOfToken } from "../jwt/token-identity.ts";
+import { calloutProof, identityOfToken } from "../jwt/token-identity.ts";
+import type { TransportFacts } from "../transport-facts.ts";
 import { globalAccount } from "../user-list.ts";
-import type { CalloutClient, CalloutService } from "./callout-service.ts";
+import type { CalloutService } from "./callout-service.ts";
 import { withoutAsking } from "./callout-subject.ts";
 
 export interface CalloutParts {
@@ -27,6 +28,11 @@ export class ConfiguredCallout {
   constructor(options: AuthCalloutOptions, parts: CalloutParts) {
     this.#options = options;
     this.#parts = parts;
+  }
+
+  /** The account in which the service listens. */
+  get account(): string {
+    return this.#options.account;
   }
 
   isSame(other: ConfiguredCallout | null): boolean {
@@ -52,7 +58,7 @@ export class ConfiguredCallout {
   }
 
   /** The refusal is for debug lines; the log has a warning already. */
-  async ask(request: ConnectOptions, client: CalloutClient): Promise<Result<Identity, string>> {
+  async ask(request: ConnectOptions, client: TransportFacts): Promise<Result<Identity, string>> {
     const judged = await this.#judge(request, client);
     if (!judged.ok) {
       this.#parts.warn(judged.refusal);
@@ -60,7 +66,7 @@ export class ConfiguredCallout {
     return judged;
   }
 
-  async #judge(request: ConnectOptions, client: CalloutClient): Promise<Result<Identity, string>> {
+  async #judge(request: ConnectOptions, client: TransportFacts): Promise<Result<Identity, string>> {
     const { account, issuer, xkey } = this.#options;
     const claimed = claimOf(request);
     const answer = await this.#parts.service.ask({
@@ -93,6 +99,7 @@ export class ConfiguredCallout {
       accountName: "",
       defaultPermissions,
       isByCallout: true,
+      proof: calloutProof(request),
     };
     const identity = identityOfToken(granted, client, this.#parts.nowMillis());
     return identity.ok ? accepted(this.restricted(identity.value)) : identity;

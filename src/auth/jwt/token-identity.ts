@@ -3,8 +3,10 @@
 import { isInRange, parseAddressRange } from "../../base/address-range.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType, PermissionOptions } from "../../config/options.ts";
+import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type Claim, shownUser } from "../claim.ts";
-import { type Identity, isConnectionTypeAllowed } from "../identity.ts";
+import { type Identity, isConnectionTypeAllowed, type Proof } from "../identity.ts";
+import type { TransportFacts } from "../transport-facts.ts";
 import { proxyRequired } from "../trusted-proxies.ts";
 import { allowedFor } from "./connect-times.ts";
 import type { UserClaims } from "./user-claims.ts";
@@ -19,12 +21,7 @@ export interface GrantedUser {
   readonly defaultPermissions: PermissionOptions | null;
   /** A service said so, and its tokens need not say what has no limit. */
   readonly isByCallout: boolean;
-}
-
-export interface GrantedClient {
-  readonly connectionType: ConnectionType;
-  readonly host: string;
-  readonly proxy?: string | null;
+  readonly proof: Proof;
 }
 
 const knownTypes: ReadonlySet<string> = new Set<ConnectionType>([
@@ -40,7 +37,7 @@ const knownTypes: ReadonlySet<string> = new Set<ConnectionType>([
 /** The refusal is for debug lines. */
 export function identityOfToken(
   granted: GrantedUser,
-  client: GrantedClient,
+  client: TransportFacts,
   nowMillis: number,
 ): Result<Identity, string> {
   const { user, grants, claim, isByCallout } = granted;
@@ -63,21 +60,25 @@ export function identityOfToken(
   const limitOf = (limit: number): number => (isByCallout && limit === 0 ? -1 : limit);
   return accepted({
     account: granted.account,
-    isProven: true,
+    proof: granted.proof,
     claim,
     user: shownUser(claim),
     nkey: isByCallout ? null : user.subject,
     permissions: permissionsOf(grants) ?? granted.defaultPermissions,
     allowedConnectionTypes: types,
-    token: {
-      user,
-      isByCallout,
-      accountName: granted.accountName,
+    limits: {
       maxSubscriptions: limitOf(grants.maxSubscriptions),
       maxPayload: limitOf(grants.maxPayload),
-      untilMillis: Number.isFinite(until) ? until : 0,
     },
+    expiresAtMillis: Number.isFinite(until) ? until : 0,
+    needsProxy: grants.needsProxy,
+    token: { user, isByCallout, accountName: granted.accountName },
   });
+}
+
+/** Only the service knows what it checked. A login counts as anonymous if it contained nothing that could be a secret. */
+export function calloutProof({ password, token, signature, jwt }: ConnectOptions): Proof {
+  return password || token || signature || jwt ? "secret" : "default";
 }
 
 /** Null when all that are named are unknown: nobody may come then, while an empty list lets everybody come. */

@@ -6,16 +6,17 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
-import type { CalloutAnswer, CalloutClient, CalloutService } from "../callout/callout-service.ts";
+import type { CalloutAnswer, CalloutService } from "../callout/callout-service.ts";
 import { withoutAsking } from "../callout/callout-subject.ts";
 import { type Claim, claimOf } from "../claim.ts";
-import type { Identity } from "../identity.ts";
+import type { Identity, Proof } from "../identity.ts";
 import { signatureFault } from "../nkey.ts";
+import type { TransportFacts } from "../transport-facts.ts";
 import type { AccountClaims, ExternalAuthorization } from "./account-claims.ts";
 import { filledIn } from "./permission-template.ts";
 import { RecentTokens } from "./recent-tokens.ts";
 import { decodeTokenOf, type Token, timeFault } from "./token.ts";
-import { identityOfToken } from "./token-identity.ts";
+import { calloutProof, identityOfToken } from "./token-identity.ts";
 import { readUserClaims, type UserClaims } from "./user-claims.ts";
 import { saysNothing, type UserGrants } from "./user-grants.ts";
 
@@ -32,12 +33,11 @@ export interface TrustedAccounts {
     publicKey: string,
     signal?: AbortSignal,
   ): Result<TrustedAccount, string> | Promise<Result<TrustedAccount, string>>;
+  /** The account if it is in use, even if it has expired. Fetches nothing. */
+  loaded(publicKey: string): TrustedAccount | null;
   /** Why nobody new comes into accounts signed with this key: its operator has run out. Null while it holds. */
   expiryFault(issuer: string): string | null;
 }
-
-/** What is known of a client beside its CONNECT. */
-export type TokenClient = CalloutClient;
 
 export interface TokenRefusal {
   readonly violation: ClosingViolation;
@@ -67,22 +67,33 @@ export class TokenUsers {
 
   judge(
     request: ConnectOptions,
-    client: TokenClient,
+    client: TransportFacts,
     signal?: AbortSignal,
   ): TokenVerdict | Promise<TokenVerdict> {
     const sentinel = this.#deps.defaultSentinel();
     const isOwn = sentinel === null || this.#decode(request.jwt).ok;
     if (!isOwn) {
-      return this.#judgeToken({ ...request, jwt: sentinel }, client, signal);
+      const proofs = { own: "default", ofCallout: calloutProof({ ...request, jwt: "" }) } as const;
+      return this.#judgeToken({ ...request, jwt: sentinel }, client, proofs, signal);
     }
     return request.jwt === ""
       ? denied("Authentication requires a user JWT")
-      : this.#judgeToken(request, client, signal);
+      : this.#judgeToken(request, client, { own: "secret", ofCallout: "secret" }, signal);
+  }
+
+  hasCalloutIn(account: string): boolean {
+    return (this.#deps.accounts.loaded(account)?.claims.authorization ?? null) !== null;
+  }
+
+  hasExpired(account: string): boolean {
+    const expires = this.#deps.accounts.loaded(account)?.claims.expires ?? 0;
+    return expires > 0 && this.#nowSeconds >= expires;
   }
 
   #judgeToken(
     request: ConnectOptions,
-    client: TokenClient,
+    client: TransportFacts,
+    proofs: { readonly own: Proof; readonly ofCallout: Proof },
     signal?: AbortSignal,
   ): TokenVerdict | Promise<TokenVerdict> {
     const user = this.#readUser(request.jwt);
@@ -109,7 +120,7 @@ export class TokenUsers {
       }
       const template = found.value.claims.signingKeys.get(user.value.issuer);
       return prove(
-        this.#judgeIn(found.value, user.value, shown, client),
+        this.#judgeIn(found.value, user.value, { claim: shown, proof: proofs.own }, client),
         (template ?? grants).isBearer,
       );
     };
@@ -120,7 +131,12 @@ export class TokenUsers {
       const service = found.ok ? found.value.claims.authorization : null;
       return !found.ok || !verdict.ok || service === null || service.users.includes(subject)
         ? verdict
-        : this.#askService(found.value, service, { request, client, user: user.value });
+        : this.#askService(found.value, service, {
+            request,
+            client,
+            user: user.value,
+            proof: proofs.ofCallout,
+          });
     };
     const account = this.#deps.accounts.find(user.value.account, signal);
     return account instanceof Promise
@@ -142,7 +158,7 @@ export class TokenUsers {
   async #askService(
     home: TrustedAccount,
     service: ExternalAuthorization,
-    { request, client, user }: Asked,
+    { request, client, user, proof }: Asked,
   ): Promise<TokenVerdict> {
     const { claims } = home;
     const answer = await this.#deps.callout.ask({
@@ -169,7 +185,7 @@ export class TokenUsers {
       granted.name === ""
         ? { kind: "jwt", name: user.subject }
         : { kind: "user", name: granted.name };
-    const verdict = this.#judgeIn(target.value, granted, claim, client, true);
+    const verdict = this.#judgeIn(target.value, granted, { claim, proof }, client, true);
     if (!verdict.ok) {
       this.#deps.warn(
         `Auth callout response on account "${claims.subject}": ${verdict.refusal.detail}`,
@@ -179,7 +195,7 @@ export class TokenUsers {
   }
 
   /** What becomes of somebody who was let in, its account being perhaps another now, or gone. */
-  renewed(identity: Identity, user: UserClaims, client: TokenClient): TokenVerdict {
+  renewed(identity: Identity, user: UserClaims, client: TransportFacts): TokenVerdict {
     const account = this.#deps.accounts.find(user.account);
     if (account instanceof Promise || !account.ok) {
       return refused({ violation: violation.accountExpired, detail: "the account is gone" });
@@ -187,7 +203,7 @@ export class TokenUsers {
     return this.#judgeIn(
       account.value,
       user,
-      identity.claim,
+      identity,
       client,
       identity.token?.isByCallout ?? false,
     );
@@ -222,8 +238,8 @@ export class TokenUsers {
   #judgeIn(
     { claims, isStrict }: TrustedAccount,
     user: UserClaims,
-    claim: Claim,
-    client: TokenClient,
+    { claim, proof }: Pick<Identity, "claim" | "proof">,
+    client: TransportFacts,
     isByCallout = false,
   ): TokenVerdict {
     const granting = grantedTo(user, claims, isStrict);
@@ -242,6 +258,7 @@ export class TokenUsers {
       user,
       grants,
       claim,
+      proof,
       account: claims.subject,
       accountName: claims.name,
       defaultPermissions: claims.fixed.defaultPermissions,
@@ -269,8 +286,9 @@ export class TokenUsers {
 
 interface Asked {
   readonly request: ConnectOptions;
-  readonly client: TokenClient;
+  readonly client: TransportFacts;
   readonly user: UserClaims;
+  readonly proof: Proof;
 }
 
 /** Whether the service may say this: only for accounts that its own allows, and signed by its own. */

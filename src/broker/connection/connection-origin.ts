@@ -18,6 +18,13 @@ export interface ConnectionOrigin {
   readonly forwardedAddress: string;
   /** Null: in clear, or by a proxy that ended the encryption. */
   readonly tls: TlsSession | null;
+  /** Set for a dashboard session, which uses an in-process pipe but acts for a browser on the network. */
+  readonly dashboard?: { requiresSecret(): boolean };
+}
+
+export function dashboardOrigin(requiresSecret: () => boolean): ConnectionOrigin {
+  const credentials = { jwt: "", user: "", password: "", token: "" };
+  return { credentials, forwardedAddress: "", tls: null, dashboard: { requiresSecret } };
 }
 
 export function withOffered(

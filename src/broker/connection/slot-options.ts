@@ -1,17 +1,15 @@
 // What a slot may do in the fabric: a client's before anybody knows who it is, and once it is known; another server's.
 
 import type { Account } from "../../accounts/account.ts";
-import { payloadLimit, subscriptionLimit } from "../../accounts/limits.ts";
-import type { AccountLimits } from "../../config/options.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { noPermissions, type SlotOptions } from "../../wasm/fabric.ts";
+import { type SlotLimits, slotLimitsOf } from "../admission/admission.ts";
 import type { PermissionSet } from "../session/permission-sets.ts";
 import type { SessionDeps } from "../session/session-deps.ts";
 
 export interface Connected {
   readonly account: Account;
-  /** Of the account, or narrower ones. */
-  readonly limits: AccountLimits;
+  readonly limits: SlotLimits;
   readonly permissionSet: PermissionSet | null;
   readonly options: ConnectOptions;
   readonly reportsFirstPing: boolean;
@@ -21,17 +19,17 @@ export interface Connected {
 export function openingSlotOptions(deps: SessionDeps, account: Account): SlotOptions {
   const opening = {
     account,
-    limits: account.limits,
+    limits: slotLimitsOf(deps.limits, account.limits),
     permissionSet: null,
     options: connectDefaults,
     reportsFirstPing: false,
   };
-  return { ...connectedSlotOptions(deps, opening), connected: !deps.authenticator.isRequired };
+  return { ...connectedSlotOptions(deps, opening), connected: !deps.login.isRequired };
 }
 
 export function connectedSlotOptions(
   deps: SessionDeps,
-  { account, limits: ofUser, permissionSet, options, reportsFirstPing }: Connected,
+  { account, limits: slotLimits, permissionSet, options, reportsFirstPing }: Connected,
 ): SlotOptions {
   const { limits, imports } = deps;
   const headers = options.headers && !limits.noHeaderSupport;
@@ -50,8 +48,7 @@ export function connectedSlotOptions(
       imports.hasStreamImports(account.index),
     reportsFirstPing,
     isSystem: deps.isSystemAccount(account),
-    maxPayload: payloadLimit(limits.maxPayload, ofUser),
-    maxSubscriptions: subscriptionLimit(limits.maxSubscriptions, ofUser),
+    ...slotLimits,
     maxControlLine: limits.maxControlLine,
   };
 }

@@ -1,14 +1,11 @@
-// The client protocol over one connection: INFO, CONNECT and who the client is, SUBs that need a decision, violations
-// with their exact words. Publishing and delivering it never sees; the fabric does that.
+// The client protocol over one connection: INFO, CONNECT, the SUBs that need a decision, and protocol errors. The fabric
+// handles publishing and delivery, and the session's Admission handles authentication and limits.
 
 import type { Account } from "../../accounts/account.ts";
-import { narrowedLimits, payloadLimit } from "../../accounts/limits.ts";
-import type { AuthResult } from "../../auth/auth-result.ts";
-import type { AuthClient } from "../../auth/authenticator.ts";
 import { claimLabel, claimOf, shownUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { parseJsonObject } from "../../base/decode.ts";
-import type { AccountLimits, ConnectionType } from "../../config/options.ts";
+import type { ConnectionType } from "../../config/options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import {
   type ConnectOptions,
@@ -21,9 +18,9 @@ import {
   withoutSecrets,
 } from "../../protocol/connect-options.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
-import { type ClosingViolation, type Violation, violation } from "../../protocol/violation.ts";
+import { violation } from "../../protocol/violation.ts";
 import { opKind, type PendingOp } from "../../wasm/fabric.ts";
-import { joiningFault } from "../account-limits.ts";
+import type { Admission, AdmittedSession } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
 import { withOffered } from "../connection/connection-origin.ts";
 import {
@@ -35,7 +32,6 @@ import {
 import { connectedSlotOptions } from "../connection/slot-options.ts";
 import type { Client } from "./client.ts";
 import type { PersonalInfo } from "./info-lines.ts";
-import { Joining } from "./joining.ts";
 import type { PermissionSet } from "./permission-sets.ts";
 import { endByError } from "./protocol-errors.ts";
 import { decidePublish, traceTooLarge } from "./publishing.ts";
@@ -51,22 +47,18 @@ const connectionTypes: Readonly<Record<Connection["kind"], ConnectionType>> = {
 };
 const okLine: Uint8Array = new TextEncoder().encode("+OK\r\n");
 
-export class ClientSession implements Client {
+export class ClientSession implements Client, AdmittedSession {
   readonly kind = "client";
   readonly connection: Connection;
+  readonly countsAgainst = "maxConnections";
+  readonly admission: Admission;
   readonly #deps: SessionDeps;
-  readonly #nonce: string;
-  #proxy: string | null = "";
   #account: Account;
-  /** Null until it is known who this is. */
-  #identity: Identity | null = null;
   #permissionSet: PermissionSet | null = null;
   /** Without secrets: they are not kept. */
   #options: ConnectOptions = connectDefaults;
   /** Whom a refused client claimed to be. */
   #refusedUser = "";
-  readonly #joining: Joining<AuthResult> = new Joining();
-  #gaveCredentials = false;
   #isOpenToAll: boolean;
   /** It takes INFO at any time: it asked for that, and had the first PONG. */
   #takesInfo = false;
@@ -77,8 +69,9 @@ export class ClientSession implements Client {
     this.#deps = deps;
     this.connection = connection;
     this.#account = account;
-    this.#nonce = deps.authenticator.needsNonce ? deps.makeNonce() : "";
-    this.#isOpenToAll = !deps.authenticator.isRequired;
+    const { needsNonce, isRequired } = deps.login;
+    this.admission = deps.admissions.open(this, needsNonce ? deps.makeNonce() : "");
+    this.#isOpenToAll = !isRequired;
     account.addConnection();
     this.#debug("Client connection created");
   }
@@ -87,12 +80,8 @@ export class ClientSession implements Client {
     return this.#account;
   }
 
-  get limits(): AccountLimits {
-    return narrowedLimits(this.#account.limits, this.#identity?.token ?? null);
-  }
-
   get identity(): Identity | null {
-    return this.#identity;
+    return this.admission.identity;
   }
 
   get permissionSet(): PermissionSet | null {
@@ -107,12 +96,8 @@ export class ClientSession implements Client {
     return this.#options.verbose;
   }
 
-  get gaveCredentials(): boolean {
-    return this.#gaveCredentials;
-  }
-
   get isOpenToAll(): boolean {
-    return this.#isOpenToAll && this.#joining.state === "greeted";
+    return this.#isOpenToAll && this.admission.state === "greeted";
   }
 
   get isAnnounced(): boolean {
@@ -128,9 +113,10 @@ export class ClientSession implements Client {
       name: this.#options.name,
       language: this.#options.lang,
       version: this.#options.version,
-      user: this.#identity?.user ?? this.#refusedUser,
+      user: this.identity?.user ?? this.#refusedUser,
       account: this.#account.name,
-      ...{ token: tokenFactsOf(this.#identity), proxy: this.#proxy ?? "" },
+      token: tokenFactsOf(this.identity),
+      proxy: this.admission.proxy,
     };
   }
 
@@ -140,11 +126,12 @@ export class ClientSession implements Client {
   }
 
   get logSuffix(): string {
-    if (this.#identity === null) {
+    const { identity } = this;
+    if (identity === null) {
       return "";
     }
     const program = clientLabel(this.#options);
-    const claim = claimLabel(this.#identity.claim);
+    const claim = claimLabel(identity.claim);
     const user = claim === "" ? "" : ` - ${goQuote(`${this.#account.name}/${claim}`)}`;
     return `${program === "" ? "" : ` - ${goQuote(program)}`}${user}`;
   }
@@ -158,14 +145,14 @@ export class ClientSession implements Client {
       this.#deps.infoLines.greeting({
         clientId: this.connection.cid,
         clientIp: limits.proxyProtocol && kind === "tcp" ? "" : host,
-        nonce: this.#nonce,
+        nonce: this.admission.nonce,
         tls: this.connection.isTlsFirst ? "required" : this.#toldOfTls,
       }),
     );
   }
 
   awaitPeer(): void {
-    if (this.#deps.authenticator.isRequired) {
+    if (this.#deps.login.isRequired) {
       this.connection.dueAfter(this.#deps.authTimeoutMillis);
     } else {
       this.#deps.keepalive.onAccepted(this.connection);
@@ -190,7 +177,7 @@ export class ClientSession implements Client {
         this.connection.tell(violation.invalidSubject);
         return verdict.resume;
       case opKind.tooManySubscriptions:
-        this.exceed(this.#account, violation.tooManySubscriptions);
+        this.admission.exceed(this.#account, violation.tooManySubscriptions);
         return verdict.resume;
       case opKind.publishDenied:
       case opKind.replyDenied:
@@ -222,8 +209,8 @@ export class ClientSession implements Client {
   }
 
   onDue(nowMillis: number): void {
-    const { state } = this.#joining;
-    if (state === "judging" || (state === "greeted" && this.#deps.authenticator.isRequired)) {
+    const { state } = this.admission;
+    if (state === "judging" || (state === "greeted" && this.#deps.login.isRequired)) {
       this.#debug(violation.authenticationTimeout.text);
       this.connection.tell(violation.authenticationTimeout);
     } else {
@@ -232,91 +219,51 @@ export class ClientSession implements Client {
   }
 
   onClosed(_reason: ClosedReason): void {
-    this.#joining.end();
     this.#account.removeConnection();
     this.#deps.permissionSets.release(this.#permissionSet);
     this.#permissionSet = null;
   }
 
-  // --- who it is
+  // --- authentication
 
   #connect(json: Uint8Array): Verdict {
-    const hasJoined = this.#joining.state === "joined";
+    const { connection, admission, identity } = this;
+    const hasJoined = admission.state === "joined";
     if (!hasJoined) {
-      this.#deps.keepalive.onConnect(this.connection);
+      this.#deps.keepalive.onConnect(connection);
     }
     const decoded = decodeConnect(json, this.#options);
     if (!decoded.ok) {
       this.#error(decoded.refusal);
-      this.connection.tell(violation.badArguments);
+      connection.tell(violation.badArguments);
       return verdict.stop;
     }
-    const options = withOffered(decoded.value, this.connection.cameBy);
+    const options = withOffered(decoded.value, connection.cameBy);
     if (hasJoined) {
       this.#dropSubscriptions();
     }
-    if (hasJoined && !namesCredentials(options) && this.#identity !== null) {
-      this.#begin(this.#identity, options);
-      return this.connection.isClosed ? verdict.stop : verdict.resume;
-    }
-    const result = this.#judge(options);
-    if (result === null) {
-      this.connection.hold();
-      if (hasJoined) {
-        this.connection.dueAfter(this.#deps.authTimeoutMillis);
-      }
-      return verdict.stop;
-    }
-    this.#act(result, options);
-    return this.connection.isClosed ? verdict.stop : verdict.resume;
-  }
-
-  /** Null when that takes time; the deadline stands meanwhile. */
-  #judge(options: ConnectOptions): AuthResult | null {
-    this.#proxy = this.#deps.authenticator.proxyOf(options.proxySignature, this.#nonce);
-    return this.#joining.ask({
-      ask: (signal) => this.#deps.authenticator.authenticate(options, this.authClient, signal),
-      heard: (result) => {
-        this.#act(result, options);
-        this.connection.goOn();
-      },
-      failed: (failure) => {
-        this.#error(`authentication failed: ${String(failure)}`);
-        this.#fail(violation.authorization);
-      },
-    });
-  }
-
-  #act(result: AuthResult, options: ConnectOptions): void {
-    if (result.ok) {
-      this.#begin(result.value, options);
+    if (hasJoined && !namesCredentials(options) && identity !== null) {
+      this.#begin(identity, options);
     } else {
-      this.#refusedUser = shownUser(claimOf(options));
-      this.#options = withoutSecrets(options);
-      this.#error(result.refusal.logText);
-      this.#debug(result.refusal.detail);
-      this.#fail(result.refusal.violation);
+      admission.authenticate(options, (found) => this.#begin(found, options));
     }
+    const isPending = admission.state === "judging" && !connection.isClosed;
+    if (isPending && hasJoined) {
+      connection.dueAfter(this.#deps.authTimeoutMillis);
+    }
+    return isPending || connection.isClosed ? verdict.stop : verdict.resume;
   }
 
-  /** Somebody else than CONNECT came first. */
   #beginWithoutConnect(): Verdict {
-    const identity = this.#deps.authenticator.withoutConnect(this.authClient);
+    const identity = this.admission.authenticateWithoutConnect();
     if (identity === null) {
-      this.#error("authentication error");
-      this.#fail(violation.authorization);
       return verdict.stop;
     }
     this.#deps.keepalive.onConnect(this.connection);
-    if (!this.#join(identity)) {
-      return verdict.stop;
-    }
-    this.#applySlotOptions();
-    return verdict.resume;
+    return this.#join(identity) ? verdict.resume : verdict.stop;
   }
 
   #begin(identity: Identity, options: ConnectOptions): void {
-    this.#gaveCredentials ||= claimOf(options).kind !== "none";
     this.#options = withoutSecrets(options);
     if (!this.#join(identity)) {
       return;
@@ -325,31 +272,18 @@ export class ClientSession implements Client {
     if (fault !== null) {
       this.#error(fault === violation.authorization ? "authentication error" : fault.text);
       this.connection.tell(fault);
-      return;
-    }
-    this.#applySlotOptions();
-    if (options.verbose) {
+    } else if (options.verbose) {
       this.connection.write(okLine);
     }
   }
 
-  /** Counts in the identity's account from now on. False when that is full, or not there. */
+  /** Moves the client to the account of the identity. False means that the connection was closed. */
   #join(identity: Identity): boolean {
-    const account = this.#deps.accountNamed(identity.account);
+    const account = this.admission.admit(identity);
     if (account === null) {
-      this.#error(`Problem registering with account ${goQuote(identity.account)}: bad account`);
-      this.connection.tell(violation.failedAccountRegistration);
-      this.connection.closeFor(closedReason.missingAccount);
       return false;
     }
-    this.#identity = identity;
     if (account !== this.#account) {
-      const limits = narrowedLimits(account.limits, identity.token);
-      const fault = joiningFault(account, limits);
-      if (fault !== null) {
-        this.exceed(account, fault);
-        return false;
-      }
       this.#account.removeConnection();
       account.addConnection();
       this.#account = account;
@@ -358,33 +292,27 @@ export class ClientSession implements Client {
     this.#permissionSet = this.#deps.permissionSets.acquire(identity.permissions);
     this.#applySlotOptions();
     this.#deps.permissionSets.release(former);
-    this.#joining.joined();
     this.#deps.keepalive.onJoined(this.connection);
     this.#isAnnounced = true;
     this.#deps.onConnected(this);
     return !this.connection.isClosed;
   }
 
-  #fail(told: ClosingViolation): void {
-    this.#deps.onAuthenticationFailed(this, told.reason);
-    this.connection.tell(told);
-  }
-
   get connectionType(): ConnectionType {
-    return connectionTypes[this.connection.kind];
+    const { kind, cameBy } = this.connection;
+    return cameBy?.dashboard === undefined ? connectionTypes[kind] : "STANDARD";
   }
 
-  get authClient(): AuthClient {
-    const { cid, host, tls } = this.connection;
-    return {
-      id: cid,
-      nonce: this.#nonce,
-      connectionType: this.connectionType,
-      host,
-      tls,
-      certificate: tls?.peerCertificate ?? null,
-      proxy: this.#proxy,
-    };
+  hasRoomIn(account: Account): boolean {
+    return account.mayConnect;
+  }
+
+  onRefused(reason: ClosedReason, request: ConnectOptions | null): void {
+    if (request !== null) {
+      this.#refusedUser = shownUser(claimOf(request));
+      this.#options = withoutSecrets(request);
+    }
+    this.#deps.onAuthenticationFailed(this, reason);
   }
 
   // --- what its slot may do
@@ -394,7 +322,7 @@ export class ClientSession implements Client {
       this.connection.slot,
       connectedSlotOptions(this.#deps, {
         account: this.#account,
-        limits: this.limits,
+        limits: this.admission.slotLimitsIn(this.#account),
         permissionSet: this.#permissionSet,
         options: this.#options,
         reportsFirstPing: !this.#takesInfo && this.#options.protocol >= protocolWithInfo,
@@ -403,7 +331,7 @@ export class ClientSession implements Client {
   }
 
   get #maxPayload(): number {
-    return payloadLimit(this.#deps.limits.maxPayload, this.limits);
+    return this.admission.slotLimitsIn(this.#account).maxPayload;
   }
 
   #dropSubscriptions(): void {
@@ -430,29 +358,20 @@ export class ClientSession implements Client {
     return true;
   }
 
-  renew(identity: Identity | null): void {
+  renew(isChanged: boolean): void {
+    const { identity } = this;
     const former = this.#permissionSet;
-    if (identity !== null) {
-      this.#identity = identity;
-      this.#permissionSet = this.#deps.permissionSets.acquire(identity.permissions);
+    if (isChanged) {
+      this.#permissionSet = this.#deps.permissionSets.acquire(identity?.permissions ?? null);
     }
-    this.#isOpenToAll = !this.#deps.authenticator.isRequired;
-    if (this.#identity !== null || this.#isOpenToAll) {
+    this.#isOpenToAll = !this.#deps.login.isRequired;
+    if (identity !== null || this.#isOpenToAll) {
       this.#applySlotOptions();
     }
-    if (identity !== null) {
+    if (isChanged) {
       recheckSubscriptions(this.#deps, this, former);
       this.#deps.permissionSets.release(former);
     }
-  }
-
-  judgeAgain(): void {
-    this.#joining.askAgain();
-  }
-
-  refuse(logText: string, told: ClosingViolation = violation.authorization): void {
-    this.#error(logText);
-    this.#fail(told);
   }
 
   get #personal(): PersonalInfo {
@@ -475,13 +394,6 @@ export class ClientSession implements Client {
     this.#error(`Client Error ${text}`);
     this.connection.closeFor(closedReason.parseError);
     return verdict.stop;
-  }
-
-  exceed(account: Account, told: Violation): void {
-    if (this.#deps.throttle.allows(`${account.name} ${told.text}`)) {
-      this.#error(told.text);
-    }
-    this.connection.tell(told);
   }
 
   #error(text: string): void {

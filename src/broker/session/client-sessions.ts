@@ -2,7 +2,7 @@
 // came and went.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
-import { type Authenticator, makeNonce } from "../../auth/authenticator.ts";
+import { type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
@@ -120,7 +120,7 @@ export class ClientSessions {
   /** The broker's limits or its authenticator may be others. */
   applyInfo(): void {
     const { limits, authenticator } = this.#broker;
-    const { isRequired, isAnnounced } = authenticator;
+    const { isRequired, isAnnounced } = authenticator.requirementsFor("STANDARD");
     const inForce = {
       headers: !limits.noHeaderSupport,
       maxPayload: limits.maxPayload,
@@ -128,7 +128,7 @@ export class ClientSessions {
     };
     this.#infoLines.replace({ ...this.#serverInfo, ...inForce }, isAnnounced);
     // A client behind a websocket is told even when it could stay without credentials.
-    const isAnnouncedThere = isRequired || authenticator.for("WEBSOCKET").isRequired;
+    const isAnnouncedThere = isRequired || authenticator.requirementsFor("WEBSOCKET").isRequired;
     this.#websocketInfoLines.replace({ ...this.#websocketInfo, ...inForce }, isAnnouncedThere);
   }
 
@@ -154,12 +154,12 @@ export class ClientSessions {
       keepalive: broker.keepalive,
       infoLines: ofWebsockets ? this.#websocketInfoLines : this.#infoLines,
       permissionSets: this.#permissionSets,
-      throttle: this.#throttle,
+      admissions: broker.admissions,
       get limits(): BrokerLimits {
         return broker.limits;
       },
-      get authenticator(): Authenticator {
-        return ofWebsockets ? broker.authenticator.for("WEBSOCKET") : broker.authenticator;
+      get login(): LoginRequirements {
+        return broker.authenticator.requirementsFor(ofWebsockets ? "WEBSOCKET" : "STANDARD");
       },
       get authTimeoutMillis(): number {
         const { authTimeoutMillis, websocketAuthTimeoutMillis } = broker.limits;
@@ -172,7 +172,6 @@ export class ClientSessions {
         return broker.traces;
       },
       makeNonce: () => makeNonce(random),
-      accountNamed: (name) => accounts.find(name),
       isSystemAccount: (account) => accounts.isSystem(account),
       onConnected: (session) => {
         const record = session.record();

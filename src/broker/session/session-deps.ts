@@ -1,14 +1,14 @@
 // What client sessions share and need of the broker: read anew at every use, since a reload replaces most of it.
 
 import type { Account } from "../../accounts/account.ts";
-import type { Authenticator } from "../../auth/authenticator.ts";
+import type { LoginRequirements } from "../../auth/authenticator.ts";
 import { authTimeoutMillis } from "../../config/auth-timeout.ts";
 import type { Options } from "../../config/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
+import type { Admissions } from "../admission/admissions.ts";
 import type { Keepalive } from "../connection/keepalive.ts";
 import type { ImportRouting } from "../imports/import-routing.ts";
-import type { LogThrottle } from "../log-throttle.ts";
 import type { MessageTraces } from "../trace/message-trace.ts";
 import type { ClientSession } from "./client-session.ts";
 import type { InfoLines } from "./info-lines.ts";
@@ -70,16 +70,15 @@ export interface SessionDeps {
   readonly log: Log;
   readonly limits: BrokerLimits;
   /** Of the kind of client that the sessions are for, like the next two. */
-  readonly authenticator: Authenticator;
+  readonly login: LoginRequirements;
   readonly authTimeoutMillis: number;
   readonly infoLines: InfoLines;
   readonly keepalive: Keepalive;
   readonly permissionSets: PermissionSets;
   readonly imports: ImportRouting;
   readonly traces: MessageTraces;
-  readonly throttle: LogThrottle;
+  readonly admissions: Admissions;
   makeNonce(): string;
-  accountNamed(name: string): Account | null;
   isSystemAccount(account: Account): boolean;
   onConnected(session: ClientSession): void;
   onAuthenticationFailed(session: ClientSession, reason: string): void;

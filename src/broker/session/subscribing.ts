@@ -1,7 +1,6 @@
 // Decides a SUB that the fabric does not decide alone: permissions, reserved queues, limits, and shadow subscriptions for imports.
 // The checks stand in the order in which clients see their errors.
 
-import { subscriptionLimit } from "../../accounts/limits.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
 import { claimText } from "../../auth/claim.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
@@ -51,7 +50,7 @@ export function decideSubscription(deps: SessionDeps, session: ClientSession, op
     ...denials(permissions, subject, queue),
   });
   if (subscription === 0) {
-    session.exceed(session.account, violation.tooManySubscriptions);
+    session.admission.exceed(session.account, violation.tooManySubscriptions);
     return;
   }
   if (imports.hasStreamImports(account.index)) {
@@ -81,7 +80,7 @@ function maySubscribe(
   sid: string,
 ): boolean {
   const { connection } = session;
-  const { limits, fabric } = deps;
+  const { limits } = deps;
   const permissions = session.permissionSet?.permissions;
   if (queue === reservedQueue || permissions?.maySubscribe(subject, queue) === false) {
     connection.tell(subscriptionViolation(subject, queue));
@@ -97,9 +96,8 @@ function maySubscribe(
     deps.log.error(`${connection.label} - Subscription Violation Too Many Tokens - ${what}`);
     return false;
   }
-  const max = subscriptionLimit(limits.maxSubscriptions, session.account.limits);
-  if (max > 0 && fabric.slotCounters(connection.slot).subscriptions >= max) {
-    session.exceed(session.account, violation.tooManySubscriptions);
+  if (session.admission.isAtSubscriptionLimit(session.account)) {
+    session.admission.exceed(session.account, violation.tooManySubscriptions);
     return false;
   }
   return true;

@@ -4,7 +4,7 @@
 import { utf8Bytes } from "../../base/bytes.ts";
 import { type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { Pipe, Socket } from "../../ports/network.ts";
+import type { Pipe, Socket, SocketHandlers } from "../../ports/network.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerBlock, headerEntries, statusOf } from "../../protocol/headers.ts";
@@ -22,7 +22,8 @@ const noResponders = 503;
 export const unanswered = "nobody answered in time";
 
 export interface ClientDeps {
-  readonly accept: Pipe["accept"];
+  /** Opens a client session. It is refused anonymous logins while `requiresSecret` returns true. */
+  readonly accept: (socket: Socket, requiresSecret: () => boolean) => SocketHandlers;
   readonly openPipe: (pipe: Pipe) => Socket;
   readonly timers: Timers;
   readonly random: Random;
@@ -71,6 +72,7 @@ export class SessionClient {
   #inbox = "";
   #lastError = "";
   #isClosed = false;
+  #requiresSecret = true;
   #next = 0;
   #pongs = 0;
 
@@ -78,7 +80,7 @@ export class SessionClient {
     this.#deps = deps;
     this.#onClosed = onClosed;
     this.#socket = deps.openPipe({
-      accept: deps.accept,
+      accept: (socket) => deps.accept(socket, () => this.#requiresSecret),
       dial: () => ({
         data: (chunk) => this.#read(chunk),
         drain: () => undefined,
@@ -97,7 +99,12 @@ export class SessionClient {
   }
 
   /** `credentials` are fields of CONNECT. The refusal is what the server said. */
-  async join(credentials: JsonObject, inboxPrefix: string): Promise<Result<Joined, string>> {
+  async join(
+    credentials: JsonObject,
+    inboxPrefix: string,
+    requiresSecret: boolean,
+  ): Promise<Result<Joined, string>> {
+    this.#requiresSecret = requiresSecret;
     await this.#greeted.promise;
     const token = this.#deps.random.bytes(tokenBytes).toHex();
     this.#inbox = `${inboxPrefix}.${token}.`;

@@ -5,10 +5,11 @@ import { utf8Text } from "../../base/bytes.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HttpRequest, HttpResponse } from "../../ports/http.ts";
+import { violation } from "../../protocol/violation.ts";
 import { jsonAnswer } from "../json-answer.ts";
 import { foreignRefusal, openRefusal } from "./allowed-requests.ts";
 import type { SessionClient } from "./session-client.ts";
-import { Sessions, type SessionsDeps } from "./sessions.ts";
+import { Sessions, type SessionsDeps, tooMany } from "./sessions.ts";
 import { StoredMessages } from "./stored-messages.ts";
 
 const bodyBytesMost: number = 2 * 1024 * 1024;
@@ -29,21 +30,18 @@ const usualInbox = "_INBOX";
 
 export interface SessionPagesDeps extends SessionsDeps {
   readonly clock: Clock;
-  /** How this server lets clients in, as it is now. */
-  readonly admission: () => Admission;
+  /** Returns the current state. */
+  readonly loginPolicy: () => LoginPolicy;
 }
 
-export interface Admission {
-  /** Why nobody is let in now; null when clients are. */
+export interface LoginPolicy {
+  /** Why the server accepts no clients at the moment, or null. */
   readonly notReady: string | null;
-  /** Clients are let in without credentials. */
-  readonly isOpen: boolean;
-  /** Who comes without credentials is this user. */
-  readonly openUser: string;
+  /** The address on which the client port listens. */
   readonly clientHost: string;
-  /** Clients must show certificates, which a page cannot. */
+  /** Clients must present certificates, which the dashboard cannot do. */
   readonly needsCertificate: boolean;
-  /** Whoever is here has shown a password for this port. */
+  /** The request has already passed http_auth. */
   readonly isPortGuarded: boolean;
 }
 
@@ -107,27 +105,27 @@ export class SessionPages implements Disposable {
     }
     const credentials = credentialsIn(fields);
     const inboxPrefix = fields.string("inbox", "") || usualInbox;
-    const fault = fields.problem ?? this.#admissionFault(credentials, request);
+    const policy = this.#deps.loginPolicy();
+    const fault = fields.problem ?? policyFault(policy);
     if (fault !== null || !word.test(inboxPrefix)) {
       return refusal(forbidden, fault ?? "this is no prefix for an inbox");
     }
-    const found = await this.#sessions.finish({ login, fields: credentials, inboxPrefix });
-    return found.ok ? jsonAnswer(found.value) : refusal(unauthorized, found.refusal);
-  }
-
-  #admissionFault(credentials: JsonObject, request: HttpRequest): string | null {
-    const admission = this.#deps.admission();
-    if (admission.notReady !== null) {
-      return admission.notReady;
+    // Only the server can tell whether the fields prove anything, so it is told whether it may accept an anonymous login.
+    const anonymousFault = policy.isPortGuarded ? null : openRefusal(request, policy.clientHost);
+    const requiresSecret = anonymousFault !== null;
+    const found = await this.#sessions.finish({
+      login,
+      fields: credentials,
+      inboxPrefix,
+      requiresSecret,
+    });
+    if (found.ok) {
+      return jsonAnswer(found.value);
     }
-    if (admission.needsCertificate) {
-      return "clients of this server show certificates, which this page cannot: it only reads";
+    if (anonymousFault !== null && found.refusal === violation.secretRequired.text) {
+      return refusal(forbidden, anonymousFault);
     }
-    const { user, auth_token: token, nkey, jwt } = credentials;
-    const isNobody = !(user || token || nkey || jwt) || nkey === admission.openUser;
-    return (admission.isOpen || isNobody) && !admission.isPortGuarded
-      ? openRefusal(request, admission.clientHost)
-      : null;
+    return refusal(found.refusal === tooMany ? tooManyRequests : unauthorized, found.refusal);
   }
 
   async #logout(request: HttpRequest): Promise<HttpResponse> {
@@ -179,6 +177,11 @@ export class SessionPages implements Disposable {
     const found = await new StoredMessages(client, this.#deps.clock, wanted).read();
     return found.ok ? jsonAnswer({ messages: found.value }) : refusal(badGateway, found.refusal);
   }
+}
+
+function policyFault({ notReady, needsCertificate }: LoginPolicy): string | null {
+  const noCertificate = "this server requires client certificates, so the dashboard is read-only";
+  return notReady ?? (needsCertificate ? noCertificate : null);
 }
 
 /** Those that are not given are left out. */

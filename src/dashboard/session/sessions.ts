@@ -17,7 +17,7 @@ const secretBytes = 32;
 /** Of one address in a minute. */
 const failuresMost = 10;
 const failureMillis = 60_000;
-const tooMany = "too many logins: try again in a minute";
+export const tooMany = "too many logins: try again in a minute";
 
 interface Held {
   readonly client: SessionClient;
@@ -38,6 +38,8 @@ export interface Credentials {
   readonly fields: JsonObject;
   /** Under which answers are heard. */
   readonly inboxPrefix: string;
+  /** The server must not accept this login as anonymous. */
+  readonly requiresSecret: boolean;
 }
 
 export interface LoggedIn extends Joined {
@@ -54,6 +56,8 @@ export class Sessions implements Disposable {
   readonly #sessions: Map<string, Held> = new Map();
   readonly #begun: Map<string, Held> = new Map();
   readonly #failures: Map<string, number> = new Map();
+  /** The addresses of the logins whose credentials are being checked. Each counts as a failure until it succeeds. */
+  readonly #checking: Map<SessionClient, string> = new Map();
   #forgetting: Disposable | null = null;
 
   constructor(deps: SessionsDeps) {
@@ -63,7 +67,7 @@ export class Sessions implements Disposable {
   /** Opens a connection that waits for credentials. */
   async begin(address: string): Promise<Result<Begun, string>> {
     const ofOne = [...this.#begun.values()].filter((held) => held.address === address).length;
-    const isFull = this.#begun.size >= begunMost || this.#sessions.size >= sessionsMost;
+    const isFull = this.#begun.size >= begunMost || this.#hasNoRoom;
     if (isFull || ofOne >= begunOfOneMost || !this.#mayTry(address)) {
       return refused(tooMany);
     }
@@ -73,15 +77,24 @@ export class Sessions implements Disposable {
     return accepted({ login, nonce: await client.nonce() });
   }
 
-  async finish({ login, fields, inboxPrefix }: Credentials): Promise<Result<LoggedIn, string>> {
+  async finish({
+    login,
+    fields,
+    inboxPrefix,
+    requiresSecret,
+  }: Credentials): Promise<Result<LoggedIn, string>> {
     const begun = this.#take(this.#begun, login);
     if (begun === null) {
       return refused("this login took too long: try again");
     }
     const { client, address } = begun;
-    const joined = this.#mayTry(address)
-      ? await client.join(fields, inboxPrefix)
-      : refused(tooMany);
+    if (this.#hasNoRoom || !this.#mayTry(address)) {
+      client.close();
+      return refused(tooMany);
+    }
+    this.#checking.set(client, address);
+    const joined = await client.join(fields, inboxPrefix, requiresSecret);
+    this.#checking.delete(client);
     if (!joined.ok) {
       this.#noteFailure(address);
       client.close();
@@ -152,7 +165,12 @@ export class Sessions implements Disposable {
   }
 
   #mayTry(address: string): boolean {
-    return (this.#failures.get(address) ?? 0) < failuresMost;
+    const checking = [...this.#checking.values()].filter((from) => from === address).length;
+    return (this.#failures.get(address) ?? 0) + checking < failuresMost;
+  }
+
+  get #hasNoRoom(): boolean {
+    return this.#sessions.size + this.#checking.size >= sessionsMost;
   }
 
   #noteFailure(address: string): void {

@@ -114,8 +114,10 @@ export class LinkCompression {
   /** Takes over another configuration. False: the two servers have to agree anew, by another connection. */
   apply(options: CompressionOptions): boolean {
     const { mode } = options;
+    // A reload that only changes TLS settings must not close an uncompressed link.
+    const staysUncompressed = this.#socket === null && mode === this.#options.mode;
     this.#options = options;
-    if (this.#agreed === "not supported" || this.#agreed === mode) {
+    if (staysUncompressed || this.#agreed === "not supported" || this.#agreed === mode) {
       return true;
     }
     if (this.#socket === null || mode === "off" || mode === "accept") {

@@ -1,48 +1,46 @@
-// A leaf node that came in: greeted with INFO, let in by its CONNECT, told what it may do. Usually it is the spoke and we are
-// its hub; it may say otherwise.
+// A leaf node that connected to this server: it is greeted with INFO, admitted by its CONNECT, and then sent its permissions. It
+// is the spoke and this server is its hub, unless its CONNECT says otherwise.
 
-import type { AuthClient } from "../../auth/authenticator.ts";
+import type { Account } from "../../accounts/account.ts";
+import type { Identity } from "../../auth/identity.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
-import { Joining } from "../../broker/session/joining.ts";
+import type { PermissionOptions } from "../../config/options.ts";
+import { sameValue } from "../../config/same-value.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
+import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import { type LinkInfo, linkInfoLine } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
-import type { Admission, Admitted, LeafnodeLogin } from "./leafnode-login.ts";
 import { denying, permissionsOfUser, toldLists } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 import { isOlder } from "./version-order.ts";
 
 export interface AcceptedDeps extends LeafnodeDeps {
-  readonly login: LeafnodeLogin;
   /** "" is any. */
   readonly minVersion: string;
   readonly isolatesInterest: boolean;
-  makeNonce(): string;
   /** Its login was not taken. */
   refused(record: ConnectionRecord, reason: ClosedReason): void;
 }
 
 export class AcceptedLeafnode extends LeafnodeSession {
   readonly #deps: AcceptedDeps;
-  readonly #nonce: string;
-  readonly #joining: Joining<Admission> = new Joining();
-  #admitted: Admitted | null = null;
+  /** The permissions that the leaf node was sent. */
+  #advertised: PermissionOptions | null = null;
   #hasToldInfo = false;
 
   constructor(deps: AcceptedDeps, connection: Connection, timing: LinkTiming) {
     super(deps, connection, false, timing);
     this.#deps = deps;
-    this.#nonce = deps.makeNonce();
   }
 
   greet(): void {
     this.log("notice", "Leafnode connection created");
-    this.#tell({ nonce: this.#nonce });
+    this.#tell({ nonce: this.admission.nonce });
   }
 
   #tell(more: Partial<LinkInfo>): void {
@@ -52,7 +50,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   override record(): ConnectionRecord {
-    return { ...super.record(), proxy: this.#admitted?.proxy };
+    return { ...super.record(), proxy: this.admission.proxy };
   }
 
   /** What this server says of itself has changed. */
@@ -70,61 +68,38 @@ export class AcceptedLeafnode extends LeafnodeSession {
       return;
     }
     this.#hasToldInfo = true;
-    this.turnsToCompression(info, () => this.#tell({ nonce: this.#nonce }));
+    this.turnsToCompression(info, () => this.#tell({ nonce: this.admission.nonce }));
   }
 
   protected onConnect(connect: LinkConnect): void {
-    if (this.isRegistered || this.#joining.state === "judging") {
+    if (this.isRegistered || this.admission.state === "judging") {
       this.end(violation.unknownOperation);
       return;
     }
-    const admission = this.#joining.ask({
-      ask: (signal) => this.#deps.login.judge(connect, this.#client, signal),
-      heard: (answer) => {
-        this.#act(answer, connect);
-        this.connection.goOn();
-      },
-      failed: (failure) => {
-        this.log("error", `authentication failed: ${String(failure)}`);
-        this.end(violation.authorization);
-      },
-    });
-    if (admission === null) {
-      this.connection.hold();
-    } else {
-      this.#act(admission, connect);
-    }
+    this.admission.authenticate(credentialsOf(connect), (identity) =>
+      this.#onAuthenticated(identity, connect),
+    );
   }
 
-  get #client(): AuthClient {
-    const { cid, host, tls, kind } = this.connection;
-    return {
-      id: cid,
-      nonce: this.#nonce,
-      connectionType: kind === "websocket" ? "LEAFNODE_WS" : "LEAFNODE",
-      host,
-      tls,
-      certificate: tls?.peerCertificate ?? null,
-    };
+  onRefused(reason: ClosedReason, request: ConnectOptions | null): void {
+    this.#deps.refused({ ...this.record(), name: request?.name ?? this.remoteName }, reason);
   }
 
-  #act(admission: Admission, connect: LinkConnect): void {
-    if (!admission.ok) {
-      this.log("error", admission.refusal);
-      this.#deps.refused({ ...this.record(), name: connect.name }, violation.authorization.reason);
-      this.end(violation.authorization);
-      return;
-    }
+  #onAuthenticated(identity: Identity, connect: LinkConnect): void {
     const fault = this.#faultOf(connect);
-    if (fault !== null) {
-      this.log("error", fault.text);
-      if (fault.reason === closedReason.minimumVersionRequired) {
-        this.#tellAdmitted(admission.value);
+    if (fault === null) {
+      const account = this.admission.admit(identity);
+      if (account !== null) {
+        this.#enter(account, identity, connect);
       }
-      this.end(fault);
       return;
     }
-    this.#enter(admission.value, connect);
+    this.log("error", fault.text);
+    const account = this.#deps.broker.accountNamed(identity.account);
+    if (fault.reason === closedReason.minimumVersionRequired && account !== null) {
+      this.#tellAdmitted(account, identity);
+    }
+    this.end(fault);
   }
 
   #faultOf({ lang, cluster, gateway, version }: LinkConnect): ClosingViolation | null {
@@ -156,7 +131,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   /** So it knows that its CONNECT was read, and what it may do. */
-  #tellAdmitted({ account, permissions }: Admitted): void {
+  #tellAdmitted(account: Account, { permissions }: Identity): void {
+    this.#advertised = permissions;
     const { incoming, outgoing, responses } = permissionsOfUser(permissions);
     this.#tell({
       responses: responses && { ...responses },
@@ -168,14 +144,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
     });
   }
 
-  /** After a reload: it goes, or comes in anew where it may do something else. */
-  renew(): void {
-    const standing = this.#admitted?.standing() ?? "same";
-    if (standing === "refused") {
-      this.end(violation.authorization);
-    } else if (standing === "changed") {
-      this.connection.closeFor(closedReason.clientClosed);
-    }
+  protected hasOutdatedPermissions(): boolean {
+    return !sameValue(this.#advertised, this.admission.identity?.permissions);
   }
 
   #extensionBy(connect: LinkConnect): Extension {
@@ -189,17 +159,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     return streamGroup === connect.streamGroup ? "extended" : "apart";
   }
 
-  #enter(admitted: Admitted, connect: LinkConnect): void {
-    const { account, permissions: ofUser } = admitted;
-    const limit = account.limits.maxLeafnodes;
-    const count = this.#deps.leafnodes.countOf(account) + account.leafnodesElsewhere;
-    if (limit >= 0 && count >= limit) {
-      this.log("error", violation.maxAccountConnections.text);
-      this.end(violation.maxAccountConnections);
-      return;
-    }
-    this.#joining.joined();
-    this.#admitted = admitted;
+  #enter(account: Account, identity: Identity, connect: LinkConnect): void {
     this.remoteName = connect.name;
     this.remoteCluster = connect.cluster;
     this.remoteDomain = connect.domain;
@@ -208,12 +168,11 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.extension = this.#extensionBy(connect);
     this.remoteAccount = connect.remoteAccount;
     this.isSpoke = connect.isHub;
-    const { name, version, user, nkey } = connect;
-    this.introduction = { name, version, user: user === "" ? nkey : user };
-    const { incoming, outgoing, responses } = permissionsOfUser(ofUser);
+    this.introduction = { name: connect.name, version: connect.version, user: identity.user };
+    const { incoming, outgoing, responses } = permissionsOfUser(identity.permissions);
     this.account = account;
     const twin = this.#deps.leafnodes.twinOf(this);
-    this.#tellAdmitted(admitted);
+    this.#tellAdmitted(account, identity);
     this.join(account, {
       permissions: {
         ...{ incoming, outgoing: denying(outgoing, connect.denyPublish) },
@@ -229,9 +188,20 @@ export class AcceptedLeafnode extends LeafnodeSession {
       this.log("warn", "Replacing connection from same server");
     }
   }
+}
 
-  override onClosed(reason: ClosedReason): void {
-    this.#joining.end();
-    super.onClosed(reason);
-  }
+function credentialsOf(connect: LinkConnect): ConnectOptions {
+  const { user, password, token, nkey, jwt, signature, proxySignature, name, version } = connect;
+  return {
+    ...connectDefaults,
+    user,
+    password,
+    token,
+    nkey,
+    jwt,
+    signature,
+    proxySignature,
+    name,
+    version,
+  };
 }

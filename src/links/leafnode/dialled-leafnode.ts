@@ -6,6 +6,7 @@ import type { Connection } from "../../broker/connection/connection.ts";
 import type { LeafnodeRemote } from "../../config/leafnode-options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { violation } from "../../protocol/violation.ts";
+import { calloutSubjects } from "../../subjects/reserved.ts";
 import type { DialSecurity } from "../dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { type LinkInfo, linkInfoLine } from "../link-info.ts";
@@ -59,6 +60,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   #extendedGroup = "";
   #isSecured: boolean;
   #hasReadInfo = false;
+  #hidesCallout = false;
   #handshake: Disposable | null = null;
   #pauseMillis = 0;
 
@@ -196,7 +198,11 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       this.endLoop(true);
       return;
     }
-    const permissions = permissionsTold(info, remote);
+    if (!this.admission.enter(account)) {
+      return;
+    }
+    this.#hidesCallout = this.#mustHideCallout(account);
+    const permissions = permissionsTold(info, remote, this.#hidesCallout ? calloutSubjects : []);
     const isExtending = this.#extendedGroup !== "" && this.#extendedGroup === info.streamGroup;
     const isOfServers = info.isSystemAccount && carriesServers(permissions);
     if (isExtending && this.own.isSystemAccount(account) && !isOfServers) {
@@ -214,6 +220,23 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       isIsolated: remote.isLocalIsolated,
     });
     this.#parts.joined();
+  }
+
+  /**
+   * An operator who binds a dedicated callout account to a hub runs the service there. A link of the global account is for
+   * ordinary traffic, and so is one whose other end is the spoke: neither receives callout requests.
+   */
+  #mustHideCallout(account: Account): boolean {
+    const { authenticator, globalAccount } = this.deps.broker;
+    return authenticator.hasCalloutIn(account.name) && (account === globalAccount || !this.isSpoke);
+  }
+
+  protected hasOutdatedPermissions(account: Account): boolean {
+    return this.#hidesCallout !== this.#mustHideCallout(account);
+  }
+
+  onRefused(): void {
+    // This end does not authenticate the hub by credentials.
   }
 
   /** What may cross was agreed on by CONNECT: when it is to be otherwise, the link is made anew. Gives whether it ended. */
@@ -275,10 +298,14 @@ function carriesServers(permissions: LeafnodePermissions): boolean {
   return ofServers.every((subject) => mayGo(permissions, subject) && mayCome(permissions, subject));
 }
 
-function permissionsTold(info: LinkInfo, remote: LeafnodeRemote): LeafnodePermissions {
+function permissionsTold(
+  info: LinkInfo,
+  remote: LeafnodeRemote,
+  hidden: readonly string[],
+): LeafnodePermissions {
   return {
-    incoming: denying(listsTold(info.import), remote.denyImports),
-    outgoing: denying(listsTold(info.export), remote.denyExports),
+    incoming: denying(listsTold(info.import), [...remote.denyImports, ...hidden]),
+    outgoing: denying(listsTold(info.export), [...remote.denyExports, ...hidden]),
     responses: remote.isHub ? null : responsesTold(info.responses),
   };
 }

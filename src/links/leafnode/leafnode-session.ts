@@ -2,19 +2,25 @@
 // end it when it is part of a loop. How each proves who it is, the two kinds beside this know.
 
 import type { Account } from "../../accounts/account.ts";
+import { isLimitReached } from "../../accounts/limits.ts";
+import { makeNonce } from "../../auth/authenticator.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import { concatBytes } from "../../base/bytes.ts";
+import type { Admission, AdmittedSession } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
 import type { Requester } from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { mappedSubject } from "../../broker/session/mapped-publish.ts";
+import type { ConnectionType } from "../../config/options.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
+import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";
 import { isSubset } from "../../subjects/overlap.ts";
-import { noPermissions, type PermissionsRef } from "../../wasm/fabric.ts";
+import { calloutSubjects } from "../../subjects/reserved.ts";
+import { noPermissions, type PermissionsRef, type SlotOptions } from "../../wasm/fabric.ts";
 import { type LinkMessage, linkKind } from "../../wasm/links.ts";
 import type { LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
@@ -79,8 +85,11 @@ export interface JoiningFacts {
   readonly isIsolated: boolean;
 }
 
-export abstract class LeafnodeSession extends LinkSession {
+export abstract class LeafnodeSession extends LinkSession implements AdmittedSession {
   readonly kind = "leafnode";
+  readonly countsAgainst = "maxLeafnodes";
+  readonly isOpenToAll = false;
+  protected readonly admission: Admission;
   /** The other server's, "" as long as it is not known. */
   remoteCluster = "";
   remoteDomain = "";
@@ -106,7 +115,50 @@ export abstract class LeafnodeSession extends LinkSession {
     super(deps, connection, isDialled, timing);
     this.own = deps;
     this.isSpoke = isDialled;
+    this.admission = deps.broker.admissions.open(this, isDialled ? "" : makeNonce(deps.random));
     this.#openLink();
+  }
+
+  get connectionType(): ConnectionType {
+    return this.connection.kind === "websocket" ? "LEAFNODE_WS" : "LEAFNODE";
+  }
+
+  /** Servers that share one JetStream replicate over their system account, in messages of any size. */
+  get isExemptFromServerLimits(): boolean {
+    const { account } = this;
+    return account !== null && this.own.isSystemAccount(account) && this.extension !== "apart";
+  }
+
+  hasRoomIn(account: Account): boolean {
+    const count = this.own.leafnodes.countOf(account) + account.leafnodesElsewhere;
+    return !isLimitReached(account.limits.maxLeafnodes, count);
+  }
+
+  abstract onRefused(reason: ClosedReason, request: ConnectOptions | null): void;
+
+  /** Whether the permissions that were agreed on when the link was established are no longer the right ones. */
+  protected abstract hasOutdatedPermissions(account: Account): boolean;
+
+  /** Limits apply at once. Permissions are exchanged only at the start, so the link is closed and the dialling side reconnects. */
+  renew(): void {
+    const { account } = this;
+    if (account === null || !this.isRegistered) {
+      return;
+    }
+    if (this.hasOutdatedPermissions(account)) {
+      this.connection.closeFor(closedReason.clientClosed);
+    } else {
+      this.applySlotOptions(this.#slotOptions(account));
+    }
+  }
+
+  #slotOptions(account: Account): Partial<SlotOptions> {
+    return {
+      ...this.admission.slotLimitsIn(account),
+      permissions: this.#permissionsRef,
+      headers: this.#takesHeaders,
+      isSystem: this.own.isSystemAccount(account),
+    };
   }
 
   override record(): ConnectionRecord {
@@ -139,8 +191,9 @@ export abstract class LeafnodeSession extends LinkSession {
     this.remoteProtocol = protocol;
     this.permissions = permissions;
     this.#openLink();
-    const isSystem = this.own.isSystemAccount(account);
-    this.register(account, { permissions: this.#compile(account), headers, isSystem });
+    this.account = account;
+    this.#compile(account);
+    this.register(account, this.#slotOptions(account));
     this.own.leafnodes.join(this);
     this.say(`LS+ ${this.own.leafnodes.loopSubjectOf(account)}`);
     if (this.own.hasGateways) {
@@ -175,7 +228,7 @@ export abstract class LeafnodeSession extends LinkSession {
     return streams.isSystem ? deniedBothWays(streams, this.#streamsBeyond) : [];
   }
 
-  #compile(account: Account): PermissionsRef {
+  #compile(account: Account): void {
     const { incoming, outgoing, responses } = this.permissions;
     const streams = this.own.streamsOf(account);
     const beyond = this.#streamsBeyond;
@@ -191,7 +244,6 @@ export abstract class LeafnodeSession extends LinkSession {
       fabricPermissions(this.#inForce),
     );
     this.reportStreams(account);
-    return this.#permissionsRef;
   }
 
   protected reportStreams(account: Account): void {
@@ -279,6 +331,8 @@ export abstract class LeafnodeSession extends LinkSession {
     }
     if (subject === this.own.leafnodes.loopSubjectOf(this.account)) {
       this.endLoop(true);
+    } else if (this.admission.isAtSubscriptionLimit(this.account)) {
+      this.admission.exceed(this.account, violation.tooManySubscriptions);
     } else if (!/[*>]/.test(subject) && !this.isSpoke && !askedByAll.test(subject)) {
       this.#violate("Subscription", subject);
     } else if (!this.keptBeyond(this.account).some((kept) => isSubset(subject, kept))) {
@@ -339,7 +393,7 @@ export abstract class LeafnodeSession extends LinkSession {
 
   #violate(what: "Publish" | "Subscription", subject: string): void {
     const quoted = goQuote(subject);
-    if (subject.startsWith(mqttPrefix)) {
+    if (subject.startsWith(mqttPrefix) || calloutSubjects.some((of) => isSubset(subject, of))) {
       this.log("debug", `${what} Violation on ${quoted}, ignored`);
       return;
     }

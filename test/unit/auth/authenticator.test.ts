@@ -1,7 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { AuthResult } from "../../../src/auth/auth-result.ts";
-import { type AuthClient, Authenticator, makeNonce } from "../../../src/auth/authenticator.ts";
+import { Authenticator, makeNonce } from "../../../src/auth/authenticator.ts";
 import { encodePublicNkey } from "../../../src/auth/nkey.ts";
+import type { TransportFacts } from "../../../src/auth/transport-facts.ts";
 import {
   type AccountOptions,
   type AuthorizationOptions,
@@ -25,7 +26,7 @@ const otherKey = encodePublicNkey("user", crypto.ed25519PublicKey(new Uint8Array
 const nonce = "h_AOdqgCs-U9t7k";
 const signature = crypto.signEd25519(seed, encoder.encode(nonce));
 const unpadded = signature.toBase64({ alphabet: "base64url", omitPadding: true });
-const standard: AuthClient = {
+const standard: TransportFacts = {
   nonce,
   connectionType: "STANDARD",
   id: 1,
@@ -220,7 +221,8 @@ describe.each([...scenarios])("with $what", ({ options, announced, admitted }) =
   const authenticator = authenticatorFor(options);
 
   test("INFO says what clients need to know", () => {
-    expect([authenticator.isAnnounced, authenticator.needsNonce]).toEqual([...announced]);
+    const { isAnnounced, needsNonce } = authenticator.requirementsFor("STANDARD");
+    expect([isAnnounced, needsNonce]).toEqual([...announced]);
   });
 
   test.each(Object.entries(requests))("a client that brings %s", async (name, request) => {
@@ -275,7 +277,7 @@ describe("an identity", () => {
       nkey: key,
       user: key,
       claim: { kind: "nkey", name: key },
-      isProven: true,
+      proof: "secret",
     });
   });
 
@@ -300,7 +302,7 @@ describe("an identity", () => {
   test("without authentication is only what the client says", () => {
     expect(identityFor({}, { user: "x", password: "y" })).toMatchObject({
       account: "$G",
-      isProven: false,
+      proof: "none",
       user: "x",
       permissions: null,
     });

@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import {
-  type CalloutClient,
   type CalloutQuestion,
   CalloutService,
 } from "../../../../src/auth/callout/callout-service.ts";
 import { decodeTokenOf } from "../../../../src/auth/jwt/token.ts";
 import { makeServerIdentity } from "../../../../src/auth/server-identity.ts";
+import type { TransportFacts } from "../../../../src/auth/transport-facts.ts";
 import { BunBoxes } from "../../../../src/host/bun-boxes.ts";
 import { connectDefaults } from "../../../../src/protocol/connect-options.ts";
 import { seededRandom } from "../../accounts/account-options.ts";
@@ -16,7 +16,7 @@ const random = seededRandom();
 const identity = makeServerIdentity(random, crypto);
 const der = new Uint8Array(60).fill(7);
 const tls = { version: "1.3", cipher: "TLS_AES_128_GCM_SHA256", verifiedChain: () => [] };
-const client: CalloutClient = {
+const client: TransportFacts = {
   id: 7,
   host: "10.0.0.1",
   nonce: "abc",

@@ -1,8 +1,8 @@
-// Calls when things end at a given time: one timer for all of them, however many.
+// Calls back at given wall times, with one timer for any number of deadlines.
 
-import { DeadlineQueue } from "../base/deadline-queue.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { Timers } from "../ports/timers.ts";
+import { DeadlineQueue } from "../../base/deadline-queue.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Timers } from "../../ports/timers.ts";
 
 /** A timer cannot be set much farther. */
 const longestWaitMillis = 24 * 60 * 60 * 1000;

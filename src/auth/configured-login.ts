@@ -1,0 +1,266 @@
+// Authenticates a connection against the users, nkeys, token and certificate names of the configuration, and repeats the check
+// after a reload. JWTs, the auth callout and proxies are handled by the Authenticator.
+
+import { accepted } from "../base/result.ts";
+import type { Crypto } from "../ports/crypto.ts";
+import { type ConnectOptions, connectDefaults } from "../protocol/connect-options.ts";
+import { goQuote } from "../protocol/go-quote.ts";
+import { type AuthResult, refusal } from "./auth-result.ts";
+import { userOfCertificate } from "./certificate-user.ts";
+import { type Claim, claimOf, shownUser } from "./claim.ts";
+import { type Identity, isConnectionTypeAllowed, type Proof } from "./identity.ts";
+import { signatureFault } from "./nkey.ts";
+import { isSameText, type Password } from "./password.ts";
+import type { Realm } from "./realm.ts";
+import type { TransportFacts } from "./transport-facts.ts";
+import { type ConfiguredUser, globalAccount } from "./user-list.ts";
+
+type Login = AuthResult | Promise<AuthResult>;
+
+export class ConfiguredLogin {
+  readonly realm: Realm;
+  readonly #crypto: Crypto;
+  readonly #warn: (text: string) => void;
+
+  constructor(realm: Realm, crypto: Crypto, warn: (text: string) => void) {
+    this.realm = realm;
+    this.#crypto = crypto;
+    this.#warn = warn;
+  }
+
+  /** Returns a promise only if a bcrypt hash must be checked. */
+  authenticate(request: ConnectOptions, transport: TransportFacts, signal?: AbortSignal): Login {
+    const { hasCredentials, users, mappedUsers, isOpenBesideSystem } = this.realm;
+    if (!hasCredentials) {
+      return accepted(globalIdentity(claimOf(request), "none"));
+    }
+    const byKey = users.hasKeys ? this.#byKey(request, transport) : null;
+    if (byKey !== null) {
+      return byKey;
+    }
+    if (mappedUsers !== null) {
+      return this.#byCertificate(request, transport, signal);
+    }
+    const byName =
+      users.hasNames || isOpenBesideSystem ? this.#byName(request, transport, signal) : null;
+    return byName ?? this.#bySingleSecret(request, signal);
+  }
+
+  /** The identity of a client whose first operation is not CONNECT, or null. A no_auth_user that is an nkey does not apply. */
+  withoutConnect({ connectionType }: TransportFacts): Identity | null {
+    const { hasCredentials, isOpenBesideSystem, users, noAuthUser } = this.realm;
+    if (!hasCredentials || isOpenBesideSystem) {
+      return globalIdentity({ kind: "none", name: "" }, "none");
+    }
+    const user = users.byName(noAuthUser);
+    return user !== null && isConnectionTypeAllowed(user.allowedConnectionTypes, connectionType)
+      ? identityOf(user, "user", "default")
+      : null;
+  }
+
+  /**
+   * The current identity of a connection that `former` accepted, or null if it is no longer accepted. The secrets that clients
+   * send are not kept, so a login stays valid only while its configured secret is unchanged.
+   */
+  renewed(identity: Identity, former: Realm, transport: TransportFacts): Identity | null {
+    const { mappedUsers, hasCredentials } = this.realm;
+    const { proof, claim } = identity;
+    if (mappedUsers !== null && claim.kind !== "nkey") {
+      return this.#renewedByCertificate(former, transport);
+    }
+    if (!hasCredentials || proof === "default" || claim.kind === "none") {
+      return this.#renewedWithoutCredentials(identity, transport);
+    }
+    return proof === "certificate" ? null : this.#renewedBySecret(identity, former, transport);
+  }
+
+  #renewedByCertificate(former: Realm, transport: TransportFacts): Identity | null {
+    const user = this.#userOfCertificate(transport);
+    if (user === null) {
+      return null;
+    }
+    const before = former.users.byName(user.name);
+    const isKnown = user.needsCertificate || before?.password.isSame(user.password);
+    return isKnown ? identityOf(user, "user", "certificate") : null;
+  }
+
+  #renewedWithoutCredentials(
+    { claim, user, nkey }: Identity,
+    transport: TransportFacts,
+  ): Identity | null {
+    const result = this.authenticate(connectDefaults, transport);
+    if (result instanceof Promise || !result.ok) {
+      return null;
+    }
+    return result.value.proof === "none" ? { ...result.value, claim, user, nkey } : result.value;
+  }
+
+  #renewedBySecret(identity: Identity, former: Realm, transport: TransportFacts): Identity | null {
+    const { claim, proof } = identity;
+    const { kind, name } = claim;
+    if (proof === "none") {
+      // The credentials that it sent were never checked.
+      return null;
+    }
+    const find = ({ users }: Realm): ConfiguredUser | null =>
+      kind === "nkey" ? users.byKey(name) : users.byName(name);
+    const user = kind === "token" ? null : find(this.realm);
+    if (user !== null) {
+      const isAllowed =
+        find(former)?.password.isSame(user.password) &&
+        !user.needsCertificate &&
+        isConnectionTypeAllowed(user.allowedConnectionTypes, transport.connectionType);
+      return isAllowed ? identityOf(user, kind, proof) : null;
+    }
+    const { token, single } = this.realm;
+    const isUnchanged =
+      kind === "token"
+        ? isSameSecret(token, former.token)
+        : single?.user === name &&
+          former.single?.user === name &&
+          single.password.isSame(former.single.password);
+    return isUnchanged ? this.#singleIdentity(claim, proof) : null;
+  }
+
+  /** Null if no nkey is involved. */
+  #byKey(request: ConnectOptions, transport: TransportFacts): AuthResult | null {
+    const { users, noAuthUser } = this.realm;
+    const isDefault = hasNoCredentials(request) && request.nkey === "";
+    const key = isDefault ? noAuthUser : request.nkey;
+    const user = users.byKey(key);
+    if (key === "" || (isDefault && user === null)) {
+      return null;
+    }
+    if (user === null) {
+      return refusal(request, "unknown nkey");
+    }
+    if (!isConnectionTypeAllowed(user.allowedConnectionTypes, transport.connectionType)) {
+      return refusal(request, "connection type not allowed");
+    }
+    if (key === noAuthUser) {
+      return accepted(identityOf(user, "nkey", "default"));
+    }
+    const fault = signatureFault(this.#crypto, key, transport.nonce, request.signature);
+    return fault === null ? accepted(identityOf(user, "nkey", "secret")) : refusal(request, fault);
+  }
+
+  #userOfCertificate({ certificate }: TransportFacts): ConfiguredUser | null {
+    const { mappedUsers } = this.realm;
+    return certificate && mappedUsers && userOfCertificate(certificate, mappedUsers);
+  }
+
+  /** A user that has a password must send it as well. */
+  #byCertificate(request: ConnectOptions, transport: TransportFacts, signal?: AbortSignal): Login {
+    const user = this.#userOfCertificate(transport);
+    if (user === null) {
+      return refusal(request, "no user matches the certificate");
+    }
+    if (request.user !== "") {
+      const name = goQuote(request.user);
+      this.#warn(`User ${name} found in connect proto, but user required from cert`);
+    }
+    const identity = identityOf(user, "user", "certificate");
+    return checked(request, user.password.matches(request.password, signal), identity);
+  }
+
+  /** Null if no user name is involved. */
+  #byName(request: ConnectOptions, transport: TransportFacts, signal?: AbortSignal): Login | null {
+    const { users, noAuthUser, isOpenBesideSystem } = this.realm;
+    const isDefault = hasNoCredentials(request);
+    if (isDefault && isOpenBesideSystem) {
+      return accepted(globalIdentity(claimOf(request), "none"));
+    }
+    const name = isDefault ? noAuthUser : request.user;
+    const user = users.byName(name);
+    if (name === "" || (isDefault && user === null)) {
+      return null;
+    }
+    if (user === null) {
+      return this.#refuseSlowly(request, "unknown user", signal);
+    }
+    if (!isConnectionTypeAllowed(user.allowedConnectionTypes, transport.connectionType)) {
+      return this.#refuseSlowly(request, "connection type not allowed", signal);
+    }
+    if (isDefault || (name === noAuthUser && user.needsCertificate && request.password === "")) {
+      return accepted(identityOf(user, "user", "default"));
+    }
+    if (user.needsCertificate) {
+      return refusal(request, "user requires a client certificate");
+    }
+    const identity = identityOf(user, "user", request.password === "" ? "name" : "secret");
+    return checked(request, user.password.matches(request.password, signal), identity);
+  }
+
+  /** Takes as long as a wrong password, so that timing does not reveal which users exist. */
+  #refuseSlowly(request: ConnectOptions, detail: string, signal?: AbortSignal): Login {
+    const wasted = this.realm.users.decoy.matches(request.password, signal);
+    return typeof wasted === "boolean"
+      ? refusal(request, detail)
+      : wasted.then(() => refusal(request, detail));
+  }
+
+  #bySingleSecret(request: ConnectOptions, signal?: AbortSignal): Login {
+    const { token, single } = this.realm;
+    if (token !== null) {
+      const identity = this.#singleIdentity(claimOf(request), "secret");
+      return checked(request, token.matches(request.token, signal), identity);
+    }
+    if (single === null) {
+      return refusal(request, "no credentials");
+    }
+    // Both are always checked, so that timing does not reveal which one was wrong.
+    const isUser = isSameText(single.user, request.user, this.#crypto);
+    const isPassword = single.password.matches(request.password, signal);
+    return checked(
+      request,
+      typeof isPassword === "boolean"
+        ? isUser && isPassword
+        : isPassword.then((is) => is && isUser),
+      this.#singleIdentity(claimOf(request), request.password === "" ? "name" : "secret"),
+    );
+  }
+
+  #singleIdentity(claim: Claim, proof: Proof): Identity {
+    return { ...globalIdentity(claim, proof), needsProxy: this.realm.needsProxy };
+  }
+}
+
+function checked(
+  request: ConnectOptions,
+  isRight: boolean | Promise<boolean>,
+  identity: Identity,
+): Login {
+  const result = (is: boolean): AuthResult =>
+    is ? accepted(identity) : refusal(request, "wrong secret");
+  return typeof isRight === "boolean" ? result(isRight) : isRight.then(result);
+}
+
+function isSameSecret(one: Password | null, other: Password | null): boolean {
+  return one !== null && other !== null && one.isSame(other);
+}
+
+function hasNoCredentials(request: ConnectOptions): boolean {
+  return request.user === "" && request.password === "" && request.token === "";
+}
+
+function identityOf(user: ConfiguredUser, kind: Claim["kind"], proof: Proof): Identity {
+  const { name, account, permissions, allowedConnectionTypes, needsProxy } = user;
+  const identity = globalIdentity({ kind, name }, proof);
+  return { ...identity, account, permissions, allowedConnectionTypes, needsProxy };
+}
+
+function globalIdentity(claim: Claim, proof: Proof): Identity {
+  return {
+    account: globalAccount,
+    proof,
+    claim,
+    user: shownUser(claim),
+    nkey: claim.kind === "nkey" ? claim.name : null,
+    permissions: null,
+    limits: null,
+    expiresAtMillis: 0,
+    allowedConnectionTypes: [],
+    needsProxy: false,
+    token: null,
+  };
+}

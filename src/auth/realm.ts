@@ -1,0 +1,80 @@
+// Selects the configured credentials that apply to one connection type. This is the only place where listeners differ: the
+// websocket block can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
+// listener has its own verify_and_map.
+
+import type { ConnectionType, Options } from "../config/options.ts";
+import type { Crypto } from "../ports/crypto.ts";
+import type { KnownUsers } from "./known-users.ts";
+import { isOpenBesideSystem } from "./open-beside-system.ts";
+import { Password } from "./password.ts";
+import { isLeafnode } from "./transport-facts.ts";
+import { type ConfiguredUser, mapsCertificates, type UserList } from "./user-list.ts";
+
+export interface Realm {
+  /** Whether the configuration has any credentials for this connection type. */
+  readonly hasCredentials: boolean;
+  /** Whether user JWTs and the auth callout apply. They do not to the users of the leafnodes block. */
+  readonly isDelegated: boolean;
+  readonly users: UserList;
+  /** With verify_and_map, the users that a certificate can name. Null otherwise. */
+  readonly mappedUsers: ReadonlyMap<string, ConfiguredUser> | null;
+  /** "" if there is none. */
+  readonly noAuthUser: string;
+  /** Only the system account has users, so connections without credentials join the global account. */
+  readonly isOpenBesideSystem: boolean;
+  readonly token: Password | null;
+  readonly single: { readonly user: string; readonly password: Password } | null;
+  /** Whether the single user, or the token, must come through a trusted proxy. */
+  readonly needsProxy: boolean;
+}
+
+export function realmOf(
+  options: Options,
+  type: ConnectionType,
+  known: KnownUsers,
+  crypto: Crypto,
+): Realm {
+  const leafnodeUsers = isLeafnode(type) ? known.ofLeafnodes(options) : null;
+  const users = leafnodeUsers ?? known.of(options);
+  const isMapped = users.hasNames && mapsCertificates(options, type);
+  const mappedUsers = isMapped ? users.allowedBy(type) : null;
+  if (leafnodeUsers !== null) {
+    return { ...usersOnly, users, mappedUsers };
+  }
+  const view = withListenerOverrides(options, type);
+  const { user, password, token, needsProxy = false } = view.authorization;
+  const isOpen = isOpenBesideSystem(view);
+  return {
+    hasCredentials: users.hasNames || users.hasKeys || isOpen || Boolean(user || token),
+    isDelegated: true,
+    users,
+    mappedUsers,
+    noAuthUser: view.noAuthUser ?? "",
+    isOpenBesideSystem: isOpen,
+    token: token ? new Password(token, crypto) : null,
+    single: user ? { user, password: new Password(password ?? "", crypto) } : null,
+    needsProxy,
+  };
+}
+
+const usersOnly: Omit<Realm, "users" | "mappedUsers"> = {
+  hasCredentials: true,
+  isDelegated: false,
+  noAuthUser: "",
+  isOpenBesideSystem: false,
+  token: null,
+  single: null,
+  needsProxy: false,
+};
+
+function withListenerOverrides(options: Options, type: ConnectionType): Options {
+  if (options.websocket === null) {
+    return options;
+  }
+  const { user, password, token, noAuthUser } = options.websocket;
+  if (type === "WEBSOCKET" && (user || token || noAuthUser)) {
+    const authorization = { ...options.authorization, user, password, token };
+    return { ...options, noAuthUser, authorization };
+  }
+  return type === "LEAFNODE_WS" && noAuthUser ? { ...options, noAuthUser } : options;
+}

@@ -1,0 +1,300 @@
+// The admission of one connection: it authenticates the credentials, checks that the account has room, and then holds the
+// identity and the limits that follow from it. Sessions of every kind use it, and implement none of these rules themselves.
+
+import type { Account } from "../../accounts/account.ts";
+import {
+  hasTooManySubscriptions,
+  narrowedLimits,
+  payloadLimit,
+  subscriptionLimit,
+} from "../../accounts/limits.ts";
+import type { AuthResult } from "../../auth/auth-result.ts";
+import type { Authenticator } from "../../auth/authenticator.ts";
+import { claimText } from "../../auth/claim.ts";
+import type { Identity } from "../../auth/identity.ts";
+import type { TransportFacts } from "../../auth/transport-facts.ts";
+import type { AccountLimits, ConnectionType } from "../../config/options.ts";
+import { sameValue } from "../../config/same-value.ts";
+import type { Log } from "../../ports/log.ts";
+import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
+import type { ConnectOptions } from "../../protocol/connect-options.ts";
+import { goQuote } from "../../protocol/go-quote.ts";
+import { type ClosingViolation, type Violation, violation } from "../../protocol/violation.ts";
+import type { Fabric, SlotOptions } from "../../wasm/fabric.ts";
+import type { Connection } from "../connection/connection.ts";
+import type { LogThrottle } from "../log-throttle.ts";
+import { Joining, type JoiningState } from "./joining.ts";
+
+/** What admission needs from a session. */
+export interface AdmittedSession {
+  readonly connection: Connection;
+  readonly connectionType: ConnectionType;
+  /** Null until it has joined one. */
+  readonly account: Account | null;
+  /** It has not authenticated, and may still publish and subscribe because the server did not require that. */
+  readonly isOpenToAll: boolean;
+  /** The limit of the account that connections of this kind count against. */
+  readonly countsAgainst: "maxConnections" | "maxLeafnodes";
+  /** The server's own limits do not apply, because the connection carries replication traffic. */
+  readonly isExemptFromServerLimits?: boolean;
+  hasRoomIn(account: Account): boolean;
+  /** Applies the current limits to the slot, and the current identity. `isChanged` says whether that is a new one. */
+  renew(isChanged: boolean): void;
+  /** The connection is about to be closed. `request` is null if it had been accepted before, or sent no CONNECT. */
+  onRefused(reason: ClosedReason, request: ConnectOptions | null): void;
+}
+
+export type SlotLimits = Pick<SlotOptions, "maxPayload" | "maxSubscriptions">;
+
+export interface AdmissionDeps {
+  readonly fabric: Pick<Fabric, "slotCounters">;
+  readonly log: Log;
+  readonly throttle: LogThrottle;
+  /** This and the next one return what is in force now. */
+  authenticator(): Authenticator;
+  serverLimits(): SlotLimits;
+  accountNamed(name: string): Account | null;
+  /** 0 cancels the expiry. */
+  expireAt(cid: number, wallMillis: number): void;
+}
+
+const noServerLimits: SlotLimits = { maxPayload: 2 ** 30, maxSubscriptions: 0 };
+
+/** The lowest of the server's limits and those of the account and the user. */
+export function slotLimitsOf(server: SlotLimits, limits: AccountLimits): SlotLimits {
+  return {
+    maxPayload: payloadLimit(server.maxPayload, limits),
+    maxSubscriptions: subscriptionLimit(server.maxSubscriptions, limits),
+  };
+}
+
+export class Admission {
+  readonly session: AdmittedSession;
+  /** The challenge in INFO; "" if none is needed. */
+  readonly nonce: string;
+  readonly #deps: AdmissionDeps;
+  readonly #joining: Joining<AuthResult> = new Joining();
+  #identity: Identity | null = null;
+  #proxy: string | null = "";
+
+  constructor(deps: AdmissionDeps, session: AdmittedSession, nonce: string) {
+    this.#deps = deps;
+    this.session = session;
+    this.nonce = nonce;
+  }
+
+  get state(): JoiningState {
+    return this.#joining.state;
+  }
+
+  /** Null before authentication, and on a link that this server dialled. */
+  get identity(): Identity | null {
+    return this.#identity;
+  }
+
+  /** The key of the trusted proxy that the connection came through, or "". */
+  get proxy(): string {
+    return this.#proxy ?? "";
+  }
+
+  get #transport(): TransportFacts {
+    const { connection, connectionType } = this.session;
+    const { cid, host, tls, cameBy } = connection;
+    return {
+      id: cid,
+      nonce: this.nonce,
+      connectionType,
+      host,
+      tls,
+      certificate: tls?.peerCertificate ?? null,
+      proxy: this.#proxy,
+      requiresSecret: cameBy?.dashboard?.requiresSecret() ?? false,
+    };
+  }
+
+  // --- authentication
+
+  /**
+   * Calls `onAuthenticated`, or closes the connection. If the result is not available at once, the connection is held until it
+   * is, and the session's authentication deadline keeps running.
+   */
+  authenticate(request: ConnectOptions, onAuthenticated: (identity: Identity) => void): void {
+    const { connection } = this.session;
+    const act = (result: AuthResult): void => {
+      if (result.ok) {
+        onAuthenticated(result.value);
+      } else {
+        const { logText, detail, violation: told } = result.refusal;
+        this.#log("error", logText);
+        this.#log("debug", detail);
+        this.#refuse(told, request);
+      }
+    };
+    const immediate = this.#joining.ask({
+      ask: (signal) => {
+        const authenticator = this.#deps.authenticator();
+        this.#proxy = authenticator.proxyOf(request.proxySignature, this.nonce);
+        return authenticator.authenticate(request, this.#transport, signal);
+      },
+      heard: (late) => {
+        act(late);
+        connection.goOn();
+      },
+      failed: (failure) => {
+        this.#log("error", `authentication failed: ${String(failure)}`);
+        this.#refuse(violation.authorization, request);
+      },
+    });
+    if (immediate === null) {
+      connection.hold();
+    } else {
+      act(immediate);
+    }
+  }
+
+  /** For a client whose first operation is not CONNECT. Null means that the connection was closed. */
+  authenticateWithoutConnect(): Identity | null {
+    const identity = this.#deps.authenticator().withoutConnect(this.#transport);
+    if (identity === null) {
+      this.#log("error", "authentication error");
+      this.#refuse(violation.authorization, null);
+    }
+    return identity;
+  }
+
+  /** Adopts the identity and returns its account, which the session then joins. Null means that the connection was closed. */
+  admit(identity: Identity): Account | null {
+    const { session } = this;
+    const account = this.#deps.accountNamed(identity.account);
+    if (account === null) {
+      const name = goQuote(identity.account);
+      this.#log("error", `Problem registering with account ${name}: bad account`);
+      session.connection.tell(violation.failedAccountRegistration);
+      session.connection.closeFor(closedReason.missingAccount);
+      return null;
+    }
+    this.#adopt(identity);
+    if (account !== session.account && !session.hasRoomIn(account)) {
+      this.exceed(account, violation.maxAccountConnections);
+      return null;
+    }
+    return this.enter(account) ? account : null;
+  }
+
+  /** The checks that also apply to a link that this server dialled. False means that the connection was closed. */
+  enter(account: Account): boolean {
+    if (this.#deps.authenticator().hasExpired(account.name)) {
+      this.exceed(account, violation.accountExpired);
+    } else if (this.#limitsIn(account).maxSubscriptions === 0) {
+      this.exceed(account, violation.maxSubscriptions);
+    } else {
+      this.#joining.joined();
+    }
+    return !this.session.connection.isClosed;
+  }
+
+  #adopt(identity: Identity): void {
+    this.#identity = identity;
+    this.#deps.expireAt(this.session.connection.cid, identity.expiresAtMillis);
+  }
+
+  /** Abandons a pending authentication. */
+  end(): void {
+    this.#joining.end();
+  }
+
+  // --- limits
+
+  slotLimitsIn(account: Account): SlotLimits {
+    return slotLimitsOf(this.#serverLimits, this.#limitsIn(account));
+  }
+
+  isAtSubscriptionLimit(account: Account): boolean {
+    const { maxSubscriptions } = this.slotLimitsIn(account);
+    return maxSubscriptions > 0 && this.#subscriptions >= maxSubscriptions;
+  }
+
+  /** True after the limit was lowered below what the connection already has. */
+  isOverSubscriptionLimit(account: Account): boolean {
+    const { maxSubscriptions } = this.#serverLimits;
+    return hasTooManySubscriptions(maxSubscriptions, this.#limitsIn(account), this.#subscriptions);
+  }
+
+  /** Reports a limit to the peer. Many connections can hit the same limit at once, so the log line is throttled. */
+  exceed(account: Account, told: Violation): void {
+    if (this.#deps.throttle.allows(`${account.name} ${told.text}`)) {
+      this.#log("error", told.text);
+    }
+    this.session.connection.tell(told);
+  }
+
+  #limitsIn(account: Account): AccountLimits {
+    return narrowedLimits(account.limits, this.#identity?.limits ?? null);
+  }
+
+  get #serverLimits(): SlotLimits {
+    return this.session.isExemptFromServerLimits ? noServerLimits : this.#deps.serverLimits();
+  }
+
+  get #subscriptions(): number {
+    return this.#deps.fabric.slotCounters(this.session.connection.slot).subscriptions;
+  }
+
+  // --- changes while it is connected
+
+  /** Checks the connection against the current authenticator. `former` is the one that accepted it, and may be the same. */
+  review(former: Authenticator): void {
+    const { session } = this;
+    const authenticator = this.#deps.authenticator();
+    if (session.account !== null && authenticator.hasExpired(session.account.name)) {
+      session.connection.tell(violation.accountExpired);
+    } else if (this.#identity !== null) {
+      this.#reviewIdentity(this.#identity, former);
+    } else if (
+      session.isOpenToAll &&
+      authenticator.requirementsFor(session.connectionType).isRequired
+    ) {
+      this.#log("error", "authentication error");
+      this.#refuse(violation.authorization, null);
+    } else {
+      session.renew(false);
+    }
+    if (authenticator !== former) {
+      this.#joining.askAgain();
+    }
+  }
+
+  #reviewIdentity(identity: Identity, former: Authenticator): void {
+    const { session } = this;
+    const now = this.#deps.authenticator().renewed(identity, former, this.#transport);
+    if (!now.ok) {
+      const { claim } = identity;
+      const whose = claim.kind === "none" ? "" : ` - ${claimText(claim)}`;
+      this.#log("error", `authentication error${whose}`);
+      this.#refuse(now.refusal, null);
+    } else if (now.value.account !== identity.account) {
+      // Subscriptions cannot move to another account, so the peer has to reconnect.
+      session.connection.closeFor(closedReason.clientClosed);
+    } else if (sameValue(now.value, identity)) {
+      session.renew(false);
+    } else {
+      this.#adopt(now.value);
+      session.renew(true);
+    }
+  }
+
+  #refuse(told: ClosingViolation, request: ConnectOptions | null): void {
+    // Expiry and revocation end a valid login; they are not failed authentications.
+    if (told !== violation.accountExpired && told !== violation.userRevoked) {
+      this.session.onRefused(told.reason, request);
+    }
+    this.session.connection.tell(told);
+  }
+
+  #log(level: "error" | "debug", text: string): void {
+    const { log } = this.#deps;
+    if (level === "error" || log.isDebug) {
+      log[level](`${this.session.connection.label} - ${text}`);
+    }
+  }
+}
