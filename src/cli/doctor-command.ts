@@ -4,19 +4,16 @@ import { DiskError, ServerError } from "../base/server-error.ts";
 import { withoutLogin } from "../config/link-url.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options.ts";
-import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Host } from "../ports/host.ts";
 import type { Finding } from "../server/doctor/finding.ts";
 import { examineServer } from "../server/doctor/server-examination.ts";
-import { examineStore } from "../server/doctor/store-examination.ts";
+import { examineStore, requireOwnStore } from "../server/doctor/store-examination.ts";
 
 export const doctorUsage = `Usage: PROGRAM doctor FOLDER [-c FILE] [--quick] [--json]   a store_dir, while no server uses it
        PROGRAM doctor URL [--json]                          the monitoring port of a running server
 `;
 
 const folderOfStreams = "jetstream";
-/** Each store has it. */
-const lockName = ".lock";
 
 interface Asked {
   readonly target: string;
@@ -99,13 +96,7 @@ function examine(
   const path = host.disk.absolute(target);
   const inner = `${path}/${folderOfStreams}`;
   const folder = host.disk.isDirectory(inner) ? inner : path;
-  const problem = natsServerStoreProblem(host.disk, folder);
-  if (problem !== null) {
-    throw new DiskError("EINVAL", problem);
-  }
-  if (!host.disk.exists(`${folder}/${lockName}`)) {
-    throw new DiskError("ENOENT", "there is no store of this server");
-  }
+  requireOwnStore(host, folder);
   return examineStore(host, {
     folder,
     options: config === null ? defaultJetStreamOptions : optionsIn(config, ports),

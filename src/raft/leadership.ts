@@ -53,6 +53,8 @@ export class Leadership {
   readonly #progress: Map<MemberId, Progress> = new Map();
   readonly #reads: Reads = new Reads();
   #proposedBytes = 0;
+  /** Uncommitted ranges of entries that commit in one step, in log order. */
+  readonly #groups: { readonly first: number; last: number }[] = [];
   /** Who should take over; nobody most of the time. */
   #heir: MemberId = nobody;
   #heirTicks = 0;
@@ -249,7 +251,9 @@ export class Leadership {
    */
   commitAgreed(): void {
     const { log, committed } = this.#store;
-    const agreed = quorumIndex(log.members, (id) => this.matchOf(id), log.loweredQuorum);
+    const agreed = this.#withoutPartialGroup(
+      quorumIndex(log.members, (id) => this.matchOf(id), log.loweredQuorum),
+    );
     if (agreed <= committed || log.termAt(agreed) !== this.term) {
       return;
     }
@@ -264,6 +268,27 @@ export class Leadership {
       this.#outbox.sendStored(this.#bestHeir(), { kind: "takeOver", term: this.term });
       this.isOver = true;
     }
+  }
+
+  /** The commit index never stops between these two entries. Ranges are given in log order. */
+  commitTogether(first: number, last: number): void {
+    if (first <= this.#store.committed) {
+      return;
+    }
+    const previous = this.#groups.at(-1);
+    if (previous !== undefined && first <= previous.last) {
+      previous.last = last;
+    } else {
+      this.#groups.push({ first, last });
+    }
+  }
+
+  #withoutPartialGroup(index: number): number {
+    const groups = this.#groups;
+    while (groups[0] !== undefined && groups[0].last <= index) {
+      groups.shift();
+    }
+    return Math.min(index, (groups[0]?.first ?? Number.POSITIVE_INFINITY) - 1);
   }
 
   applied(entries: readonly Entry[], upTo: number): void {

@@ -109,7 +109,10 @@ export class RaftNode {
   }
 
   /** What a leader knows of the others; null: it does not lead. */
-  get followers(): Pick<Leadership, "matchOf" | "isAppliedByAll" | "heirOf"> | null {
+  get followers(): Pick<
+    Leadership,
+    "matchOf" | "isAppliedByAll" | "heirOf" | "commitTogether"
+  > | null {
     return this.#leadership;
   }
 

@@ -170,6 +170,11 @@ export class ReplicaGroup {
     return this.#node.append(bytes);
   }
 
+  /** This leader commits the entries from `first` to `last` in one step, so its state never shows only some of them. */
+  commitTogether(first: number, last: number): void {
+    this.#node.followers?.commitTogether(first, last);
+  }
+
   /** Its index in the log, which rises with each proposal. The bytes must not be changed any more. */
   propose(bytes: Uint8Array): number | ProposalRefusal {
     this.#owner.touch(this);

@@ -46,7 +46,7 @@ export const messageMark = {
 } as const;
 
 export const removeMark = { erases: 1, isAcknowledged: 2 } as const;
-export const purgeMark = { isFew: 1 } as const;
+export const purgeMark = { isFew: 1, isEviction: 2 } as const;
 
 export const consumerChange = {
   /** Its description. */

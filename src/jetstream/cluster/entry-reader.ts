@@ -50,8 +50,14 @@ function readKind(
       };
     }
     case entryKind.purge: {
-      const isFew = (reader.byte() & purgeMark.isFew) !== 0;
-      return { kind: "purge", filter: reader.text(), below: reader.number(), isFew };
+      const marks = reader.byte();
+      return {
+        kind: "purge",
+        filter: reader.text(),
+        below: reader.number(),
+        isFew: (marks & purgeMark.isFew) !== 0,
+        isEviction: (marks & purgeMark.isEviction) !== 0,
+      };
     }
     case entryKind.clear:
       return {

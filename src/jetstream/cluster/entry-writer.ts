@@ -66,7 +66,10 @@ export class EntryWriter {
         break;
       case "purge":
         writer.byte(entryKind.purge);
-        writer.byte(entry.isFew ? purgeMark.isFew : 0);
+        writer.byte(
+          (entry.isFew ? purgeMark.isFew : 0) |
+            (entry.isEviction === true ? purgeMark.isEviction : 0),
+        );
         writer.text(entry.filter);
         writer.number(entry.below);
         break;

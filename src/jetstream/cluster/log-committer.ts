@@ -1,18 +1,21 @@
-// A committer that gives each entry to a log first, as bytes, and applies it when the log says that it is committed. Until
-// then the rules see the stream as it will be.
+// The committer of a replicated stream. It appends each entry to the Raft log and applies it once it is committed. Until
+// then, the stream's rules see it through `inFlight`.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
-import type { StreamView } from "../stream/stream-view.ts";
+import type { RetentionView } from "../stream/stream-view.ts";
 import { ConsumerRecorder } from "./consumer-recorder.ts";
 import { readEntry } from "./entry-reader.ts";
 import { EntryWriter } from "./entry-writer.ts";
+import { EvictionEntries } from "./eviction-entries.ts";
 import { ProposedView } from "./proposed-view.ts";
 
 export interface ReplicatedLog {
-  /** Gives its index, above that of the entry before. Nothing is committed before this returns. */
+  /** Returns the entry's index, which is above that of the previous one. Nothing is committed before this returns. */
   append(entry: Uint8Array): number;
+  /** This leader commits the entries from `first` to `last`, appended in this turn, in one step. */
+  commitTogether(first: number, last: number): void;
   readonly refusal: CommitRefusal | null;
 }
 
@@ -30,15 +33,18 @@ interface Proposal {
 export class LogCommitter implements Committer {
   proposed = 0;
   settled = 0;
-  /** What the stream's consumers do stands in the same log. */
+  /** The stream's consumers record their changes in the same log. */
   readonly consumers: ConsumerRecorder;
   readonly #target: CommitTarget;
   readonly #log: ReplicatedLog;
   readonly #writer: EntryWriter;
+  readonly #evictions: EvictionEntries = new EvictionEntries();
   #proposals: Proposal[] = [];
-  /** Consumers' answers, in order. */
+  /** Replies of consumers, in order. They are dropped when the leadership ends. */
   #waiting: Waiting[] = [];
-  /** Of the last entry, whoever made it. */
+  /** Callers of `whenApplied`, in order. */
+  #awaitingApply: Waiting[] = [];
+  /** The index of the last entry of the stream or of a consumer. */
   #last = 0;
   #view: ProposedView | null = null;
 
@@ -60,7 +66,7 @@ export class LogCommitter implements Committer {
     return this.#view?.proposedMessages ?? 0;
   }
 
-  get inFlight(): StreamView | null {
+  get inFlight(): RetentionView | null {
     return this.#view;
   }
 
@@ -73,43 +79,80 @@ export class LogCommitter implements Committer {
     }
     this.proposed = this.#append(bytes);
     this.#proposals.push({ index: this.proposed, entry: kept, onCommitted });
-    this.#expect(kept);
+    this.#openView().add(kept);
     return 0;
   }
 
-  /** All up to this index: they are applied, and then what follows from them is decided. */
+  evict(sequence: number): boolean {
+    const subject = this.#openView().evict(sequence);
+    if (subject !== null) {
+      this.#evictions.add(sequence, subject);
+    }
+    return subject !== null;
+  }
+
+  endEvictions(): void {
+    if (this.#view !== null && !this.#evictions.isEmpty) {
+      const cause = this.proposed;
+      // Other replicas may have older messages that this one has lost, and a purge of the head would remove those too.
+      const head = this.#target.store.lost === null ? this.#view.firstSequence : 0;
+      for (const entry of this.#evictions.take(head)) {
+        this.propose(entry);
+      }
+      if (cause > this.settled) {
+        this.#log.commitTogether(cause, this.proposed);
+      }
+    }
+    this.#closeViewIfIdle();
+  }
+
+  whenApplied(onDone: () => void): void {
+    if (this.#proposals.length === 0) {
+      onDone();
+    } else {
+      this.#awaitingApply.push({ index: this.proposed, onDone });
+    }
+  }
+
+  /** Applies the proposals up to this index, and then lets the stream act on them. */
   committed(index: number): void {
-    const done = this.#proposals.filter((proposal) => proposal.index <= index);
-    this.#proposals = this.#proposals.slice(done.length);
+    const done = takeUpTo(this.#proposals, index);
     for (const { entry, onCommitted } of done) {
       const removed = this.#target.apply(entry);
+      this.#view?.applied();
       onCommitted?.(removed);
     }
-    this.#lookAhead();
+    this.#closeViewIfIdle();
     this.settled = index;
-    for (const proposal of done) {
-      this.#target.follow(proposal.entry, proposal === done.at(-1));
+    for (const { entry } of done) {
+      this.#target.follow(entry);
     }
     this.#target.onSettled();
-    const ready = this.#waiting.filter((waiting) => waiting.index <= index);
-    this.#waiting = this.#waiting.slice(ready.length);
-    for (const { onDone } of ready) {
+    for (const { onDone } of takeUpTo(this.#waiting, index)) {
+      onDone();
+    }
+    for (const { onDone } of takeUpTo(this.#awaitingApply, index)) {
       onDone();
     }
   }
 
-  /** The stream is led here no more: what is not committed may be lost, and nobody hears that it is done. */
+  /** This server no longer leads the stream. Uncommitted entries may be lost, so no client is told that they succeeded. */
   abandon(): void {
+    const awaiting = this.#awaitingApply;
     this.#proposals = [];
     this.#waiting = [];
+    this.#awaitingApply = [];
     this.#view = null;
     this.proposed = this.settled;
     this.#last = this.settled;
     this.consumers.forget();
     this.#target.onAbandoned();
+    for (const { onDone } of awaiting) {
+      onDone();
+    }
   }
 
-  /** At the end of a turn: what consumers did goes into the log. */
+  /** Appends the changes that consumers made in this turn. */
   flush(): void {
     this.consumers.flush();
   }
@@ -127,16 +170,21 @@ export class LogCommitter implements Committer {
     }
   }
 
-  #lookAhead(): void {
-    this.#view = null;
-    for (const { entry } of this.#proposals) {
-      this.#expect(entry);
-    }
+  #openView(): ProposedView {
+    const { store, stored, config } = this.#target;
+    this.#view ??= new ProposedView(store, stored, config.storage);
+    return this.#view;
   }
 
-  #expect(entry: StreamEntry): void {
-    const { stored, config } = this.#target;
-    this.#view ??= new ProposedView(stored, config.storage);
-    this.#view.add(entry);
+  #closeViewIfIdle(): void {
+    if (this.#view?.isEmpty === true) {
+      this.#view = null;
+    }
   }
+}
+
+/** Removes and returns the items at the front of the queue whose index is at most `last`. */
+function takeUpTo<Item extends { readonly index: number }>(queue: Item[], last: number): Item[] {
+  const end = queue.findIndex(({ index }) => index > last);
+  return queue.splice(0, end < 0 ? queue.length : end);
 }

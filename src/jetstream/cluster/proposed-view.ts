@@ -1,74 +1,134 @@
-// A stream as it will be behind what was proposed and is not committed yet: what the rules see of a replicated one.
+// A replicated stream as it will be after its proposed entries are applied. Admission rules and the retention planner see
+// this view, so they decide exactly as they would on a stream that applies entries at once.
 
-import { matches } from "../../subjects/overlap.ts";
-import { hasWildcard } from "../../subjects/subject.ts";
 import { type CostKind, messageCost, runCost } from "../store/message-cost.ts";
+import type { MessageStore } from "../store/message-store.ts";
 import type { StagedView } from "../stream/batch/batch-view.ts";
-import type { DraftRun } from "../stream/publish/draft-run.ts";
-import { MessageDraft } from "../stream/publish/message-draft.ts";
+import type { MessageDraft } from "../stream/publish/message-draft.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
-import type { StreamView } from "../stream/stream-view.ts";
+import type { RetentionView } from "../stream/stream-view.ts";
+import { ProjectedMessages } from "./projected-messages.ts";
 
-interface ProposedSubject {
-  last: number;
-  messages: number;
+/** The projection is rebuilt when it covers this many applied entries for each one still in flight. That bounds its memory. */
+const maxAppliedPerProposed = 4;
+
+interface ProposedEntry {
+  readonly entry: StreamEntry;
+  readonly messages: number;
+  readonly bytes: number;
 }
 
-interface Purge {
-  readonly filter: string;
-  readonly below: number;
-}
-
-export class ProposedView implements StagedView {
+export class ProposedView implements StagedView, RetentionView {
   lastSequence: number;
   lastMessageId: string;
-  /** Of the proposed ones alone. */
+  /** Messages that are proposed and not applied. */
   proposedMessages = 0;
-  bytesInLine = 0;
-  readonly #stored: StreamView;
+  #proposedBytes = 0;
+  readonly #store: MessageStore;
+  readonly #stored: RetentionView;
   readonly #costKind: CostKind;
-  readonly #drafts: Map<number, MessageDraft> = new Map();
-  readonly #subjects: Map<string, ProposedSubject> = new Map();
+  readonly #entries: ProposedEntry[] = [];
   readonly #ids: Map<string, number> = new Map();
-  readonly #purges: Purge[] = [];
-  /** Messages of these are not in `#drafts` yet. */
-  readonly #runs: DraftRun[] = [];
-  #runMessages = 0;
+  /** Built on demand: most streams have no limits, and their publishes need only the fields above. */
+  #projection: ProjectedMessages | null = null;
+  /** How many of `#entries` the projection includes. */
+  #projected = 0;
+  #appliedSinceBuilt = 0;
+  #countsSubjects = false;
+  #hasEvicted = false;
 
-  constructor(stored: StreamView, costKind: CostKind) {
+  constructor(store: MessageStore, stored: RetentionView, costKind: CostKind) {
+    this.#store = store;
     this.#stored = stored;
     this.#costKind = costKind;
     this.lastSequence = stored.lastSequence;
     this.lastMessageId = stored.lastMessageId;
   }
 
+  /** Projecting an entry twice changes nothing, so the entries for evictions are added like any other. */
   add(entry: StreamEntry): void {
-    switch (entry.kind) {
-      case "append":
-        this.#add(entry);
-        break;
-      case "batch":
-        for (const draft of entry.drafts) {
-          this.#add(draft);
-        }
-        break;
-      case "run":
-        this.#addRun(entry);
-        break;
-      case "skip":
-        this.lastSequence = Math.max(this.lastSequence, entry.next - 1);
-        break;
-      case "purge":
-        this.lastSequence = Math.max(this.lastSequence, entry.below - 1);
-        this.#purge(entry);
-        break;
-      default:
+    const [messages, bytes] = [this.proposedMessages, this.#proposedBytes];
+    if (entry.kind === "run") {
+      this.proposedMessages += entry.total;
+      while (entry.next()) {
+        this.#proposedBytes += runCost(this.#costKind, entry);
+        this.lastSequence = entry.lastSequence;
+      }
+      this.lastMessageId = entry.lastMessageId;
+      entry.rewind();
+    } else if (entry.kind === "skip") {
+      this.lastSequence = Math.max(this.lastSequence, entry.next - 1);
+    } else if (entry.kind === "purge" && entry.filter === "") {
+      this.lastSequence = Math.max(this.lastSequence, entry.below - 1);
+    }
+    for (const draft of draftsOf(entry)) {
+      this.#addDraft(draft);
+    }
+    this.#entries.push({
+      entry,
+      messages: this.proposedMessages - messages,
+      bytes: this.#proposedBytes - bytes,
+    });
+  }
+
+  /** The oldest proposed entry has been applied to the store. */
+  applied(): void {
+    const oldest = this.#entries.shift();
+    if (oldest === undefined) {
+      return;
+    }
+    this.proposedMessages -= oldest.messages;
+    this.#proposedBytes -= oldest.bytes;
+    for (const { messageId } of this.#ids.size > 0 ? draftsOf(oldest.entry) : noDrafts) {
+      this.#ids.delete(messageId);
+    }
+    const isOutgrown = ++this.#appliedSinceBuilt > this.#entries.length * maxAppliedPerProposed;
+    if (--this.#projected < 0 || isOutgrown) {
+      this.#dropProjection();
     }
   }
 
+  /**
+   * Takes a message out of the view before its entry is proposed. Returns its subject, "" if that was not needed so far,
+   * or null if the message cannot be read.
+   */
+  evict(sequence: number): string | null {
+    const projection = this.#project();
+    projection.removedSubject = "";
+    this.#hasEvicted = true;
+    return projection.remove(sequence) ? projection.removedSubject : null;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.length === 0;
+  }
+
+  get bytesInLine(): number {
+    return this.#hasEvicted ? Math.max(this.bytes - this.#stored.bytes, 0) : this.#proposedBytes;
+  }
+
+  get messages(): number {
+    return this.#project().messages;
+  }
+
+  get bytes(): number {
+    return this.#project().bytes;
+  }
+
+  get firstSequence(): number {
+    return this.#project().firstSequence || this.lastSequence + 1;
+  }
+
+  get proposedSubjects(): Iterable<string> {
+    return this.#project().proposedSubjects;
+  }
+
+  isPresent(sequence: number): boolean {
+    return this.#project().isPresent(sequence);
+  }
+
   stagedAt(sequence: number): MessageDraft | null {
-    this.#spread();
-    return this.#drafts.get(sequence) ?? null;
+    return this.#project().draftAt(sequence) ?? this.#draftFromRun(sequence);
   }
 
   sequenceOfMessageId(id: string): number {
@@ -76,130 +136,89 @@ export class ProposedView implements StagedView {
   }
 
   lastSequenceOf(subject: string): number {
-    const stored = this.#stored.lastSequenceOf(subject);
-    let last = this.#isPurged(subject, stored) ? 0 : stored;
-    if (!hasWildcard(subject)) {
-      return this.#subjects.get(subject)?.last ?? last;
-    }
-    for (const [proposed, found] of this.#subjects) {
-      if (found.last > last && matches(subject, proposed)) {
-        last = found.last;
-      }
-    }
-    return last;
+    return this.#project().lastOf(subject, this.#stored.lastSequenceOf(subject));
   }
 
   messagesOf(subject: string): number {
-    const isGone = this.#isPurged(subject, this.#stored.lastSequenceOf(subject));
-    const stored = isGone ? 0 : this.#stored.messagesOf(subject);
-    return stored + (this.#subjects.get(subject)?.messages ?? 0);
+    return this.#projectWithSubjects().messagesOf(subject);
+  }
+
+  firstAbove(subject: string, max: number): number {
+    const projection = this.#projectWithSubjects();
+    return projection.messagesOf(subject) > max ? projection.firstOf(subject) : 0;
   }
 
   oldestCostOf(subject: string): number {
-    return this.#stored.oldestCostOf(subject);
+    const projection = this.#projectWithSubjects();
+    const first = projection.firstOf(subject);
+    return first === 0 ? 0 : projection.costOf(first);
   }
 
-  get messages(): number {
-    const isGone = this.#isPurged("", this.#stored.lastSequence);
-    return (isGone ? 0 : this.#stored.messages) + this.#drafts.size + this.#runMessages;
-  }
-
-  get bytes(): number {
-    const isGone = this.#isPurged("", this.#stored.lastSequence);
-    return (isGone ? 0 : this.#stored.bytes) + this.bytesInLine;
-  }
-
-  /** Most of the time only how many there are counts. */
-  #addRun(run: DraftRun): void {
-    const { total } = run;
-    this.proposedMessages += total;
-    while (run.next()) {
-      this.bytesInLine += runCost(this.#costKind, run);
-      this.#count(run.subject, run.lastSequence, run.count);
-      this.lastSequence = run.lastSequence;
-    }
-    this.lastMessageId = run.lastMessageId;
-    run.rewind();
-    this.#runs.push(run);
-    this.#runMessages += total;
-  }
-
-  /** Each message by itself. */
-  #spread(): void {
-    for (const run of this.#runs.splice(0)) {
-      while (run.next()) {
-        for (let index = 0; index < run.count; index++) {
-          const message = run.select(index);
-          const draft = new MessageDraft();
-          draft.sequence = message.sequence;
-          draft.timeMicros = message.timeMicros;
-          draft.subject = run.subject;
-          const { bodyBytes, bodyStart, bodyLength } = message;
-          draft.setBody(bodyBytes.subarray(bodyStart, bodyStart + bodyLength));
-          this.#drafts.set(draft.sequence, draft);
-        }
-      }
-      run.rewind();
-    }
-    this.#runMessages = 0;
-  }
-
-  #count(subject: string, last: number, messages: number): void {
-    const found = this.#subjects.get(subject);
-    if (found === undefined) {
-      this.#subjects.set(subject, { last, messages });
-    } else {
-      found.last = last;
-      found.messages += messages;
-    }
-  }
-
-  #add(draft: MessageDraft): void {
-    const { subject, sequence, messageId, rollup } = draft;
+  #addDraft(draft: MessageDraft): void {
+    const { subject, sequence, messageId, headerLength, bodyLength } = draft;
     this.proposedMessages++;
     this.lastSequence = sequence;
     this.lastMessageId = messageId;
     if (messageId !== "") {
       this.#ids.set(messageId, sequence);
     }
-    if (rollup !== "") {
-      this.#purge({ filter: rollup === "sub" ? subject : "", below: sequence });
+    if (!draft.isUnwanted) {
+      this.#proposedBytes += messageCost(this.#costKind, subject.length, headerLength, bodyLength);
     }
-    if (draft.isUnwanted) {
-      return;
-    }
-    this.#drafts.set(sequence, draft);
-    this.bytesInLine += this.#costOf(draft);
-    this.#count(subject, sequence, 1);
   }
 
-  #costOf({ subject, headerLength, bodyLength }: MessageDraft): number {
-    return messageCost(this.#costKind, subject.length, headerLength, bodyLength);
-  }
-
-  #purge(purge: Purge): void {
-    this.#spread();
-    this.#purges.push(purge);
-    for (const [sequence, draft] of this.#drafts) {
-      const { subject } = draft;
-      if (sequence < purge.below && covers(purge.filter, subject)) {
-        this.#drafts.delete(sequence);
-        this.bytesInLine -= this.#costOf(draft);
-        const found = this.#subjects.get(subject);
-        if (found !== undefined && --found.messages === 0) {
-          this.#subjects.delete(subject);
+  #draftFromRun(sequence: number): MessageDraft | null {
+    for (const { entry } of sequence > this.#stored.lastSequence ? this.#entries : []) {
+      if (entry.kind === "run" && this.isPresent(sequence)) {
+        const draft = entry.draftAt(sequence);
+        if (draft !== null) {
+          return draft;
         }
       }
     }
+    return null;
   }
 
-  /** Whether all stored messages on the subject, of which this is the last one, will be gone. */
-  #isPurged(subject: string, last: number): boolean {
-    return this.#purges.some(({ filter, below }) => below > last && covers(filter, subject));
+  #projectWithSubjects(): ProjectedMessages {
+    if (!this.#countsSubjects) {
+      this.#countsSubjects = true;
+      this.#dropProjection();
+    }
+    return this.#project();
+  }
+
+  #project(): ProjectedMessages {
+    if (this.#projection !== null && this.#projected === this.#entries.length) {
+      return this.#projection;
+    }
+    const store = this.#store;
+    const { failedReads } = store;
+    const projection =
+      this.#projection ?? new ProjectedMessages(store, this.#costKind, this.#countsSubjects);
+    for (const { entry } of this.#entries.slice(this.#projected)) {
+      projection.add(entry);
+    }
+    this.#projection = projection;
+    this.#projected = this.#entries.length;
+    if (store.failedReads !== failedReads) {
+      // It counts messages that will be gone. The caller sees the failed read and must not rely on the result.
+      this.#dropProjection();
+    }
+    return projection;
+  }
+
+  #dropProjection(): void {
+    this.#projection = null;
+    this.#projected = 0;
+    this.#appliedSinceBuilt = 0;
   }
 }
 
-/** "" is all. */
-function covers(filter: string, subject: string): boolean {
-  return filter === "" || filter === subject || (subject !== "" && matches(filter, subject));
+const noDrafts: readonly MessageDraft[] = [];
+
+function draftsOf(entry: StreamEntry): readonly MessageDraft[] {
+  if (entry.kind === "append") {
+    return [entry];
+  }
+  return entry.kind === "batch" ? entry.drafts : noDrafts;
 }

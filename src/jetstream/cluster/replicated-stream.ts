@@ -113,6 +113,7 @@ export class ReplicatedStream implements ReplicatedState {
         assert(this.group !== null, "who leads has a place in the group");
         return this.group.append(entry);
       },
+      commitTogether: (first, last) => this.group?.commitTogether(first, last),
       get refusal() {
         return refusalNow();
       },

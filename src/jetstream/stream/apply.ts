@@ -84,7 +84,7 @@ export class Apply {
       case "remove":
         return removal.one(entry) ? 1 : 0;
       case "purge":
-        return removal.purge(entry.filter, entry.below, entry.isFew);
+        return removal.purge(entry.filter, entry.below, entry.isFew, entry.isEviction);
       case "clear":
         return removal.clear(entry);
       case "purged":

@@ -10,6 +10,7 @@ import { RetryTimer } from "../retry-timer.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
+import type { Committer } from "./committer.ts";
 import type { HeldMessages } from "./held-messages.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
@@ -17,6 +18,7 @@ import { neverExpires, parseTtl } from "./publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { StreamEntry } from "./stream-entry.ts";
+import type { RetentionView } from "./stream-view.ts";
 
 const nanosPerMicro = 1000n;
 const microsPerMilli = 1000;
@@ -38,8 +40,7 @@ export interface ExpiryDeps {
   readonly timers: Timers;
   readonly longWork: TurnWork;
   readonly commit: (entry: StreamEntry) => void;
-  /** Also of what is on its way. */
-  readonly lastSequenceOf: (subject: string) => number;
+  readonly committer: Committer;
   /** Admits and stores a marker; false when it cannot be stored. */
   readonly mark: (draft: MessageDraft) => boolean;
 }
@@ -147,12 +148,13 @@ export class Expiry {
 
   #run(): void {
     this.#disarm();
-    const { store, view, clock, held } = this.#deps;
+    const { store, view, clock, held, committer } = this.#deps;
     if (store.failure !== null) {
       return;
     }
     const now = clock.nowMicros();
-    const { failedReads, written } = store;
+    const { failedReads } = store;
+    const { proposed } = committer;
     if (held.size > 0 && now - this.#askedMicros >= askAgainMicros) {
       this.#askedMicros = now;
       this.#expireHeld(held.sequences);
@@ -171,15 +173,39 @@ export class Expiry {
       }
     }
     view.duplicates.forgetBefore(view.windowStartMicros);
+    if (store.failedReads !== failedReads) {
+      this.#retryLater();
+    } else if (committer.proposed === proposed) {
+      this.#armNext(false);
+    } else {
+      // The store has the expired messages until their removal is applied.
+      committer.whenApplied(() => this.#armNext(true));
+    }
+  }
+
+  #armNext(isAdvancing: boolean): void {
+    const { store } = this.#deps;
+    const { failedReads } = store;
     const due = this.#nextDue();
     if (store.failedReads === failedReads) {
       this.#retry.succeeded();
-      this.#isAdvancing = store.written !== written;
+      this.#isAdvancing = isAdvancing;
       this.#arm(due);
       this.#isAdvancing = false;
-    } else if (this.#isRunning) {
+    } else {
+      this.#retryLater();
+    }
+  }
+
+  #retryLater(): void {
+    if (this.#isRunning) {
       this.#retry.again(() => this.#run());
     }
+  }
+
+  /** The stream including its entries in flight. */
+  get #proposedView(): RetentionView {
+    return this.#deps.committer.inFlight ?? this.#deps.view;
   }
 
   #nextDue(): number {
@@ -274,16 +300,15 @@ export class Expiry {
   }
 
   #expire(sequence: number): void {
-    const { store, view, commit, mark } = this.#deps;
+    const { view, commit, mark } = this.#deps;
     if (this.#isHeld(sequence)) {
       return;
     }
-    const isMarked = view.config.subjectDeleteMarkerTtlNanos > 0n && this.#leavesMarker(sequence);
-    if (!isMarked || !mark(this.#markerFor(this.#message.subject))) {
-      commit({ kind: "remove", sequence, erases: false, isAcknowledged: false });
+    if (view.config.subjectDeleteMarkerTtlNanos > 0n && this.#leavesMarker(sequence)) {
+      // The marker rolls up its subject, which removes the message.
+      mark(this.#markerFor(this.#message.subject));
     }
-    // A failed store removes nothing: what is not gone must not be tried for ever.
-    if (store.failure === null && store.read(sequence, this.#message)) {
+    if (this.#proposedView.isPresent(sequence)) {
       commit({ kind: "remove", sequence, erases: false, isAcknowledged: false });
     }
   }
@@ -318,7 +343,7 @@ export class Expiry {
     if (
       !store.read(sequence, message) ||
       (store.subjectTotals(message.subject)?.messages ?? 0) !== 1 ||
-      this.#deps.lastSequenceOf(message.subject) !== sequence
+      this.#proposedView.lastSequenceOf(message.subject) !== sequence
     ) {
       return false;
     }

@@ -1,34 +1,64 @@
-// Changes that touch so many messages that everybody else would have to wait: done in steps, one a turn at most, and one
-// change after the other. It does not know what a step does.
+// Runs changes that touch too many messages for one turn: at most one step per turn, and one change after the other.
 
 import type { TurnWork } from "../../base/turn-work.ts";
 
-/** Messages that a step removes: a few milliseconds. */
+/** Messages that one step removes. That takes a few milliseconds at most. */
 export const stepMost = 250;
+/** After this many steps, the next one waits until their entries are applied. This bounds the work of one commit. */
+const maxUnappliedSteps = 16;
 
-/** Gives whether there is more to do. */
+/** Returns whether there is more to do. */
 type Step = () => boolean;
 
 export class GradualChanges {
   readonly #work: TurnWork;
+  readonly #whenApplied: (onDone: () => void) => void;
   readonly #changes: Step[] = [];
+  #isScheduled = false;
+  #unappliedSteps = 0;
 
-  /** `work` is shared with other streams. */
-  constructor(work: TurnWork) {
+  /** `work` is shared with other streams. `whenApplied` is that of the stream's committer. */
+  constructor(work: TurnWork, whenApplied: (onDone: () => void) => void) {
     this.#work = work;
+    this.#whenApplied = whenApplied;
   }
 
-  /** `step` is called in the next turn at the earliest, and again until it gives false. */
+  /** `step` is called in the next turn at the earliest, and again until it returns false. */
   add(step: Step): void {
-    if (this.#changes.push(step) === 1) {
-      this.#work.add(() => this.#goOn());
+    this.#changes.push(step);
+    this.#schedule();
+  }
+
+  /** Calls each step one last time. The caller has made sure that they all give up. */
+  cancel(): void {
+    for (const step of this.#changes.splice(0)) {
+      step();
     }
   }
 
-  #goOn(): boolean {
+  #schedule(): void {
+    if (!this.#isScheduled && this.#changes.length > 0) {
+      this.#isScheduled = true;
+      this.#work.add(() => this.#step());
+    }
+  }
+
+  #step(): boolean {
     if (this.#changes[0]?.() !== true) {
       this.#changes.shift();
     }
-    return this.#changes.length > 0;
+    if (this.#changes.length === 0) {
+      this.#isScheduled = false;
+      return false;
+    }
+    if (++this.#unappliedSteps < maxUnappliedSteps) {
+      return true;
+    }
+    this.#unappliedSteps = 0;
+    this.#whenApplied(() => {
+      this.#isScheduled = false;
+      this.#schedule();
+    });
+    return false;
   }
 }

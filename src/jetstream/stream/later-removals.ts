@@ -1,111 +1,79 @@
-// What a stream should have removed and could not, because the disk did not give the messages: removed later. Until then
-// the stream holds more than its limits allow, or than anybody needs, and takes messages all the same.
+// Retries removals that failed because the disk could not read the messages. Until they succeed, the stream holds more than
+// it should and keeps accepting messages. An entry that could only be applied in part is applied again on this server
+// alone: it is already committed, and other replicas have applied it.
 
 import type { Timers } from "../../ports/timers.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { CommitRefusal, Committer, OnCommitted } from "./committer.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
-import type { PurgeEntry, StreamEntry } from "./stream-entry.ts";
-import type { StreamView } from "./stream-view.ts";
+import type { PurgeEntry, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 
-/** More purges are left to the next one of the same subjects. */
-const purgesMost = 10_000;
+/** Of purges, and of single removals. Further ones are not retried. */
+const maxUnfinished = 10_000;
 
 export interface LaterRemovalsDeps {
   readonly store: MessageStore;
   readonly timers: Timers;
-  /** What the limits do not allow. */
+  readonly apply: (entry: StreamEntry) => number;
+  /** Enforces the limits, if this server leads the stream. */
   readonly enforce: () => void;
-  /** What no consumer needs, from there on. */
+  /** Removes the messages from this sequence on that no consumer needs, if this server leads the stream. */
   readonly removeUnneeded: (from: number) => void;
 }
 
-/** Stands before the committer, and sees what could not be done whole. */
-export class LaterRemovals implements Committer, Disposable {
-  readonly #committer: Committer;
+export class LaterRemovals implements Disposable {
   readonly #deps: LaterRemovalsDeps;
   readonly #store: MessageStore;
   readonly #retry: RetryTimer;
-  #isOverLimits = false;
   readonly #purges: PurgeEntry[] = [];
-  /** 0 is none. */
+  readonly #removals: Map<number, RemoveEntry> = new Map();
+  /** 0 if there is nothing to retry. */
   #unneededFrom = 0;
 
-  constructor(committer: Committer, deps: LaterRemovalsDeps) {
-    this.#committer = committer;
+  constructor(deps: LaterRemovalsDeps) {
     this.#deps = deps;
     this.#store = deps.store;
     this.#retry = new RetryTimer(deps.timers);
   }
 
-  get refusal(): CommitRefusal | null {
-    return this.#committer.refusal;
-  }
-
-  get proposed(): number {
-    return this.#committer.proposed;
-  }
-
-  get settled(): number {
-    return this.#committer.settled;
-  }
-
-  get inFlight(): StreamView | null {
-    return this.#committer.inFlight;
-  }
-
-  get waitingMessages(): number {
-    return this.#committer.waitingMessages;
-  }
-
-  propose(entry: StreamEntry, onCommitted?: OnCommitted): number {
+  /** Applies a committed entry, and remembers it if a read failed meanwhile. Returns how many messages it removed. */
+  apply(entry: StreamEntry): number {
     const { failedReads } = this.#store;
-    const removed = this.#committer.propose(entry, onCommitted);
+    const removed = this.#deps.apply(entry);
     if (this.#store.failedReads !== failedReads) {
-      this.#note(entry);
+      this.#remember(entry);
+      this.retry();
     }
     return removed;
   }
 
-  /** Not all that the entry removes could be read. Others have removed it: so it is proposed again, until it is done here. */
-  #note(entry: StreamEntry): void {
-    switch (entry.kind) {
-      case "append":
-        this.#addRollup(entry);
-        break;
-      case "batch":
-        for (const draft of entry.drafts) {
-          this.#addRollup(draft);
-        }
-        break;
-      case "purge":
-        this.#addPurge(entry.filter, entry.below);
-        break;
-      case "clear":
-        this.#addPurge(entry.filter, entry.below);
-        break;
-      case "run":
-      case "configure":
-        break;
-      default:
-        return;
-    }
-    this.#isOverLimits = true;
-    this.#again();
+  /** A read failed while unneeded messages from this sequence on were being removed. */
+  retryUnneeded(from: number): void {
+    this.#unneededFrom = this.#unneededFrom === 0 ? from : Math.min(this.#unneededFrom, from);
+    this.retry();
   }
 
-  /** What nobody needs from there on was removed, as far as it could be read since there were so many failed reads. */
-  unneeded(from: number, failedReads: number): void {
-    if (this.#store.failedReads === failedReads) {
-      return;
-    }
-    this.#unneededFrom = this.#unneededFrom === 0 ? from : Math.min(this.#unneededFrom, from);
-    this.#again();
+  /** Every retry also enforces the limits. */
+  retry(): void {
+    this.#retry.again(() => this.#run());
   }
 
   [Symbol.dispose](): void {
     this.#retry[Symbol.dispose]();
+  }
+
+  #remember(entry: StreamEntry): void {
+    if (entry.kind === "append") {
+      this.#addRollup(entry);
+    } else if (entry.kind === "batch") {
+      for (const draft of entry.drafts) {
+        this.#addRollup(draft);
+      }
+    } else if (entry.kind === "purge" || entry.kind === "clear") {
+      this.#addPurge(entry.filter, entry.below);
+    } else if (entry.kind === "remove" && this.#removals.size < maxUnfinished) {
+      this.#removals.set(entry.sequence, { ...entry });
+    }
   }
 
   #addRollup({ rollup, subject, purgesSchedule, sequence }: MessageDraft): void {
@@ -118,13 +86,9 @@ export class LaterRemovals implements Committer, Disposable {
   }
 
   #addPurge(filter: string, below: number): void {
-    if (below > 1 && this.#purges.length < purgesMost) {
+    if (below > 1 && this.#purges.length < maxUnfinished) {
       this.#purges.push({ kind: "purge", filter, below, isFew: false });
     }
-  }
-
-  #again(): void {
-    this.#retry.again(() => this.#run());
   }
 
   #run(): void {
@@ -133,17 +97,12 @@ export class LaterRemovals implements Committer, Disposable {
     if (store.failure !== null) {
       return;
     }
-    if (this.#isOverLimits) {
-      this.#isOverLimits = false;
-      this.#deps.enforce();
-      if (store.failedReads !== failedReads) {
-        this.#isOverLimits = true;
-        this.#again();
-      }
+    const unfinished = [...this.#purges.splice(0), ...this.#removals.values()];
+    this.#removals.clear();
+    for (const entry of unfinished) {
+      this.apply(entry);
     }
-    for (const purge of this.#purges.splice(0)) {
-      this.propose(purge);
-    }
+    this.#deps.enforce();
     const from = this.#unneededFrom;
     if (from > 0) {
       this.#unneededFrom = 0;

@@ -35,8 +35,8 @@ export class Removal {
   }
 
   /** All on these subjects below the sequence; "" is all. Gives how many messages went. */
-  purge(filter: string, below: number, isFew: boolean): number {
-    this.#isPurging = true;
+  purge(filter: string, below: number, isFew: boolean, isEviction = false): number {
+    this.#isPurging = !isEviction;
     const removed = isAll(filter)
       ? this.#purgeAll(below, isFew)
       : this.#purgeFiltered(filter, below, isFew);

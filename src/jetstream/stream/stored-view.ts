@@ -12,17 +12,18 @@ import { GoneIds } from "./publish/gone-ids.ts";
 import type { IdHash } from "./publish/id-hash.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
 import type { StreamDeps } from "./stream-parts.ts";
-import type { StreamView } from "./stream-view.ts";
+import type { RetentionView } from "./stream-view.ts";
 
 const nanosPerMicro = 1000n;
 
 type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers" | "openIds">;
 
-export class StoredView implements StreamView {
+export class StoredView implements RetentionView {
   /** This and the configuration are set by apply.ts alone. */
   lastMessageId = "";
   #config: StreamConfig;
   readonly bytesInLine = 0;
+  readonly proposedSubjects: Iterable<string> = [];
   #windowMicros = 0;
   readonly duplicates: DuplicateWindow = new DuplicateWindow();
   /** Null: ids end with the process when their messages are gone. */
@@ -54,6 +55,18 @@ export class StoredView implements StreamView {
 
   get lastSequence(): number {
     return this.#store.state.lastSequence;
+  }
+
+  get firstSequence(): number {
+    return this.#store.state.firstSequence;
+  }
+
+  firstAbove(subject: string, max: number): number {
+    return this.#store.firstAbove(subject, max);
+  }
+
+  isPresent(sequence: number): boolean {
+    return this.#store.isPresent(sequence);
   }
 
   get messages(): number {

@@ -47,6 +47,8 @@ export interface PurgeEntry {
   readonly below: number;
   /** Few enough to tell consumers of each. */
   readonly isFew: boolean;
+  /** Limits pushed the messages out: consumers treat each like a single removal. Older servers ignore this. */
+  readonly isEviction?: boolean;
 }
 
 /** A step of a purge that is too wide for one entry: between these sequences, and nobody is told. */

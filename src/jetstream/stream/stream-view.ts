@@ -18,3 +18,14 @@ export interface StreamView {
   /** Those of them that stand in line: no store and no budget knows them yet. */
   readonly bytesInLine: number;
 }
+
+/** What the limit planner needs to know in addition. */
+export interface RetentionView extends StreamView {
+  /** `lastSequence + 1` if the stream is empty. */
+  readonly firstSequence: number;
+  /** The oldest message of a literal subject if it has more than `max`, otherwise 0. */
+  firstAbove(subject: string, max: number): number;
+  isPresent(sequence: number): boolean;
+  /** The subjects of messages that are not stored yet. */
+  readonly proposedSubjects: Iterable<string>;
+}

@@ -21,6 +21,7 @@ import { FilterGroups } from "./filter-groups.ts";
 import { GradualChanges } from "./gradual-changes.ts";
 import { HeldMessages } from "./held-messages.ts";
 import { LaterRemovals } from "./later-removals.ts";
+import { LimitPlanner } from "./limit-planner.ts";
 import { Ingest } from "./publish/ingest.ts";
 import { MessageClock } from "./publish/message-clock.ts";
 import { MessageDraft } from "./publish/message-draft.ts";
@@ -58,6 +59,8 @@ export class Stream implements StreamCore, PublishedStream {
   readonly held: HeldMessages = new HeldMessages(this.#groups);
   readonly #visibility: Visibility;
   readonly #retention: Retention;
+  readonly #limits: LimitPlanner;
+  readonly committer: Committer;
   readonly #apply: Apply;
   readonly #later: LaterRemovals;
   readonly #publishing: Publishing;
@@ -76,6 +79,8 @@ export class Stream implements StreamCore, PublishedStream {
   #followed: StreamConfig;
   #isRunning = false;
   #isClosed = false;
+  /** True while the gradual changes of a lost leadership are being cancelled. */
+  #isAbandoning = false;
 
   /** Reads what is stored; takes no messages before start(). */
   constructor(deps: StreamDeps) {
@@ -89,16 +94,20 @@ export class Stream implements StreamCore, PublishedStream {
     this.#followed = config;
     const commit = (entry: StreamEntry, onCommitted?: OnCommitted): number =>
       this.propose(entry, onCommitted);
-    this.#changes = new GradualChanges(deps.longWork);
-    this.#retention = new Retention({
+    this.#changes = new GradualChanges(deps.longWork, (onDone) =>
+      this.committer.whenApplied(onDone),
+    );
+    const removing = {
       store,
-      groups: this.#groups,
+      stored: this.#view,
       changes: this.#changes,
-      propose: commit,
-      appliesLater: this.isReplicated,
-      config,
       isAlive: () => this.isAlive,
-      onUnread: (from, failedReads) => this.#later.unneeded(from, failedReads),
+    };
+    this.#retention = new Retention({
+      ...removing,
+      groups: this.#groups,
+      propose: commit,
+      onUnreadable: (from) => this.#later.retryUnneeded(from),
     });
     this.#apply = new Apply({
       store,
@@ -109,28 +118,19 @@ export class Stream implements StreamCore, PublishedStream {
       budget,
       isReplicated: this.isReplicated,
     });
+    this.#later = this.#makeLaterRemovals();
     const target = this.#commitTarget();
-    const committer =
+    this.committer =
       deps.makeCommitter?.(target) ?? new LocalCommitter(target, deps.entries ?? null);
-    this.#later = new LaterRemovals(committer, {
-      store,
-      timers: deps.timers,
-      enforce: () => this.#retention.enforce(),
-      removeUnneeded: (from) => this.reconcile(from),
+    this.#limits = new LimitPlanner({
+      ...removing,
+      committer: this.committer,
+      config,
+      onUnreadable: () => this.#later.retry(),
     });
     this.#queue = new AckQueue(accountClient, config.name);
     this.#queue.setDomain(settings.domain);
-    this.#expiry = new Expiry({
-      store,
-      held: this.held,
-      view: this.#view,
-      clock: this.#clock,
-      timers: deps.timers,
-      longWork: deps.longWork,
-      commit,
-      lastSequenceOf: (subject) => this.view.lastSequenceOf(subject),
-      mark: (draft) => this.storeFromOrigin(draft) === null,
-    });
+    this.#expiry = this.#makeExpiry();
     const publishing: PublishingDeps = {
       stream: this,
       clock: this.#clock,
@@ -153,6 +153,30 @@ export class Stream implements StreamCore, PublishedStream {
     store.onDurable = (): void => this.#onDurable();
     store.onFailed = (reason): void => this.#onFailed(reason);
     recoverInto(store, this.#view, this.#apply.schedules, deps.log);
+  }
+
+  #makeLaterRemovals(): LaterRemovals {
+    return new LaterRemovals({
+      store: this.store,
+      timers: this.timers,
+      apply: (entry) => this.#apply.apply(entry),
+      enforce: () => this.#isRunning && this.#limits.enforce(),
+      removeUnneeded: (from) => this.#isRunning && this.reconcile(from),
+    });
+  }
+
+  #makeExpiry(): Expiry {
+    return new Expiry({
+      store: this.store,
+      held: this.held,
+      view: this.#view,
+      clock: this.#clock,
+      timers: this.timers,
+      longWork: this.#deps.longWork,
+      committer: this.committer,
+      commit: (entry) => this.propose(entry),
+      mark: (draft) => this.storeFromOrigin(draft) === null,
+    });
   }
 
   get account(): string {
@@ -209,11 +233,7 @@ export class Stream implements StreamCore, PublishedStream {
 
   /** What is stored, and what is on its way. */
   get view(): StreamView {
-    return this.#later.inFlight ?? this.#view;
-  }
-
-  get committer(): Committer {
-    return this.#later;
+    return this.committer.inFlight ?? this.#view;
   }
 
   get visibleSequence(): number {
@@ -246,7 +266,7 @@ export class Stream implements StreamCore, PublishedStream {
       return;
     }
     this.#isRunning = true;
-    this.#retention.enforceAll();
+    this.#limits.enforceAll();
     this.#subscribe();
     this.#expiry.start();
     for (const life of this.features.lifecycles) {
@@ -275,16 +295,16 @@ export class Stream implements StreamCore, PublishedStream {
     this.stop();
   }
 
-  /** What was checked by stream-config-check.ts; the caller wrote it down. `onDone`: narrower limits are enforced. */
+  /** The caller has validated and stored the configuration. `onDone` is called when it is applied and its limits are enforced. */
   update(config: StreamConfig, onDone: () => void = (): void => {}): void {
     this.propose({ kind: "configure", config });
-    this.#retention.whenEnforced(onDone);
+    this.committer.whenApplied(() => this.#limits.whenEnforced(onDone));
   }
 
   /** What was decided elsewhere, while the stream does not run here: nothing follows from it. */
   replay(entry: StreamEntry): void {
     assert(!this.#isRunning, "a stream that runs decides itself");
-    this.#apply.apply(entry);
+    this.#later.apply(entry);
     this.#view.forgetBefore(this.store.state.lastTimeMicros);
     if (!this.isReplicated) {
       this.features.origins?.followed(entry);
@@ -293,7 +313,7 @@ export class Stream implements StreamCore, PublishedStream {
     if (entry.kind === "configure") {
       this.#followed = entry.config;
       this.events.onConfigured?.(entry.config);
-      this.#retention.configure(entry.config);
+      this.#limits.configure(entry.config);
       this.#publishing.configure(entry.config, this.#deps.random);
     }
   }
@@ -348,7 +368,9 @@ export class Stream implements StreamCore, PublishedStream {
       this.#acknowledged.sequence = sequence;
       this.propose(this.#acknowledged);
     }
-    this.#later.unneeded(sequence, failedReads);
+    if (this.store.failedReads !== failedReads) {
+      this.#later.retryUnneeded(sequence);
+    }
   }
 
   retire(listener: StreamListener, from: number): void {
@@ -410,7 +432,7 @@ export class Stream implements StreamCore, PublishedStream {
 
   whenDurable(onDone: OnStreamDone): void {
     const { failure } = this;
-    const { proposed, settled } = this.#later;
+    const { proposed, settled } = this.committer;
     if (failure !== null) {
       this.timers.endOfTurn(() => onDone(apiErrors.streamStoreFailed(failure)));
     } else if (settled >= proposed) {
@@ -427,11 +449,16 @@ export class Stream implements StreamCore, PublishedStream {
   // --- what the store tells
 
   get isAlive(): boolean {
-    return this.failure === null && !this.#isClosed;
+    return this.failure === null && !this.#isClosed && !this.#isAbandoning;
   }
 
   propose(entry: StreamEntry, onCommitted?: OnCommitted): number {
-    return this.failure === null ? this.#later.propose(entry, onCommitted) : 0;
+    if (this.failure !== null) {
+      return 0;
+    }
+    const removed = this.committer.propose(entry, onCommitted);
+    this.#limits.enforceAfter(entry);
+    return removed;
   }
 
   #commitTarget(): CommitTarget {
@@ -439,29 +466,30 @@ export class Stream implements StreamCore, PublishedStream {
       config: this.#view.config,
       store: this.store,
       stored: this.#view,
-      apply: (entry) => this.#apply.apply(entry),
-      follow: (entry, isLast) => this.#follow(entry, isLast),
+      apply: (entry) => this.#later.apply(entry),
+      follow: (entry) => this.#follow(entry),
       onSettled: () => this.#onDurable(),
       onAbandoned: () => {
         this.#queue.forget();
         this.#visibility.abandon(apiErrors.clusterNotAvail);
+        this.#isAbandoning = true;
+        this.#changes.cancel();
+        this.#isAbandoning = false;
       },
     };
   }
 
   /** What follows from an entry is decided here, where the stream is led, and proposed in its turn. */
-  #follow(entry: StreamEntry, isLast: boolean): void {
+  #follow(entry: StreamEntry): void {
     if (entry.kind === "configure") {
       const former = this.#followed;
       this.#followed = entry.config;
       this.#configured(former, entry.config);
-    } else {
-      this.#retention.enforceAfter(entry, isLast);
     }
   }
 
   #onDurable(): void {
-    const { settled } = this.#later;
+    const { settled } = this.committer;
     this.#queue.release(settled);
     if (this.#visibility.release(this.isReplicated ? this.store.written : this.store.durable)) {
       this.#groups.wake(this.visibleSequence);
@@ -479,7 +507,7 @@ export class Stream implements StreamCore, PublishedStream {
 
   #configured(former: StreamConfig, current: StreamConfig): void {
     this.events.onConfigured?.(current);
-    this.#retention.narrow(current);
+    this.#limits.reconfigure(current);
     this.#publishing.configure(current, this.#deps.random);
     this.#expiry.configured();
     if (former.retention !== current.retention) {

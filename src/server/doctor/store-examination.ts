@@ -1,13 +1,14 @@
 // Looks at the folder of a store as a start would, on a disk that keeps nothing: what could not be read, what is lost, and what
 // can be done. The files stay as they are.
 
-import { failureOf } from "../../base/server-error.ts";
+import { DiskError, failureOf } from "../../base/server-error.ts";
 import type { JetStreamOptions } from "../../config/options.ts";
 import { friendlyBytes } from "../../config/quantity.ts";
 import { openStore } from "../../jetstream/account/account-stores.ts";
 import { decodeConsumerDescription } from "../../jetstream/consumer/config/consumer-config-json.ts";
 import type { MessageStore } from "../../jetstream/store/message-store.ts";
 import { MessageView } from "../../jetstream/store/message-view.ts";
+import { natsServerStoreProblem } from "../../jetstream/store/nats-server-store.ts";
 import type { FoundStream, Stores } from "../../jetstream/store/stores.ts";
 import { SubjectFilter } from "../../jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../jetstream/stream/config/stream-config.ts";
@@ -18,6 +19,8 @@ import { UntouchedDisk } from "../../storage/file/untouched-disk.ts";
 import { openStores } from "../jetstream-stores.ts";
 import { type Finding, shownRuns } from "./finding.ts";
 
+/** Every store has this file. */
+const lockName = ".lock";
 const cleanName = ".clean";
 const fullShare = 0.95;
 const restoreAdvice =
@@ -30,6 +33,17 @@ export interface StoreToExamine {
   readonly options: JetStreamOptions;
   /** Every message is read, not only what a start reads. */
   readonly isThorough: boolean;
+}
+
+/** Throws DiskError unless the directory holds a Midge store. */
+export function requireOwnStore({ disk }: Host, folder: string): void {
+  const problem = natsServerStoreProblem(disk, folder);
+  if (problem !== null) {
+    throw new DiskError("EINVAL", problem);
+  }
+  if (!disk.exists(`${folder}/${lockName}`)) {
+    throw new DiskError("ENOENT", "there is no store of this server");
+  }
 }
 
 /** Throws DiskError when the folder cannot be used, or a server uses it. */

@@ -8,31 +8,24 @@ import { StreamCluster } from "./stream-cluster.ts";
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 12);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
-/**
- * A stream with replicas makes room a commit later. So a limit of the whole stream is not drawn together with what else removes messages,
- * a limit of subjects or a rollup: then it may keep older ones, or be full sooner.
- */
 function limitsOf(random: SimulatedRandom): object {
-  const whole = random.pick([
-    {},
-    { max_msgs: 1 + random.below(60) },
-    { max_bytes: 100 + random.below(3000) },
-  ]);
-  const ofSubjects = { max_msgs_per_subject: 1 + random.below(4) };
-  return random.pick([
-    whole,
-    ofSubjects,
-    { ...whole, discard: "new" },
-    { ...ofSubjects, discard: "new", discard_new_per_subject: true },
-  ]);
+  const perSubject = random.pick([{}, { max_msgs_per_subject: 1 + random.below(4) }]);
+  const discard = random.pick(["old", "old", "new"]);
+  return {
+    ...random.pick([{}, { max_msgs: 1 + random.below(60) }]),
+    ...random.pick([{}, { max_bytes: 100 + random.below(3000) }]),
+    ...perSubject,
+    discard,
+    discard_new_per_subject:
+      discard === "new" && "max_msgs_per_subject" in perSubject && random.below(2) === 0,
+  };
 }
 
-function headersOf(random: SimulatedRandom, limits: object): string {
+function headersOf(random: SimulatedRandom): string {
   return random.pick([
     `Nats-Msg-Id: ${random.below(40)}\r\n`,
-    ...("max_msgs_per_subject" in limits
-      ? ["Nats-Rollup: sub\r\n", "Nats-Expected-Last-Subject-Sequence: 0\r\n"]
-      : []),
+    "Nats-Rollup: sub\r\n",
+    "Nats-Expected-Last-Subject-Sequence: 0\r\n",
   ]);
 }
 
@@ -71,7 +64,7 @@ test.each(Array.from({ length: seeds }, (_, at) => firstSeed + at))("seed %i", a
     for (let round = 0; round < 12; round++) {
       const some = Array.from({ length: 1 + random.below(40) }, () => random.below(keys));
       const body = "x".repeat(random.below(40));
-      const headers = headersOf(random, limits);
+      const headers = headersOf(random);
       for (const name of ["A", "B"]) {
         client.publishAll(
           some.map((key) => `${name}.${key}`),

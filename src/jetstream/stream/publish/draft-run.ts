@@ -8,6 +8,7 @@ import {
   messageTag,
   type NewMessage,
 } from "../../store/message-store.ts";
+import { MessageDraft } from "./message-draft.ts";
 import { idEnd, idStart, RunIds } from "./run-ids.ts";
 
 /** Messages as they came, by where their parts lie. */
@@ -81,15 +82,30 @@ export class DraftRun implements MessageRun {
     message.tags = this.hasHeaders ? messageTag.messageId : 0;
   }
 
-  /** All were gone through: once more from the first one. */
+  /** Starts again at the first message. */
   rewind(): void {
-    const { total } = this;
-    this.begin(
-      this.#lastRow - total + 1,
-      total,
-      this.firstSequence - total,
-      this.firstMicros - total,
-    );
+    const firstRow = this.#lastRow - this.total + 1;
+    const passed = this.#firstRow - firstRow;
+    this.begin(firstRow, this.total, this.firstSequence - passed, this.firstMicros - passed);
+  }
+
+  /** A copy of one message of a run without headers; null if the sequence is not in the run. The run must be rewound. */
+  draftAt(sequence: number): MessageDraft | null {
+    let draft: MessageDraft | null = null;
+    while (draft === null && sequence >= this.firstSequence && this.next()) {
+      if (sequence <= this.lastSequence) {
+        const { timeMicros, bodyBytes, bodyStart, bodyLength } = this.select(
+          sequence - this.firstSequence,
+        );
+        draft = new MessageDraft();
+        draft.sequence = sequence;
+        draft.timeMicros = timeMicros;
+        draft.subject = this.subject;
+        draft.setBody(bodyBytes.subarray(bodyStart, bodyStart + bodyLength));
+      }
+    }
+    this.rewind();
+    return draft;
   }
 
   /** Goes on to the next messages that are on one subject. False: there are no more. */

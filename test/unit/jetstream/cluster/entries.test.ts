@@ -32,7 +32,7 @@ const entries: readonly StreamEntry[] = [
   { kind: "skip", next: 2 ** 53 - 2 },
   { kind: "remove", sequence: 5, erases: true, isAcknowledged: false },
   { kind: "remove", sequence: 6, erases: false, isAcknowledged: true },
-  { kind: "purge", filter: "s.*", below: 9, isFew: true },
+  { kind: "purge", filter: "s.*", below: 9, isFew: true, isEviction: true },
   { kind: "clear", filter: "", from: 3, below: 1000 },
   { kind: "purged", filter: "s.>" },
   { kind: "configure", config: { ...plainConfig, firstSequence: 7, maxMessages: 10 } },

@@ -23,6 +23,7 @@ export class HeldRig extends StreamRig {
     });
     const log = {
       refusal: null,
+      commitTogether: (): void => {},
       append: (entry: Uint8Array): number => {
         follow(entry);
         return this.entries.push(entry);

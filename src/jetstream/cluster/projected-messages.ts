@@ -1,0 +1,383 @@
+// The messages that a stream will hold once its proposed entries are applied: a copy-on-write overlay on the store.
+// It stays valid while those entries are applied, because the store then only gains messages that the overlay lists as
+// proposed and loses messages that it lists as removed.
+
+import { matches } from "../../subjects/overlap.ts";
+import { hasWildcard } from "../../subjects/subject.ts";
+import { type CostKind, messageCost } from "../store/message-cost.ts";
+import type { MessageStore, NewMessage } from "../store/message-store.ts";
+import { MessageView } from "../store/message-view.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
+import type { MessageDraft } from "../stream/publish/message-draft.ts";
+import type { StreamEntry } from "../stream/stream-entry.ts";
+
+/** The messages of one subject that a proposed entry touches. */
+interface ProjectedSubject {
+  /** Stored messages that remain. */
+  stored: number;
+  /** No stored message of the subject remains below this sequence. */
+  storedFrom: number;
+  /** Sequences of the proposed messages that remain, ascending. */
+  readonly proposed: number[];
+}
+
+export class ProjectedMessages {
+  /** Whether `messagesOf` and `firstOf` work. Counting decodes the subject of every removed message. */
+  readonly countsSubjects: boolean;
+  /** The subject of the message that `remove` took last, if subjects are counted. */
+  removedSubject = "";
+  readonly #store: MessageStore;
+  readonly #costKind: CostKind;
+  readonly #message: MessageView = new MessageView();
+  /** Later sequences are proposed messages, even after the store has them. */
+  readonly #lastStored: number;
+  #storedMessages: number;
+  #storedBytes: number;
+  /** No message remains below this sequence. */
+  #floor: number;
+  /** Removed messages above the floor. */
+  readonly #removed: Set<number> = new Set();
+  // The proposed messages in order of sequence, as columns.
+  readonly #sequences: number[] = [];
+  readonly #costs: number[] = [];
+  readonly #subjectNames: string[] = [];
+  #proposedMessages = 0;
+  #proposedBytes = 0;
+  readonly #drafts: Map<number, MessageDraft> = new Map();
+  readonly #subjects: Map<string, ProjectedSubject> = new Map();
+  /** How many rows of the columns `#subjects` includes. */
+  #indexedRows = 0;
+
+  constructor(store: MessageStore, costKind: CostKind, countsSubjects: boolean) {
+    const { messages, bytes, firstSequence, lastSequence } = store.state;
+    this.countsSubjects = countsSubjects;
+    this.#store = store;
+    this.#costKind = costKind;
+    this.#lastStored = lastSequence;
+    this.#storedMessages = messages;
+    this.#storedBytes = bytes;
+    this.#floor = firstSequence;
+  }
+
+  get messages(): number {
+    return this.#storedMessages + this.#proposedMessages;
+  }
+
+  get bytes(): number {
+    return this.#storedBytes + this.#proposedBytes;
+  }
+
+  /** 0 if no message remains. After a failed read, a sequence below which none remains. */
+  get firstSequence(): number {
+    const floor = this.#floor;
+    if (floor <= this.#lastStored && this.isPresent(floor)) {
+      return floor;
+    }
+    const { failedReads } = this.#store;
+    const stored = this.#nextStored(SubjectFilter.all, floor);
+    if (this.#store.failedReads !== failedReads) {
+      return floor;
+    }
+    const first = stored || this.#nextProposed(floor);
+    this.#floor = Math.max(floor, first);
+    return first;
+  }
+
+  isPresent(sequence: number): boolean {
+    if (this.#isRemoved(sequence)) {
+      return false;
+    }
+    return sequence <= this.#lastStored
+      ? this.#store.isPresent(sequence)
+      : this.#sequences[this.#rowFrom(sequence)] === sequence;
+  }
+
+  /** A proposed message that was published on its own or in a batch. Messages of a run have no draft. */
+  draftAt(sequence: number): MessageDraft | null {
+    return this.#isRemoved(sequence) ? null : (this.#drafts.get(sequence) ?? null);
+  }
+
+  /** The cost of a message that is present; 0 if it cannot be read. */
+  costOf(sequence: number): number {
+    if (sequence > this.#lastStored) {
+      return this.#costs[this.#rowFrom(sequence)] ?? 0;
+    }
+    const message = this.#message;
+    return this.#store.read(sequence, message)
+      ? messageCost(this.#costKind, message.subjectLength, message.headerLength, message.bodyLength)
+      : 0;
+  }
+
+  /** The subjects that have proposed messages. */
+  get proposedSubjects(): Iterable<string> {
+    return new Set(this.#subjectNames);
+  }
+
+  messagesOf(subject: string): number {
+    const { stored, proposed } = this.#subject(subject);
+    return stored + proposed.length;
+  }
+
+  /** 0 if the subject has no message. */
+  firstOf(subject: string): number {
+    const found = this.#subject(subject);
+    if (found.stored === 0) {
+      return found.proposed[0] ?? 0;
+    }
+    if (!this.isPresent(found.storedFrom)) {
+      found.storedFrom = this.#nextStoredOf(subject, found.storedFrom) || found.storedFrom;
+    }
+    return this.isPresent(found.storedFrom) ? found.storedFrom : 0;
+  }
+
+  /** The last remaining message that matches the filter, given the last one in the store; 0 if there is none. */
+  lastOf(filter: string, lastInStore: number): number {
+    const proposed = this.#lastProposedOf(filter);
+    if (proposed > 0) {
+      return proposed;
+    }
+    let last = lastInStore;
+    while (last >= this.#floor && this.#removed.has(last)) {
+      const isFound = this.#store.previous(new SubjectFilter([filter]), last - 1, this.#message);
+      last = isFound ? this.#message.sequence : 0;
+    }
+    return last < this.#floor ? 0 : last;
+  }
+
+  /** Does to the overlay what apply.ts will do to the store. */
+  add(entry: StreamEntry): void {
+    switch (entry.kind) {
+      case "append":
+        this.#addDraft(entry);
+        break;
+      case "batch":
+        for (const draft of entry.drafts) {
+          this.#addDraft(draft);
+        }
+        break;
+      case "run":
+        entry.rewind();
+        while (entry.next()) {
+          for (let index = 0; index < entry.count; index++) {
+            this.#addMessage(entry.select(index));
+          }
+        }
+        entry.rewind();
+        break;
+      case "remove":
+        this.remove(entry.sequence);
+        break;
+      case "purge":
+        this.#purge(entry.filter, 0, entry.below);
+        break;
+      case "clear":
+        this.#purge(entry.filter, entry.from, entry.below);
+        break;
+      default:
+    }
+  }
+
+  /** Returns false if the message is not present or cannot be read. */
+  remove(sequence: number): boolean {
+    const cost = this.isPresent(sequence) ? this.costOf(sequence) : 0;
+    if (cost === 0) {
+      return false;
+    }
+    if (sequence > this.#lastStored) {
+      this.#uncountProposed(sequence, cost);
+    } else {
+      this.#uncountStored(cost);
+    }
+    if (sequence === this.#floor) {
+      this.#floor++;
+    } else {
+      this.#removed.add(sequence);
+    }
+    return true;
+  }
+
+  /** For the message that `costOf` has just read. */
+  #uncountStored(cost: number): void {
+    if (this.countsSubjects) {
+      this.removedSubject = this.#message.subject;
+      this.#subject(this.removedSubject).stored--;
+    }
+    this.#storedMessages--;
+    this.#storedBytes -= cost;
+  }
+
+  #uncountProposed(sequence: number, cost: number): void {
+    const row = this.#rowFrom(sequence);
+    this.removedSubject = this.#subjectNames[row] ?? "";
+    if (row < this.#indexedRows) {
+      const { proposed } = this.#subject(this.removedSubject);
+      if (proposed[0] === sequence) {
+        proposed.shift();
+      } else {
+        proposed.splice(proposed.lastIndexOf(sequence), 1);
+      }
+    }
+    this.#proposedMessages--;
+    this.#proposedBytes -= cost;
+  }
+
+  #addDraft(draft: MessageDraft): void {
+    const { rollup, subject, sequence, purgesSchedule } = draft;
+    if (rollup !== "") {
+      this.#purge(rollup === "sub" ? subject : "", 0, sequence);
+    }
+    if (!draft.isUnwanted) {
+      this.#addMessage(draft);
+      this.#drafts.set(sequence, draft);
+    }
+    if (purgesSchedule !== "") {
+      this.#purge(purgesSchedule, 0, sequence + 1);
+    }
+  }
+
+  #addMessage({ sequence, subject, headerLength, bodyLength }: NewMessage): void {
+    const cost = messageCost(this.#costKind, subject.length, headerLength, bodyLength);
+    this.#sequences.push(sequence);
+    this.#costs.push(cost);
+    this.#subjectNames.push(subject);
+    this.#proposedMessages++;
+    this.#proposedBytes += cost;
+    if (this.countsSubjects) {
+      // The stored count must be taken before this message is applied.
+      this.#indexSubjects();
+    }
+  }
+
+  #purge(filter: string, from: number, below: number): void {
+    if (filter === "" || filter === ">") {
+      this.#purgeAll(below);
+      return;
+    }
+    const isPattern = hasWildcard(filter);
+    const wanted = isPattern ? new SubjectFilter([filter]) : null;
+    for (let next = from; ; next++) {
+      next = wanted === null ? this.#nextStoredOf(filter, next) : this.#nextStored(wanted, next);
+      if (next === 0 || next >= below || !this.remove(next)) {
+        break;
+      }
+    }
+    const candidates = isPattern
+      ? this.#sequences.filter((_, row) => matches(filter, this.#subjectNames[row] ?? ""))
+      : [...this.#subject(filter).proposed];
+    for (const sequence of candidates) {
+      if (sequence >= from && sequence < below) {
+        this.remove(sequence);
+      }
+    }
+  }
+
+  #purgeAll(below: number): void {
+    if (below > this.#lastStored && this.#floor <= this.#lastStored) {
+      this.#storedMessages = 0;
+      this.#storedBytes = 0;
+      this.#floor = this.#lastStored + 1;
+      for (const found of this.#subjects.values()) {
+        found.stored = 0;
+      }
+    }
+    let first = this.firstSequence;
+    while (first > 0 && first < below && this.remove(first)) {
+      first = this.firstSequence;
+    }
+  }
+
+  #isRemoved(sequence: number): boolean {
+    return sequence < this.#floor || (this.#removed.size > 0 && this.#removed.has(sequence));
+  }
+
+  /** The next remaining stored message from `from` on; 0 if there is none. */
+  #nextStored(filter: SubjectFilter, from: number): number {
+    const message = this.#message;
+    let next = Math.max(from, this.#floor);
+    while (next <= this.#lastStored && this.#store.next(filter, next, message)) {
+      if (message.sequence <= this.#lastStored && !this.#removed.has(message.sequence)) {
+        return message.sequence;
+      }
+      next = message.sequence + 1;
+    }
+    return 0;
+  }
+
+  /** The same for one literal subject, by the index alone where that is enough. */
+  #nextStoredOf(subject: string, from: number): number {
+    const totals = this.#store.subjectTotals(subject);
+    if (totals === null || totals.last < from) {
+      return 0;
+    }
+    const { first } = totals;
+    return first >= from && first <= this.#lastStored && !this.#isRemoved(first)
+      ? first
+      : this.#nextStored(new SubjectFilter([subject]), Math.max(from, first));
+  }
+
+  #nextProposed(from: number): number {
+    for (let row = this.#rowFrom(from); row < this.#sequences.length; row++) {
+      const sequence = this.#sequences[row] ?? 0;
+      if (!this.#isRemoved(sequence)) {
+        return sequence;
+      }
+    }
+    return 0;
+  }
+
+  #lastProposedOf(filter: string): number {
+    if (!hasWildcard(filter)) {
+      return this.#subject(filter).proposed.at(-1) ?? 0;
+    }
+    this.#indexSubjects();
+    let last = 0;
+    for (const [subject, { proposed }] of this.#subjects) {
+      const found = proposed.at(-1) ?? 0;
+      last = found > last && matches(filter, subject) ? found : last;
+    }
+    return last;
+  }
+
+  /** The first row whose sequence is at least `sequence`. */
+  #rowFrom(sequence: number): number {
+    const sequences = this.#sequences;
+    // Proposed sequences are usually consecutive.
+    const guess = sequence - (sequences[0] ?? 0);
+    if (guess >= 0 && guess < sequences.length && sequences[guess] === sequence) {
+      return guess;
+    }
+    let low = 0;
+    for (let high = sequences.length; low < high; ) {
+      const middle = (low + high) >>> 1;
+      if ((sequences[middle] ?? 0) < sequence) {
+        low = middle + 1;
+      } else {
+        high = middle;
+      }
+    }
+    return low;
+  }
+
+  #subject(subject: string): ProjectedSubject {
+    this.#indexSubjects();
+    return this.#subjects.get(subject) ?? this.#touch(subject);
+  }
+
+  #indexSubjects(): void {
+    for (; this.#indexedRows < this.#sequences.length; this.#indexedRows++) {
+      const sequence = this.#sequences[this.#indexedRows] ?? 0;
+      const subject = this.#subjectNames[this.#indexedRows] ?? "";
+      if (!this.#isRemoved(sequence)) {
+        (this.#subjects.get(subject) ?? this.#touch(subject)).proposed.push(sequence);
+      }
+    }
+  }
+
+  #touch(subject: string): ProjectedSubject {
+    const isCounted = this.countsSubjects && this.#floor <= this.#lastStored;
+    const totals = isCounted ? this.#store.subjectTotals(subject) : null;
+    const found = { stored: totals?.messages ?? 0, storedFrom: totals?.first ?? 0, proposed: [] };
+    this.#subjects.set(subject, found);
+    return found;
+  }
+}

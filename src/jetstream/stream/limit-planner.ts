@@ -1,0 +1,227 @@
+// Decides which messages a stream's `max_msgs`, `max_bytes` and `max_msgs_per_subject` push out. It runs on the leader, against
+// a view that includes the entries in flight, so a replicated stream keeps exactly what an unreplicated one keeps. The
+// evictions that a publish causes are proposed directly after it, and its acknowledgement waits for them.
+
+import type { MessageStore } from "../store/message-store.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
+import type { Committer } from "./committer.ts";
+import type { StreamConfig } from "./config/stream-config.ts";
+import { type GradualChanges, stepMost } from "./gradual-changes.ts";
+import type { StreamEntry } from "./stream-entry.ts";
+import type { RetentionView } from "./stream-view.ts";
+
+export interface LimitPlannerDeps {
+  readonly store: MessageStore;
+  readonly stored: RetentionView;
+  readonly committer: Committer;
+  readonly changes: GradualChanges;
+  readonly config: StreamConfig;
+  /** False once nothing can be removed any more. */
+  readonly isAlive: () => boolean;
+  /** A read failed, so the stream may still exceed its limits: `enforce` should be called again later. */
+  readonly onUnreadable: () => void;
+}
+
+export class LimitPlanner {
+  readonly #deps: LimitPlannerDeps;
+  readonly #store: MessageStore;
+  readonly #committer: Committer;
+  #config: StreamConfig;
+  /** Whether a publish can push out other messages. */
+  #hasLimits = false;
+  /** Subjects that may have too many messages, because the limit was lowered or a read failed. */
+  #subjectsOver: string[] = [];
+  /** More has to go than one step removes, and a gradual change is working on it. */
+  #isBehind = false;
+  readonly #waiting: (() => void)[] = [];
+  /** The store's count when the current round of evictions began. */
+  #failedReads = 0;
+
+  constructor(deps: LimitPlannerDeps) {
+    this.#deps = deps;
+    this.#store = deps.store;
+    this.#committer = deps.committer;
+    this.#config = deps.config;
+    this.configure(deps.config);
+  }
+
+  configure(config: StreamConfig): void {
+    this.#config = config;
+    const makesRoom = config.discard === "old" && (config.maxMessages > 0 || config.maxBytes > 0);
+    this.#hasLimits = makesRoom || config.maxMessagesPerSubject > 0;
+  }
+
+  /** Evicts what the messages of an entry that was just proposed push out. */
+  enforceAfter(entry: StreamEntry): void {
+    const added = this.#hasLimits ? messagesIn(entry) : 0;
+    if (added === 0) {
+      return;
+    }
+    this.#failedReads = this.#store.failedReads;
+    // While a backlog is being removed, a publish only makes room for itself and one more.
+    const extra = this.#isBehind ? 1 : Number.POSITIVE_INFINITY;
+    if (this.#config.maxMessagesPerSubject > 0) {
+      this.#enforceSubjectsOf(entry, extra);
+    }
+    this.#makeRoom(added + extra);
+    this.#endRound();
+  }
+
+  /** Checks every limit. For a stream that starts, or whose leader this server has become. */
+  enforceAll(): void {
+    this.#findSubjectsOver();
+    this.enforce();
+  }
+
+  /** The limits may be lower than before. */
+  reconfigure(config: StreamConfig): void {
+    const former = this.#config.maxMessagesPerSubject;
+    const max = config.maxMessagesPerSubject;
+    this.configure(config);
+    if (max <= 0 || former <= 0 || max < former) {
+      this.#findSubjectsOver();
+    }
+    this.enforce();
+  }
+
+  /** Does one step now, and the rest in later turns. */
+  enforce(): void {
+    if (this.#isBehind || !this.#step()) {
+      return;
+    }
+    this.#isBehind = true;
+    this.#deps.changes.add(() => {
+      this.#isBehind = this.#deps.isAlive() && this.#step();
+      for (const onDone of this.#isBehind ? [] : this.#waiting.splice(0)) {
+        this.#committer.whenApplied(onDone);
+      }
+      return this.#isBehind;
+    });
+  }
+
+  /** Calls back when the stream is within its limits, or nothing more can be done about that here. */
+  whenEnforced(onDone: () => void): void {
+    if (this.#isBehind) {
+      this.#waiting.push(onDone);
+    } else {
+      this.#committer.whenApplied(onDone);
+    }
+  }
+
+  get #view(): RetentionView {
+    return this.#committer.inFlight ?? this.#deps.stored;
+  }
+
+  get #isUnreadable(): boolean {
+    return this.#store.failedReads !== this.#failedReads;
+  }
+
+  /** Returns whether more has to go. */
+  #step(): boolean {
+    this.#failedReads = this.#store.failedReads;
+    let left = stepMost - this.#makeRoom(stepMost);
+    while (left > 0 && !this.#isUnreadable) {
+      const subject = this.#subjectsOver.at(-1);
+      if (subject === undefined) {
+        break;
+      }
+      left -= Math.max(this.#trimSubject(subject, left), 1);
+      if (left > 0 && !this.#isUnreadable) {
+        this.#subjectsOver.pop();
+      }
+    }
+    this.#endRound();
+    return left === 0;
+  }
+
+  #endRound(): void {
+    this.#committer.endEvictions();
+    if (this.#isUnreadable) {
+      this.#deps.onUnreadable();
+    }
+  }
+
+  #enforceSubjectsOf(entry: StreamEntry, extra: number): void {
+    if (entry.kind === "append") {
+      this.#enforceSubject(entry.subject, 1 + extra);
+    } else if (entry.kind === "batch") {
+      for (const { subject } of entry.drafts) {
+        this.#enforceSubject(subject, 1 + extra);
+      }
+    } else if (entry.kind === "run") {
+      entry.rewind();
+      while (entry.next()) {
+        this.#enforceSubject(entry.subject, entry.count + extra);
+      }
+    }
+  }
+
+  #enforceSubject(subject: string, maxEvictions: number): void {
+    this.#trimSubject(subject, maxEvictions);
+    if (this.#isUnreadable && this.#subjectsOver.at(-1) !== subject) {
+      this.#subjectsOver.push(subject);
+    }
+  }
+
+  /** Evicts the oldest messages of a subject that has too many. Returns how many. */
+  #trimSubject(subject: string, maxEvictions: number): number {
+    const max = this.#config.maxMessagesPerSubject;
+    let evicted = 0;
+    while (evicted < maxEvictions && this.#evict(this.#view.firstAbove(subject, max))) {
+      evicted++;
+    }
+    return evicted;
+  }
+
+  /** Evicts the oldest messages while the stream is too large. Returns how many. */
+  #makeRoom(maxEvictions: number): number {
+    let evicted = 0;
+    while (evicted < maxEvictions && this.#isFull && this.#evict(this.#view.firstSequence)) {
+      evicted++;
+    }
+    return evicted;
+  }
+
+  /** After a failed read the view may count too much, so nothing more is evicted in this round. */
+  #evict(sequence: number): boolean {
+    return sequence > 0 && !this.#isUnreadable && this.#committer.evict(sequence);
+  }
+
+  get #isFull(): boolean {
+    const { discard, maxMessages, maxBytes } = this.#config;
+    if (discard !== "old" || (maxMessages <= 0 && maxBytes <= 0)) {
+      return false;
+    }
+    const { messages, bytes } = this.#view;
+    const isOver =
+      (maxMessages > 0 && messages > maxMessages) || (maxBytes > 0 && bytes > maxBytes);
+    return messages > 0 && isOver;
+  }
+
+  #findSubjectsOver(): void {
+    const max = this.#config.maxMessagesPerSubject;
+    this.#subjectsOver = [];
+    if (max > 0) {
+      this.#subjectsOver = [...this.#view.proposedSubjects];
+      this.#store.eachSubject(SubjectFilter.all, (subject, { messages }) => {
+        if (messages > max) {
+          this.#subjectsOver.push(subject);
+        }
+        return true;
+      });
+    }
+  }
+}
+
+function messagesIn(entry: StreamEntry): number {
+  switch (entry.kind) {
+    case "append":
+      return 1;
+    case "run":
+      return entry.total;
+    case "batch":
+      return entry.drafts.length;
+    default:
+      return 0;
+  }
+}
