@@ -31,15 +31,19 @@ export class ConsumerRecorder implements ConsumerLog {
 
   began(consumer: LoggedConsumer): LedgerRecorder {
     const { clock } = consumer;
-    const changes = new ChangeWriter(consumer.ledger, {
-      get now(): number {
-        return clock.now;
+    const changes = new ChangeWriter(
+      consumer.ledger,
+      {
+        get now(): number {
+          return clock.now;
+        },
+        get wallMillis(): number {
+          return clock.wallMillis;
+        },
+        streamDurable: Number.POSITIVE_INFINITY,
       },
-      get wallMillis(): number {
-        return clock.wallMillis;
-      },
-      streamDurable: Number.POSITIVE_INFINITY,
-    });
+      true,
+    );
     this.#changes.set(consumer.name, changes);
     this.configured(consumer);
     this.moved(consumer);

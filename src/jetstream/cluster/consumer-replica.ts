@@ -63,7 +63,7 @@ export class ConsumerReplica implements StreamListener {
         return resume !== null;
       }
       case consumerChange.ledger:
-        return replay(this.ledger, bytes, this.#clock);
+        return replay(this.ledger, bytes, this.#clock, true);
       default:
         return false;
     }

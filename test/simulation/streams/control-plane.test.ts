@@ -11,7 +11,9 @@ interface Reply {
   readonly config?: { readonly max_msgs: number };
   readonly state?: { readonly messages: number };
   readonly cluster?: { readonly leader: string };
-  readonly purged?: number;
+  readonly delivered?: { readonly consumer_seq: number; readonly stream_seq: number };
+  readonly ack_floor?: { readonly consumer_seq: number; readonly stream_seq: number };
+  readonly num_ack_pending?: number;
 }
 
 const succeeded = ({ body }: Received): Reply | null =>
@@ -219,6 +221,54 @@ for (const replicas of [1, 3]) {
         max_bytes: 11_000_000,
       });
       expect(tooLarge?.error?.err_code).toBe(10_047);
+    },
+  );
+}
+
+const removals = [
+  ["STREAM.PURGE.S", ""],
+  ["STREAM.PURGE.S", { keep: 1 }],
+  ["STREAM.MSG.DELETE.S", { seq: 1 }],
+] as const;
+
+for (const [subject, body] of removals) {
+  scenario(
+    `replicas keep running when a consumer delivers a message while ${subject} ${JSON.stringify(body)} commits`,
+    async (cluster, requests) => {
+      const leader = cluster.at((await requests.ask("STREAM.INFO.S")).cluster?.leader ?? "");
+      const client = cluster.client(leader);
+      const config = { durable_name: "C", ack_policy: "explicit" };
+      await requests.ask("CONSUMER.CREATE.S.C", { stream_name: "S", config });
+      for (const text of ["a", "b", "c", "d"]) {
+        await cluster.ask(leader, "s", text, succeeded);
+      }
+      const pulled: Received[] = [];
+      client.subscribe("pulled", (message) => pulled.push(message));
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.C", "", "pulled");
+      await cluster.pause(100);
+      cluster.delayAll(20);
+      const replies = requests.send(leader, subject, body);
+      await cluster.pause(5);
+      // One redelivery and two first deliveries, all of which the log has after the removal.
+      client.publish(pulled[0]?.reply ?? "", "-NAK");
+      client.publish("$JS.API.CONSUMER.MSG.NEXT.S.C", '{"batch":3,"no_wait":true}', "pulled");
+      await cluster.pause(1000);
+      expect(codesOf([replies])).toEqual([0]);
+      const position = async (): Promise<readonly unknown[]> => {
+        const { delivered, ack_floor, num_ack_pending } = await requests.ask("CONSUMER.INFO.S.C");
+        return [
+          delivered?.consumer_seq,
+          delivered?.stream_seq,
+          ack_floor?.stream_seq,
+          num_ack_pending,
+        ];
+      };
+      const onLeader = await position();
+      expect(onLeader[0]).toBe(4);
+      await requests.ask("STREAM.LEADER.STEPDOWN.S");
+      await cluster.pause(1000);
+      expect(await position()).toEqual(onLeader);
+      expect([0, 1, 2].flatMap((at) => cluster.complaintsOf(at)).join()).not.toContain("entry");
     },
   );
 }

@@ -58,10 +58,13 @@ export class ChangeWriter implements LedgerRecorder {
   #hasMoved = false;
   /** The next delivery is written with its sequence. */
   #hasJumped = false;
+  readonly #isReplicated: boolean;
   /** In order of their tickets. */
   #removed: RemovedMessage[] = [];
 
-  constructor(ledger: ConsumerLedger, clock: SnapshotDeps) {
+  /** A replica may apply a purge before a delivery that the leader made before it, so replicated deliveries are never relative. */
+  constructor(ledger: ConsumerLedger, clock: SnapshotDeps, isReplicated = false) {
+    this.#isReplicated = isReplicated;
     this.#ledger = ledger;
     this.#clock = clock;
   }
@@ -104,7 +107,7 @@ export class ChangeWriter implements LedgerRecorder {
   delivered(sequence: number, previous: number, time: number): void {
     this.settle();
     this.#writeTime(time);
-    const step = this.#hasJumped ? 0 : sequence - previous;
+    const step = this.#hasJumped || this.#isReplicated ? 0 : sequence - previous;
     this.#hasJumped = false;
     if (step > 0 && step <= longestShort) {
       this.#changes.byte(shortDelivery | step);
@@ -264,20 +267,32 @@ export function readSnapshot(
   return reader.isBroken ? null : resume;
 }
 
-/** Makes changes again. False when some of the bytes made no sense: what stands before them was done. */
-export function replay(ledger: ConsumerLedger, changes: Uint8Array, clock: StateClock): boolean {
-  return new Replay(ledger, clock).run(changes);
+/**
+ * Applies recorded changes. Returns false at the first bytes that make no sense; the changes before them stay applied.
+ *
+ * `isReplicated`: the changes come from a stream's Raft log. Its leader goes on delivering while a removal waits for its commit, so
+ * a change may concern a message that an earlier entry has removed. Such a delivery only uses up a consumer sequence.
+ */
+export function replay(
+  ledger: ConsumerLedger,
+  changes: Uint8Array,
+  clock: StateClock,
+  isReplicated = false,
+): boolean {
+  return new Replay(ledger, clock, isReplicated).run(changes);
 }
 
 class Replay {
   readonly #ledger: ConsumerLedger;
   readonly #clock: StateClock;
+  readonly #isReplicated: boolean;
   #time: number;
   #lastAcknowledged = 0;
 
-  constructor(ledger: ConsumerLedger, clock: StateClock) {
+  constructor(ledger: ConsumerLedger, clock: StateClock, isReplicated: boolean) {
     this.#ledger = ledger;
     this.#clock = clock;
+    this.#isReplicated = isReplicated;
     this.#time = clock.now;
   }
 
@@ -329,8 +344,13 @@ class Replay {
   #applyToPending(code: number, index: number, reader: VarintReader): boolean {
     const ledger = this.#ledger;
     const delay = code === operation.waitsFrom ? reader.signed() : 0;
-    if (index === -1 || reader.isBroken) {
+    if (reader.isBroken) {
       return false;
+    }
+    if (index === -1) {
+      return code === operation.redelivered
+        ? this.#deliverRemoved()
+        : this.#isReplicated && (code === operation.exceeded || code === operation.waitsFrom);
     }
     switch (code) {
       case operation.redelivered:
@@ -350,11 +370,21 @@ class Replay {
   #deliver(sequence: number): boolean {
     const ledger = this.#ledger;
     if (sequence <= ledger.deliveredStream) {
-      return false;
+      return this.#deliverRemoved();
     }
     ledger.deliver(sequence, this.#time);
     ledger.pending.setOwnDue(ledger.pending.find(sequence), true);
     return true;
+  }
+
+  #deliverRemoved(): boolean {
+    const ledger = this.#ledger;
+    if (this.#isReplicated) {
+      ledger.deliveredConsumer++;
+      ledger.floorConsumer =
+        ledger.pending.size === 0 ? ledger.deliveredConsumer : ledger.floorConsumer;
+    }
+    return this.#isReplicated;
   }
 
   #move(deliveredConsumer: number, reader: VarintReader): boolean {
