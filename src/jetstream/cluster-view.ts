@@ -7,6 +7,7 @@ import type { ReplicaGroup } from "../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../replication/replica-id.ts";
 import type { Replicator } from "../replication/replicator.ts";
 import type { ClusterIdentity, ClusterStatus, LaggingReplica } from "./api/cluster-status.ts";
+import { metaProblem, unreadyStreams } from "./cluster/cluster-health.ts";
 import type { MetaGroup } from "./cluster/meta/meta-group.ts";
 import type { PlacedStream } from "./cluster/meta/meta-state.ts";
 import type { KnownStream } from "./cluster-streams.ts";
@@ -282,45 +283,12 @@ export class ClusterView implements ClusterStatus {
   // --- health
 
   trouble(): string | null {
-    const { group } = this.#deps.meta;
-    if (group?.fault) {
-      return `JetStream meta layer write error: ${group.fault}`;
-    }
-    if (group === null || group.leader === "") {
-      return "JetStream has not established contact with a meta leader";
-    }
-    return this.#deps.meta.isCurrent ? null : "JetStream is not current with the meta leader";
+    return metaProblem(this.#deps);
   }
 
   lagging(): readonly LaggingReplica[] {
-    const { meta, replicator, isSoleHere, streams } = this.#deps;
-    const { state } = meta;
-    const found: LaggingReplica[] = [];
-    for (const { placed } of streams().values()) {
-      const { account, name: stream } = placed.stream;
-      const isHere = placed.replicas.some((id) => peerOf(id) === replicator.peer);
-      const group = replicator.group(placed.stream.group);
-      if (state === null || !isHere || isSoleHere(account, stream)) {
-        continue;
-      }
-      const reason = group === undefined ? "group node missing" : reasonOf(group);
-      if (reason !== null) {
-        found.push({ account, stream, reason });
-      }
-    }
-    return found;
+    return unreadyStreams(this.#deps);
   }
-}
-
-function reasonOf(group: ReplicaGroup): string | null {
-  if (group.fault !== null) {
-    return `node write error: ${group.fault}`;
-  }
-  if (group.leader === "") {
-    return "group node unhealthy";
-  }
-  const isMember = group.members.voters.includes(group.id);
-  return isMember && group.isUpToDate ? null : "stream catching up";
 }
 
 function sinceOf({ isLeading, ledSinceNanos }: ReplicaGroup): string | undefined {

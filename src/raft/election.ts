@@ -14,7 +14,17 @@ interface Candidacy {
   readonly change: number;
 }
 
+type LogEnd = Pick<AskVote, "lastIndex" | "lastTerm">;
+
 export class Election {
+  /**
+   * Every member that may hold a committed entry, from a source other than this member's log; null if unknown. A member in doubt may
+   * vote for a candidate whose log is at least as up to date as each of theirs, since no better log exists. Without this rule a group of
+   * two, or one whose majority is in doubt, could never elect a leader.
+   */
+  electorate: readonly MemberId[] | null = null;
+  /** While in doubt: an upper bound of each member's log, reported by that member when it had no leader. */
+  readonly #logEnds: Map<MemberId, LogEnd> = new Map();
   readonly #self: MemberId;
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
@@ -30,7 +40,27 @@ export class Election {
 
   /** It belongs to those who decide, and nothing that it confirmed is missing. */
   get mayStand(): boolean {
-    return this.#store.isWhole && this.#store.isNeeded(this.#self);
+    return this.#mayElect(this.#logEnd) && this.#store.isNeeded(this.#self);
+  }
+
+  /** Of a member in doubt: sends pre-vote requests only to exchange log positions with the electorate. */
+  poll(): void {
+    const term = this.#store.state.term + 1;
+    for (const id of this.electorate?.filter((one) => one !== this.#self) ?? []) {
+      this.#outbox.sendStored(id, { kind: "askPreVote", term, ...this.#logEnd });
+    }
+  }
+
+  /** A member that asks for a pre-vote states its log's end. One that grants a pre-vote has no more than this member. */
+  noteLogEnd(from: MemberId, term: number, end: LogEnd = this.#logEnd): void {
+    // A message of an earlier term may predate a leadership that counted on the lost entries.
+    if (
+      this.#store.isInDoubt &&
+      term > this.#store.state.doubt &&
+      this.electorate?.includes(from)
+    ) {
+      this.#logEnds.set(from, end);
+    }
   }
 
   /**
@@ -81,8 +111,8 @@ export class Election {
     }
     const { agreeing } = candidacy;
     agreeing.add(id);
-    const { members, loweredQuorum } = this.#store.log;
-    if (!isQuorum(members, (one) => agreeing.has(one), loweredQuorum)) {
+    const { quorumMembers, loweredQuorum } = this.#store.log;
+    if (!isQuorum(quorumMembers, (one) => agreeing.has(one), loweredQuorum)) {
       return false;
     }
     if (isPre) {
@@ -94,6 +124,7 @@ export class Election {
   /** `hasLeader`: it follows somebody who is alive, or leads. */
   judgePreVote(from: MemberId, message: AskPreVote, hasLeader: boolean): void {
     const { term } = this.#store.state;
+    this.noteLogEnd(from, message.term, message);
     const isGranted = message.term > term && !hasLeader && this.#mayElect(message);
     this.#early = hasLeader ? { from, message } : null;
     this.#outbox.sendStored(from, {
@@ -123,17 +154,23 @@ export class Election {
     return isGranted;
   }
 
-  /** The candidate has all that this member ever confirmed, and this member still knows what that was. */
-  #mayElect(message: AskPreVote | AskVote): boolean {
-    return !this.#isAheadOf(message) && this.#store.isWhole;
+  /** Whether the candidate has every entry that this member ever acknowledged and that still exists anywhere. */
+  #mayElect(candidate: LogEnd): boolean {
+    if (this.#isAheadOf(candidate) || this.#store.log.damaged > 0) {
+      return false;
+    }
+    const isCovered = (id: MemberId): boolean => {
+      const end = this.#logEnds.get(id);
+      return id === this.#self || (end !== undefined && !isAhead(end, candidate));
+    };
+    return !this.#store.isInDoubt || this.electorate?.every(isCovered) === true;
   }
 
-  #isAheadOf({ lastIndex, lastTerm }: AskPreVote | AskVote): boolean {
-    const { log } = this.#store;
-    return lastTerm < log.lastTerm || (lastTerm === log.lastTerm && lastIndex < log.lastIndex);
+  #isAheadOf(other: LogEnd): boolean {
+    return isAhead(this.#logEnd, other);
   }
 
-  get #logEnd(): { readonly lastIndex: number; readonly lastTerm: number } {
+  get #logEnd(): LogEnd {
     const { lastIndex, lastTerm } = this.#store.log;
     return { lastIndex, lastTerm };
   }
@@ -146,4 +183,10 @@ export class Election {
       }
     }
   }
+}
+
+function isAhead(one: LogEnd, other: LogEnd): boolean {
+  return one.lastTerm === other.lastTerm
+    ? one.lastIndex > other.lastIndex
+    : one.lastTerm > other.lastTerm;
 }

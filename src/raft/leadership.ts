@@ -5,6 +5,7 @@ import { type Entry, encodeMembers, entryKind, membersMost, noBytes } from "./en
 import type { MemberStore } from "./member-store.ts";
 import {
   allOf,
+  countedMembers,
   isQuorum,
   type MemberId,
   type Members,
@@ -150,7 +151,8 @@ export class Leadership {
     const added = voters.filter((id) => !old.includes(id));
     const isNear = (id: MemberId): boolean =>
       !this.#silent.has(id) && this.matchOf(id) >= Math.max(1, log.lastIndex - lagMost);
-    if (!added.every(isNear) || !isQuorum({ ...noMembers, voters }, isNear)) {
+    const counted = countedMembers({ ...noMembers, voters }, log.deadMembers);
+    if (!added.every(isNear) || !isQuorum(counted, isNear)) {
       return "notCaughtUp";
     }
     const isSame = added.length === 0 && voters.length === old.length;
@@ -252,7 +254,7 @@ export class Leadership {
   commitAgreed(): void {
     const { log, committed } = this.#store;
     const agreed = this.#withoutPartialGroup(
-      quorumIndex(log.members, (id) => this.matchOf(id), log.loweredQuorum),
+      quorumIndex(log.quorumMembers, (id) => this.matchOf(id), log.loweredQuorum),
     );
     if (agreed <= committed || log.termAt(agreed) !== this.term) {
       return;

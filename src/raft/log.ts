@@ -3,7 +3,7 @@
 
 import { assert } from "../base/assert.ts";
 import { decodeMembers, type Entry, entryKind, type Marker } from "./entry.ts";
-import { type Members, noMembers } from "./members.ts";
+import { countedMembers, type MemberId, type Members, noMembers } from "./members.ts";
 
 /** What an entry takes beside its bytes, more or less. */
 const entryOverhead = 100;
@@ -25,6 +25,8 @@ export class RaftLog {
   bytes = 0;
   /** So many members decide, where most are gone for good; 0: a majority, as always. It is not stored. */
   loweredQuorum = 0;
+  /** Members whose server is known to have lost their data. It is not stored. */
+  deadMembers: readonly MemberId[] = [];
 
   constructor(marker: Marker = noMarker) {
     this.#marker = marker;
@@ -51,6 +53,11 @@ export class RaftLog {
   /** In force, whether committed or not. */
   get members(): Members {
     return this.#memberships.at(-1)?.members ?? noMembers;
+  }
+
+  /** The members in force, as far as they count for a quorum. */
+  get quorumMembers(): Members {
+    return countedMembers(this.members, this.deadMembers);
   }
 
   /** The index with which they came. */

@@ -10,8 +10,8 @@ export interface SavedState {
   /** Who got the vote of this term. */
   readonly vote: MemberId;
   /**
-   * The end of the log was lost, when this was the term: what it had confirmed may be missing. It is whole again when it has
-   * an entry of a later term, whose leader was elected without this member.
+   * The member may have lost entries or votes of terms up to this one; 0 if it never did. It is whole again when it has an entry of a
+   * later term, because that term's leader had all committed entries.
    */
   readonly doubt: number;
 }
@@ -82,8 +82,10 @@ export class MemberStore {
   /** It decides with others, or did before a change that may not be committed: until that is, nobody else may be able to lead. */
   isNeeded(id: MemberId): boolean {
     const { members, membersIndex } = this.log;
-    const isInDoubt = membersIndex > this.committed;
-    return isVoter(members, id) || (isInDoubt && isVoter(this.log.membersAt(membersIndex - 1), id));
+    const isUncommitted = membersIndex > this.committed;
+    return (
+      isVoter(members, id) || (isUncommitted && isVoter(this.log.membersAt(membersIndex - 1), id))
+    );
   }
 
   /** Entries up to here are durable. */
@@ -96,10 +98,15 @@ export class MemberStore {
     return this.#change + (this.#isStateNew || this.#writes.length > 0 ? 1 : 0);
   }
 
-  /** Nothing that it once confirmed is missing or damaged. */
+  /** No entry that it acknowledged is missing or damaged. */
   get isWhole(): boolean {
+    return this.log.damaged === 0 && !this.isInDoubt;
+  }
+
+  /** The log may be shorter than the one this member acknowledged. */
+  get isInDoubt(): boolean {
     const { doubt } = this.#state;
-    return this.log.damaged === 0 && (doubt === 0 || this.log.lastTerm > doubt);
+    return doubt > 0 && this.log.lastTerm <= doubt;
   }
 
   save(state: Partial<SavedState>): void {

@@ -27,6 +27,21 @@ export function allOf({ voters, leaving, learners }: Members): readonly MemberId
   return [...new Set([...voters, ...leaving, ...learners])];
 }
 
+/**
+ * The members among which a quorum is counted. If exactly half of the voters are permanently dead, the others could never form a majority,
+ * although every earlier majority included one of them. In that case, and only then, all of the others together are a quorum.
+ */
+export function countedMembers(members: Members, dead: readonly MemberId[]): Members {
+  if (dead.length === 0) {
+    return members;
+  }
+  const counted = (ids: readonly MemberId[]): readonly MemberId[] => {
+    const gone = ids.filter((id) => dead.includes(id));
+    return gone.length * 2 === ids.length ? ids.filter((id) => id !== gone[0]) : ids;
+  };
+  return { ...members, voters: counted(members.voters), leaving: counted(members.leaving) };
+}
+
 /** Whether those who agree can decide. `lowered`: so many are enough, where most are gone for good; 0 is a majority. */
 export function isQuorum(
   members: Members,

@@ -92,15 +92,22 @@ export class Progress {
     }
   }
 
-  /** The follower does not have the entry before; it may have `common`. False: this was said of something older. */
-  refused(previous: number, common: number): boolean {
-    const isOld = previous <= this.match || (this.mode === "probing" && previous !== this.next - 1);
-    if (isOld || this.mode === "copying") {
-      return false;
+  /**
+   * The follower rejected an append because it lacks the entry at `previous`; it may have the one at `common`. A rejection at or below
+   * `match` means that the follower lost entries it had acknowledged. If such a rejection was merely delayed, believing it only causes
+   * entries to be sent again.
+   */
+  refused(previous: number, common: number): void {
+    const isStale = previous === 0 || (this.mode === "probing" && previous !== this.next - 1);
+    if (isStale || this.mode === "copying") {
+      return;
+    }
+    if (previous <= this.match) {
+      this.match = 0;
+      this.#knownCommitted = 0;
     }
     this.probe();
     this.next = Math.max(this.match, Math.min(common, previous - 1)) + 1;
-    return true;
   }
 
   /** What is on its way may be lost. */

@@ -11,7 +11,7 @@ import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leaders
 import type { RaftLog } from "./log.ts";
 import { MemberStore, type SavedMember } from "./member-store.ts";
 import { allOf, isQuorum, type MemberId, nobody } from "./members.ts";
-import type { Append, Fetch, Fetched, Message, TakeCopy } from "./message.ts";
+import type { Append, Fetch, Fetched, Message, PreVote, TakeCopy, Vote } from "./message.ts";
 import { Outbox } from "./outbox.ts";
 import { answerFetch, Repair } from "./repair.ts";
 
@@ -31,6 +31,8 @@ export class RaftNode {
   #leadership: Leadership | null = null;
   #patience: number;
   #applied: number;
+  /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
+  #catchUpIndex: number | null = null;
   /** The term in which it was said to lead; 0 is not. */
   #toldTerm = 0;
   #fault: string | null = null;
@@ -98,6 +100,24 @@ export class RaftNode {
     return this.#store.isWhole;
   }
 
+  /** The log may be shorter than the one this member acknowledged. */
+  get isInDoubt(): boolean {
+    return this.#store.isInDoubt;
+  }
+
+  /** It is whole, and has applied everything that was committed when it started or last fell behind. */
+  get hasCaughtUp(): boolean {
+    const target = this.#catchUpIndex ?? Number.POSITIVE_INFINITY;
+    return (
+      this.#leadership?.isServing ?? (this.isWhole && !this.lacksState && this.#applied >= target)
+    );
+  }
+
+  /** See `Election.electorate`. */
+  set electorate(ids: readonly MemberId[] | null) {
+    this.#election.electorate = ids;
+  }
+
   /** The state is older than the log: a copy is needed, and until then it does not lead. */
   get lacksState(): boolean {
     return this.#applied < this.log.marker.index;
@@ -118,7 +138,8 @@ export class RaftNode {
 
   /** While this is false, `tick` need not be called. */
   get wantsTicks(): boolean {
-    const wantsLeader = this.#leader === nobody && this.#store.isNeeded(this.id);
+    const wantsLeader =
+      this.#leader === nobody && (this.#store.isNeeded(this.id) || this.isInDoubt);
     const isWaiting = this.#leadership?.isBusy ?? wantsLeader;
     return this.#fault === null && (isWaiting || this.log.damaged > 0 || this.lacksState);
   }
@@ -260,6 +281,9 @@ export class RaftNode {
   /** Asks whether it would be elected, and if so, to be elected. */
   campaign(): void {
     this.#patience = this.#drawPatience(patienceTicks);
+    if (this.isInDoubt && this.#leader === nobody) {
+      this.#election.poll();
+    }
     if (this.#mayStand && this.#hearsQuorum) {
       this.#leader = nobody;
       this.#election.ask();
@@ -304,8 +328,8 @@ export class RaftNode {
   }
 
   get #hearsQuorum(): boolean {
-    const { members, loweredQuorum } = this.log;
-    return isQuorum(members, (id) => !this.#silent.has(id), loweredQuorum);
+    const { quorumMembers, loweredQuorum } = this.log;
+    return isQuorum(quorumMembers, (id) => !this.#silent.has(id), loweredQuorum);
   }
 
   /** Takes over a later term. False: the message is of an earlier one, or not heeded. */
@@ -360,8 +384,8 @@ export class RaftNode {
         break;
       case "preVote":
       case "vote":
-        if (message.isGranted && this.#election.agreed(from, message.kind === "preVote")) {
-          this.#lead();
+        if (message.isGranted) {
+          this.#countVote(from, message);
         }
         break;
       case "append":
@@ -382,7 +406,17 @@ export class RaftNode {
     }
   }
 
+  #countVote(from: MemberId, { kind, term }: PreVote | Vote): void {
+    if (kind === "preVote") {
+      this.#election.noteLogEnd(from, term);
+    }
+    if (this.#election.agreed(from, kind === "preVote")) {
+      this.#lead();
+    }
+  }
+
   #lead(): void {
+    this.#catchUpIndex = this.committed;
     this.#election.end();
     this.#leader = this.id;
     this.#leadership = new Leadership({
@@ -419,6 +453,7 @@ export class RaftNode {
     }
     if (message.kind === "takeCopy") {
       this.#store.leaderCommitted = message.marker.index;
+      this.#catchUpIndex = Math.max(this.#catchUpIndex ?? 0, message.marker.index);
       this.#wantCopy(from, message.marker);
       return;
     }
@@ -426,6 +461,9 @@ export class RaftNode {
     if (acceptance === null) {
       this.halt(`the leader ${from} of term ${this.term} has other entries than were committed`);
       return;
+    }
+    if (this.#catchUpIndex === null || !acceptance.isAccepted) {
+      this.#catchUpIndex = message.committed;
     }
     this.#outbox.answer(from, { ...acceptance, round: message.round });
   }

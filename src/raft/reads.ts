@@ -38,7 +38,7 @@ export class Reads {
 
   /** Tickets of those who may read what is applied. `roundOf`: the last round that a member answered. */
   take(
-    { members, loweredQuorum }: RaftLog,
+    { quorumMembers, loweredQuorum }: RaftLog,
     applied: number,
     roundOf: (id: MemberId) => number,
   ): readonly number[] {
@@ -46,7 +46,7 @@ export class Reads {
       return none;
     }
     const isReady = ({ index, round }: Read): boolean =>
-      index <= applied && isQuorum(members, (id) => roundOf(id) >= round, loweredQuorum);
+      index <= applied && isQuorum(quorumMembers, (id) => roundOf(id) >= round, loweredQuorum);
     const count = this.#waiting.findIndex((read) => !isReady(read));
     return this.#waiting
       .splice(0, count < 0 ? this.#waiting.length : count)

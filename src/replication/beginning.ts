@@ -8,10 +8,15 @@ export interface Beginning {
   readonly founders: readonly MemberId[];
   /** Of the state that was there before the group. */
   readonly index: number;
+  /** The highest term in which a lost predecessor with the same id may have voted; 0 if there was none. */
+  readonly doubt: number;
 }
 
-export function savedFounder({ founders, index }: Beginning): SavedMember {
+export function savedFounder({ founders, index, doubt }: Beginning): SavedMember {
   const members = { voters: founders, leaving: [], learners: [] };
   const term = index > 0 ? 1 : 0;
-  return { state: { ...noState, term }, log: new RaftLog({ index, term, members }) };
+  return {
+    state: { ...noState, term: Math.max(term, doubt), doubt },
+    log: new RaftLog({ index, term, members }),
+  };
 }

@@ -20,7 +20,7 @@ export class GroupNeeds {
   look(group: ReplicaGroup): void {
     put(this.ticking, group, group.wantsTicks);
     put(this.missed, group, group.isMissed);
-    put(this.untrimmed, group, group.log.lastIndex > group.log.marker.index);
+    put(this.untrimmed, group, group.needsTrimming);
     put(this.held, group, group.isHeld);
   }
 

@@ -63,6 +63,12 @@ export class Peers {
     return this.#peers.get(id)?.isSilent ?? false;
   }
 
+  /** Unlike `!isSilent`, this is false for a server that was never heard from. */
+  isHeard(id: PeerId): boolean {
+    const peer = this.#peers.get(id);
+    return peer !== undefined && peer.incarnation !== 0 && !peer.isSilent;
+  }
+
   /** For how long nothing came from there. */
   silenceOf(id: PeerId): Silence {
     const { heardMillis, isSilent } = this.#peers.get(id) ?? {

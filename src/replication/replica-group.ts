@@ -23,6 +23,9 @@ const behindMost = 1000;
 const idleTicks = 100;
 const idleBytesMost = 16 * 1024;
 
+/** How long a leader keeps entries that are due for purging, so that a slow follower need not take a snapshot. */
+const maxPurgeDelayTicks = 50;
+
 export interface GroupOwner {
   readonly draw: IntegerSource;
   readonly wallNanos: bigint;
@@ -66,6 +69,9 @@ export class ReplicaGroup {
   #asked = 0;
   /** It led since this process began: others may still believe that it does. */
   #hasLed = false;
+  /** The entries up to this index hold data that must not stay on disk; 0 if there are none. */
+  #purgeIndex = 0;
+  #purgeTicks = 0;
 
   /** `isIntact`: the state has all that the log has given away. Otherwise a copy of another one's is needed. */
   constructor(
@@ -150,6 +156,27 @@ export class ReplicaGroup {
     return this.#node.isWhole;
   }
 
+  /** The log may be shorter than the one this replica acknowledged. */
+  get isInDoubt(): boolean {
+    return this.#node.isInDoubt;
+  }
+
+  /** It is whole, and has applied everything that was committed when it started or last fell behind. */
+  get hasCaughtUp(): boolean {
+    return this.#node.hasCaughtUp;
+  }
+
+  /** Lists every replica that may hold a committed entry; null if that is unknown. A replica in doubt votes only after hearing from all. */
+  set electorate(ids: readonly MemberId[] | null) {
+    this.#node.electorate = ids;
+  }
+
+  /** Removes the applied entries up to `index` from the log and from the journal's files within a few seconds. */
+  purge(index: number): void {
+    this.#purgeIndex = Math.max(this.#purgeIndex, index);
+    this.#owner.touch(this);
+  }
+
   /** Why it takes no part. */
   get fault(): string | null {
     return this.#node.fault;
@@ -219,10 +246,21 @@ export class ReplicaGroup {
     }
   }
 
+  /** Names the members whose server is known to have lost their data. See `countedMembers`. */
+  setDeadMembers(ids: readonly MemberId[]): void {
+    if (ids.join() !== this.log.deadMembers.join()) {
+      this.log.deadMembers = ids;
+      this.#owner.touch(this);
+    }
+    if (ids.includes(this.leader)) {
+      this.tell((node) => node.notLeading(node.leader, node.term));
+    }
+  }
+
   /** How many have to agree. */
   get quorum(): number {
-    const { members, loweredQuorum } = this.log;
-    return loweredQuorum || Math.floor(members.voters.length / 2) + 1;
+    const { quorumMembers, loweredQuorum } = this.log;
+    return loweredQuorum || Math.floor(quorumMembers.voters.length / 2) + 1;
   }
 
   /** What the state of another replica says, each time of the next one. It may never answer. */
@@ -369,7 +407,34 @@ export class ReplicaGroup {
     if (index > log.marker.index) {
       this.tell((node) => node.compact(index));
     }
-    return log.marker.index < log.lastIndex;
+    return this.needsTrimming;
+  }
+
+  get needsTrimming(): boolean {
+    return this.log.marker.index < this.log.lastIndex || this.#purgeIndex > 0;
+  }
+
+  /** Takes the next step of `purge`. Returns true if entries were compacted that must now be removed from the journal's files. */
+  continuePurge(ticks: number): boolean {
+    if (this.#purgeIndex === 0 || this.fault !== null) {
+      return false;
+    }
+    const { log, applied, isLeading } = this.#node;
+    const index = Math.min(this.#purgeIndex, this.state.durableIndex, applied);
+    this.#purgeTicks += ticks;
+    if (this.state.durableIndex < this.#purgeIndex) {
+      this.state.makeDurable();
+    }
+    const isNeeded = isLeading && this.peers.some((id) => this.matchOf(id) < index);
+    if (isNeeded && this.#purgeTicks < maxPurgeDelayTicks) {
+      return false;
+    }
+    const before = log.marker.index;
+    this.tell((node) => node.compact(index));
+    const isDone = log.marker.index >= this.#purgeIndex;
+    this.#purgeTicks = log.marker.index > before ? 0 : this.#purgeTicks;
+    this.#purgeIndex = isDone ? 0 : this.#purgeIndex;
+    return isDone || log.marker.index > before;
   }
 
   /** A copy of this state, as it is now. */

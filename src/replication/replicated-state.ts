@@ -30,6 +30,11 @@ export interface ReplicatedState {
    * there was one.
    */
   readonly durableIndex: number;
+  /**
+   * Whether the stored state contains the effect of an entry beyond this log, which proves that the log was once longer. Asked at
+   * startup, before anything is applied.
+   */
+  isAheadOf?(lastIndex: number, entries: readonly CommittedEntry[]): boolean;
   /** The log is kept for no other reason than that the state is not durable: it should be before long. */
   makeDurable(): void;
   /**

@@ -2,6 +2,8 @@
 // write and one sync, one frame to each peer. Groups without anything to do cost nothing.
 
 import { failureOf } from "../base/server-error.ts";
+import { entryKind } from "../raft/entry.ts";
+import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
@@ -15,19 +17,23 @@ import type { PeerTransport } from "./peer-transport.ts";
 import { beatTicks, Peers, type Silence } from "./peers.ts";
 import { ReplicaGroup } from "./replica-group.ts";
 import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
-import type { ReplicatedState } from "./replicated-state.ts";
+import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { StateCopies } from "./state-copies.ts";
 import { Ticker } from "./ticker.ts";
 
 const tickMillis = 100;
 /** How often logs are looked through for what they can give away. */
 const trimTicks = 10;
-/** The same for groups that have had nothing new for long, and whose states are not durable yet. */
+/** How often purges advance. Each step may rewrite the journal, which is shared by all groups. */
+const purgeTicks = 20;
+/** How often idle groups, whose state is not durable yet, are trimmed. */
 const rareTicks = 600;
 /** After a failure of the disk it is tried again this often. */
 const reopenTicks = 50;
 /** What groups cause in each other is done in the same turn, so many times over; the rest in the next. */
 const roundsMost = 8;
+/** Bytes of logs that one batch copies out of old segments. */
+const maxRewriteBytes = 4 * 1024 * 1024;
 
 export interface ReplicatorOptions {
   readonly storage: LogDeps;
@@ -45,9 +51,6 @@ interface Unstored {
   readonly ticket: number;
   readonly done: () => void;
 }
-
-/** "unknown": there is no such replica here. "forgotten": its vote may be lost, and it must come back under another name. */
-export type ResumeRefusal = "unknown" | "forgotten";
 
 export class Replicator {
   /** How other servers know this one; another after its journal was lost. */
@@ -67,6 +70,8 @@ export class Replicator {
   #unstored: Unstored[] = [];
   /** Not durable yet, and with whom they begin. */
   readonly #beginning: Map<ReplicaGroup, Beginning> = new Map();
+  /** Groups that asked for a snapshot and have not caught up since. Their state may be ahead of their log. */
+  readonly #receiving: Set<string>;
   #ticks = 0;
   #failedTicks = 0;
   readonly #ticker: Ticker;
@@ -77,6 +82,7 @@ export class Replicator {
     this.#options = options;
     this.#journal = this.#open();
     this.peer = this.#journal.owner as PeerId;
+    this.#receiving = new Set(this.#journal.isReceivingSnapshot ? this.names : []);
     const incarnation = 1 + storage.random.below(2 ** 32 - 1);
     this.#peers = new Peers(transport, this, incarnation, storage.clock.monotonicMillis());
     this.#ticker = new Ticker({
@@ -113,12 +119,14 @@ export class Replicator {
     return [...new Set([...this.#journal.found.keys(), ...this.#groups.keys()])];
   }
 
-  /**
-   * A replica that is not found here was never here. Otherwise one that was ordered before this process began must come under
-   * another name: it may have voted.
-   */
+  /** True if a replica that the journal does not list never existed here. False after the journal lost batches, until `confirmGroups`. */
   get isSure(): boolean {
-    return !this.#journal.hasLost;
+    return !this.#journal.mayLackGroups;
+  }
+
+  /** Declares that every replica assigned to this server has been resumed or begun again. */
+  confirmGroups(): void {
+    this.#journal.confirmGroups();
   }
 
   /** The replica of this group that is here, also one that did not go on yet. */
@@ -126,14 +134,9 @@ export class Replicator {
     return this.#groups.get(name)?.id ?? this.#journal.found.get(name)?.member;
   }
 
-  /** Its vote may be lost: `resume` will not take it. */
-  isForgotten(name: string): boolean {
-    return this.#journal.found.get(name)?.saved === null;
-  }
-
   /** What its log has given away: a state that has less is not intact. */
   markedIndex(name: string): number {
-    return this.#journal.found.get(name)?.saved?.log.marker.index ?? 0;
+    return this.#journal.found.get(name)?.saved.log.marker.index ?? 0;
   }
 
   /** The name of a replica that is to be made here. */
@@ -152,7 +155,23 @@ export class Replicator {
     founders: readonly MemberId[],
     state: ReplicatedState,
   ): ReplicaGroup {
-    const beginning = { founders, index: state.durableIndex };
+    return this.#begin(name, id, state, { founders, index: state.durableIndex, doubt: 0 });
+  }
+
+  /**
+   * Begins a replica that may have existed here before the journal lost batches. It does not vote until it has caught up. `index` is
+   * where the group's log began; the state may be further.
+   */
+  beginInDoubt(
+    name: string,
+    id: MemberId,
+    state: ReplicatedState,
+    origin: Omit<Beginning, "doubt">,
+  ): ReplicaGroup {
+    return this.#begin(name, id, state, { ...origin, doubt: this.#journal.termCeiling });
+  }
+
+  #begin(name: string, id: MemberId, state: ReplicatedState, beginning: Beginning): ReplicaGroup {
     const saved = savedFounder(beginning);
     const group = new ReplicaGroup(name, id, state, { saved, isIntact: true }, this);
     this.#beginning.set(group, beginning);
@@ -165,15 +184,39 @@ export class Replicator {
   }
 
   /** As it was when the process before ended. `isIntact`: the state has at least what was durable then. */
-  resume(name: string, state: ReplicatedState, isIntact: boolean): ReplicaGroup | ResumeRefusal {
+  resume(name: string, state: ReplicatedState, isIntact: boolean): ReplicaGroup | "unknown" {
     const found = this.#journal.found.get(name);
     if (found === undefined) {
       return "unknown";
     }
-    const { member, saved } = found;
-    return saved === null
-      ? "forgotten"
-      : this.#add(new ReplicaGroup(name, member, state, { saved, isIntact }, this));
+    const saved = this.#isBehind(name, found.saved, state)
+      ? this.#journal.doubt(name, found.saved)
+      : found.saved;
+    return this.#add(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
+  }
+
+  /** Detects a log that was once longer although the journal shows no loss, as when the journal and its watermark were both rolled back. */
+  #isBehind(name: string, { log, state: { doubt } }: SavedMember, state: ReplicatedState): boolean {
+    if (this.#receiving.has(name) || log.damaged > 0 || (doubt > 0 && log.lastTerm <= doubt)) {
+      return false;
+    }
+    const isBehind = state.isAheadOf?.(log.lastIndex, dataEntriesOf(log)) === true;
+    if (isBehind) {
+      this.#options.storage.log.error(
+        `Replication: the log of group ${name} ends before its stored state; this replica does not vote until it has caught up with its peers`,
+      );
+    }
+    return isBehind;
+  }
+
+  /** The data entries of a group's log, whether committed or not. */
+  entriesOf(name: string): readonly CommittedEntry[] {
+    const log = this.#logOf(name);
+    return log === undefined ? [] : dataEntriesOf(log);
+  }
+
+  #logOf(name: string): RaftLog | undefined {
+    return this.#groups.get(name)?.log ?? this.#journal.found.get(name)?.saved.log;
   }
 
   /**
@@ -185,6 +228,7 @@ export class Replicator {
     const ticket = this.#journal.remove(name);
     this.#unstored.push({ ticket, done: onGone });
     this.#journal.found.delete(name);
+    this.#receiving.delete(name);
     if (group !== undefined) {
       this.#forget(group);
     }
@@ -247,6 +291,8 @@ export class Replicator {
   }
 
   copy(group: ReplicaGroup, from: MemberId): void {
+    this.#receiving.add(group.name);
+    this.#journal.isReceivingSnapshot = true;
     this.#copies.want(group, from);
   }
 
@@ -265,6 +311,18 @@ export class Replicator {
 
   silenceOf(peer: PeerId): Silence {
     return this.#peers.silenceOf(peer);
+  }
+
+  /** Starts tracking the liveness of a server that may share no group with this one. */
+  watch(peer: PeerId): void {
+    if (peer !== this.peer) {
+      this.#peers.know(peer);
+    }
+  }
+
+  /** True if this process has received a frame from the server, and the server has not fallen silent since. */
+  isHeard(peer: PeerId): boolean {
+    return peer === this.peer || this.#peers.isHeard(peer);
   }
 
   silent(peer: PeerId): void {
@@ -339,6 +397,12 @@ export class Replicator {
     if (this.#ticks % trimTicks === 0) {
       this.#trim();
     }
+    if (this.#ticks % purgeTicks === 0) {
+      const purged = [...this.#needs.untrimmed].filter((group) => group.continuePurge(purgeTicks));
+      if (purged.length > 0) {
+        this.#journal.rewrite();
+      }
+    }
     if (this.#journal.failure !== null) {
       this.#reopen();
     }
@@ -346,6 +410,13 @@ export class Replicator {
   }
 
   #trim(): void {
+    for (const name of this.#receiving) {
+      const group = this.#groups.get(name);
+      if (group?.hasCaughtUp && group.isStored) {
+        this.#receiving.delete(name);
+      }
+    }
+    this.#journal.isReceivingSnapshot = this.#receiving.size > 0;
     this.#journal.rest();
     const isRare = this.#ticks % rareTicks === 0;
     for (const group of this.#needs.untrimmed) {
@@ -392,16 +463,23 @@ export class Replicator {
       }
     }
     if (this.#touched.size === 0) {
-      for (const name of this.#journal.stragglers()) {
-        const log = this.#groups.get(name)?.log ?? this.#journal.found.get(name)?.saved?.log;
-        if (log !== undefined) {
-          this.#journal.complete(name, log);
-        }
-      }
+      this.#rewriteStragglers();
     }
     this.#journal.flush();
     this.#peers.flush();
     this.#ticker.wake();
+  }
+
+  /** Copies some of the logs that keep old segments alive into the next batch. */
+  #rewriteStragglers(): void {
+    let bytes = 0;
+    for (const name of this.#journal.stragglers()) {
+      const log = this.#logOf(name);
+      if (log !== undefined && bytes < maxRewriteBytes) {
+        this.#journal.complete(name, log);
+        bytes += log.bytes;
+      }
+    }
   }
 
   /** What a group is now decides how much is done for it. */
@@ -494,4 +572,9 @@ export class Replicator {
     this.#kept(group, this.#journal.begin(group.name, group.id, saved));
     return saved;
   }
+}
+
+function dataEntriesOf(log: RaftLog): readonly CommittedEntry[] {
+  const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
+  return entries.filter(({ kind }) => kind === entryKind.data);
 }

@@ -3,9 +3,10 @@
 
 import { assert } from "../../base/assert.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
-import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { ReplicatedState } from "../../replication/replicated-state.ts";
 import type { Replicator } from "../../replication/replicator.ts";
+import { formerIdentities } from "./meta/former-identities.ts";
 import { nextMembership } from "./meta/membership-step.ts";
 import type { MetaStream } from "./meta/meta-entry.ts";
 import type { MetaGroup } from "./meta/meta-group.ts";
@@ -56,6 +57,8 @@ export class PlacedReplicas {
   readonly #open: Set<string> = new Set();
   /** Who is to come for those that may have lost their votes. */
   readonly #successors: Map<ReplicaId, ReplicaId> = new Map();
+  /** Former identities of servers, as of the last look. */
+  #former: ReadonlyMap<PeerId, PeerId> = new Map();
 
   constructor(deps: PlacedReplicasDeps) {
     this.#deps = deps;
@@ -72,6 +75,7 @@ export class PlacedReplicas {
     const hasLost = meta.isCurrent && state.left.size > 0;
     const isEach = isAll || hasLost || state !== this.#state;
     this.#state = state;
+    this.#former = formerIdentities(state, replicator);
     for (const group of isEach ? state.streams.keys() : state.changed) {
       this.#open.add(group);
     }
@@ -83,6 +87,35 @@ export class PlacedReplicas {
       if (!done.includes(false)) {
         this.#open.delete(name);
       }
+    }
+    if (!replicator.isSure && meta.group?.hasCaughtUp && this.#hasAllReplicas(state)) {
+      replicator.confirmGroups();
+    }
+  }
+
+  #hasAllReplicas(state: MetaState): boolean {
+    const { replicator } = this.#deps;
+    return [...state.streams.values()].every(
+      (placed) =>
+        isOnly(placed) ||
+        ordersIn(placed, replicator.peer).every(
+          ({ group }) => replicator.replicaOf(group) !== undefined,
+        ),
+    );
+  }
+
+  /** Tells the group which members are dead, and from which it must hear before it may vote in doubt. */
+  #reviewMembers(group: ReplicaGroup, { replicas, leaving }: PlacedStream, state: MetaState): void {
+    const isDead = (id: ReplicaId): boolean =>
+      this.#former.has(peerOf(id)) ||
+      replicas.some((other) => other !== id && peerOf(other) === peerOf(id));
+    group.setDeadMembers(leaving.filter(isDead));
+    if (group.isInDoubt) {
+      // The assignment covers every voter, even if the log lost membership changes.
+      const living = [...replicas, ...leaving].filter(
+        (id) => !isDead(id) && !state.left.has(peerOf(id)),
+      );
+      group.electorate = this.#deps.meta.group?.hasCaughtUp ? living : null;
     }
   }
 
@@ -98,6 +131,7 @@ export class PlacedReplicas {
     if (group === null) {
       return host.isSettled(order.replica, placed.stream);
     }
+    this.#reviewMembers(group, placed, state);
     if (hasLost || group.log.loweredQuorum > 0) {
       // Those on servers that were taken out of the cluster do not hold up the rest.
       group.lowerQuorum(quorumOfRest(group, (id) => state.left.has(peerOf(id))));
@@ -118,6 +152,9 @@ export class PlacedReplicas {
   #begin(order: ReplicaOrder, placed: PlacedStream, state: MetaState): ReplicaGroup | null {
     const { replicator, host, meta } = this.#deps;
     const hasGroup = replicator.replicaOf(order.group) !== undefined;
+    if (!hasGroup && isInherited(placed, state)) {
+      return null;
+    }
     if (!isOnly(placed) || !host.serve(order.replica, placed.stream, hasGroup)) {
       return this.#place(order, placed, state);
     }
@@ -166,14 +203,13 @@ export class PlacedReplicas {
 
   #place(order: ReplicaOrder, placed: PlacedStream, state: MetaState): ReplicaGroup | null {
     const { replicator, host } = this.#deps;
-    const { group: name, replica, founders } = order;
+    const { group: name, replica } = order;
     const there = replicator.replicaOf(name);
     if (there !== undefined && state.erasing.has(there)) {
       return null;
     }
-    const isKnown = there === replica && !replicator.isForgotten(name);
-    const isNew = there === undefined && replicator.isSure;
-    if (!isKnown && !isNew && ![...this.#successors.values()].includes(replica)) {
+    const isKnown = there === replica;
+    if (!isKnown && there !== undefined && ![...this.#successors.values()].includes(replica)) {
       this.#replace(replica, placed);
       return null;
     }
@@ -182,16 +218,30 @@ export class PlacedReplicas {
       return null;
     }
     const isIntact = opened.durableIndex >= replicator.markedIndex(name);
-    const isFounder = opened.durableIndex > 0;
-    const group = isKnown
-      ? replicator.resume(name, opened, isIntact)
-      : replicator.begin(name, replica, isFounder ? [replica] : founders, opened);
+    const group = isKnown ? replicator.resume(name, opened, isIntact) : this.#create(order, opened);
     assert(typeof group !== "string", "the journal has the replica");
     host.placed(group);
     return group;
   }
 
-  /** It may have voted, and does not know for whom. */
+  /** Begins a replica that the journal does not list. */
+  #create({ group, replica, founders }: ReplicaOrder, opened: ReplicatedState): ReplicaGroup {
+    const { replicator } = this.#deps;
+    if (replicator.isSure) {
+      return replicator.begin(
+        group,
+        replica,
+        opened.durableIndex > 0 ? [replica] : founders,
+        opened,
+      );
+    }
+    // A state at index 1 is that of an unreplicated stream which is being scaled up. A later state belongs to the lost log.
+    const origin =
+      opened.durableIndex === 1 ? { founders: [replica], index: 1 } : { founders, index: 0 };
+    return replicator.beginInDoubt(group, replica, opened, origin);
+  }
+
+  /** The journal lists another replica of the group than the assigned one, so the assigned one may have voted and forgotten it. */
   #replace(replica: ReplicaId, { stream, replicas }: PlacedStream): void {
     const { replicator, meta } = this.#deps;
     if (replicas.includes(replica)) {
@@ -222,6 +272,16 @@ export class PlacedReplicas {
 
 function isOnly({ replicas, leaving }: PlacedStream): boolean {
   return replicas.length === 1 && leaving.length === 0;
+}
+
+/** An unreplicated stream is passing from a server's former identity to its new one. There is no group to join. */
+function isInherited({ replicas, leaving }: PlacedStream, { servers }: MetaState): boolean {
+  const [only] = replicas;
+  if (only === undefined || replicas.length > 1 || leaving.length === 0) {
+    return false;
+  }
+  const nameOf = (id: ReplicaId): string | undefined => servers.get(peerOf(id))?.name;
+  return leaving.every((id) => peerOf(id) !== peerOf(only) && nameOf(id) === nameOf(only));
 }
 
 /** Nobody is left anywhere who could still take part in the group. */

@@ -19,6 +19,7 @@ import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer
 import type { Stream } from "../stream/stream.ts";
 import { entryKind } from "./entry-layout.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
+import { lastSequenceIn } from "./log-coverage.ts";
 import { answerTo, questionOf, takeAnswer } from "./lost-messages.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { eachEntry, isOfEnd, StreamCopy, takeBeside } from "./stream-copy.ts";
@@ -170,6 +171,13 @@ export class ReplicatedStream implements ReplicatedState {
     const { consumers } = this.#committer;
     await new Promise<void>((resolve) => consumers.whenCommitted(resolve) || resolve());
     await new Promise((resolve) => this.#save(resolve));
+  }
+
+  isAheadOf(lastIndex: number, entries: readonly CommittedEntry[]): boolean {
+    const { messages, lastSequence } = this.stream.store.state;
+    const isUnlogged =
+      messages > 0 && lastSequence > Math.max(this.#storedSequence, lastSequenceIn(entries));
+    return this.#stored > lastIndex || isUnlogged;
   }
 
   makeDurable(): void {

@@ -19,12 +19,12 @@ export class GroupHistory {
   #log: RaftLog = new RaftLog();
   /** What the log had from its end on cannot be told any more. */
   #isBroken = false;
-  /** A batch of which nothing is left came later: it may have had a vote. */
-  isForgotten = false;
+  /** A later batch is missing. It may have held a higher term, a vote or more entries of this group. */
+  mayBeStale = false;
 
   /** `segment` is the file in which this stands. */
   add(summary: GroupSummary, entries: readonly BatchEntry[], segment: number): void {
-    this.isForgotten = false;
+    this.mayBeStale = false;
     if (summary.isComplete) {
       this.#steps = [];
     }

@@ -1,5 +1,5 @@
-// The whole journal as a start finds it. The end of what was being written when the power went is cut; everything else that
-// cannot be read is damage, and is told to those whom it concerns.
+// Reads the whole journal at startup. A batch that was torn by a crash is discarded. Anything else that is unreadable or missing is
+// damage, which is reported for each group it may affect.
 
 import { ServerError } from "../../base/server-error.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
@@ -16,10 +16,13 @@ import {
 } from "./journal-segment.ts";
 import { isEmpty, sectorBytes } from "./sectors.ts";
 import { type FoundBatch, SegmentWalk } from "./segment-walk.ts";
+import { readWatermark, type Watermark, watermarkPath } from "./watermark.ts";
 
 export interface FoundJournal {
-  /** Null: there is none yet. */
-  readonly head: SegmentHead | null;
+  /** Null for a new journal. */
+  readonly identity: Pick<SegmentHead, "owner" | "salt"> | null;
+  /** Null if it is missing, damaged, or belongs to another journal. */
+  readonly watermark: Watermark | null;
   readonly groups: Map<string, GroupHistory>;
   readonly segments: readonly number[];
   /** Of the last segment. */
@@ -29,8 +32,10 @@ export interface FoundJournal {
   /** Numbers are never used again. */
   readonly nextSegment: number;
   readonly nextBatch: number;
-  /** Of some batch nothing is left: there may have been groups that only it knew. */
+  /** At least one durable batch is missing entirely. */
   readonly hasLost: boolean;
+  /** Some entries are not encrypted although there is a key now. */
+  readonly hasPlaintext: boolean;
 }
 
 interface ReadSegment {
@@ -51,6 +56,7 @@ class JournalRecovery {
   readonly #groups: Map<string, GroupHistory> = new Map();
   #nextBatch = 0;
   #hasLost = false;
+  #hasPlaintext = false;
   #end = 0;
   #goesOn = true;
 
@@ -63,33 +69,75 @@ class JournalRecovery {
   run(): FoundJournal {
     const { disk, checksum } = this.#deps;
     const names = disk.isDirectory(this.#folder) ? disk.list(this.#folder) : [];
-    const segments = segmentNumbers(names).map((number) => this.#read(number));
-    const newest = segments.at(-1);
-    const nextSegment = (newest?.number ?? 0) + 1;
-    if (newest !== undefined && isUnwritten(newest.bytes)) {
-      disk.remove(newest.path);
-      segments.pop();
-    }
-    const heads = segments.map(({ bytes }) => readSegmentHead(bytes, checksum));
-    const head = heads.find((one) => one !== null) ?? null;
-    if (head === null && segments.length > 0) {
-      throw new ServerError("EIO", `${this.#folder}: the replication journal cannot be read`);
+    const all = segmentNumbers(names).map((number) => this.#read(number));
+    const head = all
+      .map(({ bytes }) => readSegmentHead(bytes, checksum))
+      .find((one) => one !== null);
+    const stored = readWatermark(this.#deps, watermarkPath(this.#folder));
+    const isOurs = typeof stored !== "string" && stored.owner === (head ?? stored).owner;
+    const watermark = isOurs ? stored : null;
+    const segments = this.#inUse(all, watermark);
+    const identity = watermark ?? (segments.length === 0 ? null : (head ?? null));
+    if (identity === null && segments.length > 0) {
+      const advice = "remove the directory, and the server fetches its replicas from its peers";
+      throw new ServerError(
+        "EIO",
+        `${this.#folder}: the replication journal cannot be read: ${advice}`,
+      );
     }
     segments.forEach((segment, at) => {
-      const end = heads[at + 1]?.previousEnd ?? segment.bytes.length;
-      const bytes = segment.bytes.subarray(0, end);
-      this.#take({ ...segment, bytes }, head?.salt ?? 0n, segment === segments.at(-1));
+      const next = segments[at + 1];
+      const end = next && readSegmentHead(next.bytes, checksum)?.previousEnd;
+      this.#take(segment, end ?? segment.bytes.length, identity?.salt ?? 0n, next === undefined);
     });
+    if (watermark !== null) {
+      this.#compare(watermark, segments[0]?.number);
+    } else if (stored === "damaged" && !this.#goesOn) {
+      // A crash tears the last batch but does not damage the watermark, so this is probably a truncation.
+      this.#loseBatches(this.#nextBatch + 1);
+    }
     return {
-      head,
+      identity,
+      watermark,
       groups: this.#groups,
       segments: segments.map(({ number }) => number),
       end: this.#end,
       goesOn: this.#goesOn,
-      nextSegment,
+      nextSegment: Math.max(all.at(-1)?.number ?? 0, watermark?.firstSegment ?? 0) + 1,
       nextBatch: this.#nextBatch,
       hasLost: this.#hasLost,
+      hasPlaintext: this.#hasPlaintext,
     };
+  }
+
+  /** Deletes segments that were already retired, and a last segment whose header never reached the disk. */
+  #inUse(all: readonly ReadSegment[], watermark: Watermark | null): readonly ReadSegment[] {
+    return all.filter((segment) => {
+      const isRetired = segment.number < (watermark?.firstSegment ?? 0);
+      const isUnused = isRetired || (segment === all.at(-1) && isUnwritten(segment.bytes));
+      if (isUnused) {
+        this.#deps.files.close(segment.path);
+        this.#deps.disk.remove(segment.path);
+      }
+      return !isUnused;
+    });
+  }
+
+  /** Detects batches that are missing at either end of the journal. */
+  #compare({ batch, firstSegment }: Watermark, oldest: number | undefined): void {
+    this.#hasLost ||= batch > 0 && oldest !== firstSegment;
+    if (batch > 0 && this.#nextBatch <= batch) {
+      this.#loseBatches(batch + 1);
+    }
+  }
+
+  /** The batches before `next` are missing. Their numbers are not reused, so a later recovery finds the same gap. */
+  #loseBatches(next: number): void {
+    this.#hasLost = true;
+    this.#nextBatch = next;
+    for (const history of this.#groups.values()) {
+      history.mayBeStale = true;
+    }
   }
 
   #read(number: number): ReadSegment {
@@ -97,10 +145,17 @@ class JournalRecovery {
     return { number, path, bytes: readAll(this.#deps.disk, path) };
   }
 
-  #take({ path, bytes, number }: ReadSegment, salt: bigint, isLast: boolean): void {
+  /** `end` is where the segment's last batch should end. */
+  #take(segment: ReadSegment, end: number, salt: bigint, isLast: boolean): void {
+    const { path, number } = segment;
+    const bytes = segment.bytes.subarray(0, end);
     const walk = new SegmentWalk(bytes, salt, this.#deps.checksum, this.#sealer);
     walk.run();
     const { batches } = walk;
+    this.#hasPlaintext ||= walk.hasPlaintext;
+    // A gap in the batch numbers cannot reveal that the oldest segment was emptied.
+    this.#hasLost ||=
+      !isLast && batches.length === 0 && (end > segmentHeadBytes || bytes.length < end);
     const last = batches.at(-1);
     if (isLast && last !== undefined && isUnfinished(last) && walk.isTorn(last)) {
       batches.pop();
@@ -116,10 +171,7 @@ class JournalRecovery {
 
   #add({ head, entries }: FoundBatch, segment: number): void {
     if (head === null || (this.#nextBatch !== 0 && head.number !== this.#nextBatch)) {
-      this.#hasLost = true;
-      for (const history of this.#groups.values()) {
-        history.isForgotten = true;
-      }
+      this.#loseBatches(this.#nextBatch);
     }
     if (head === null) {
       this.#nextBatch++;
@@ -148,6 +200,7 @@ class JournalRecovery {
     }
     this.#end = last === undefined ? segmentHeadBytes : last.start + last.head.length;
     const isFirst = last === undefined || last.start === segmentHeadBytes;
+    this.#goesOn &&= size >= this.#end;
     rewriting.rewrite(path, isFirst ? 0 : last.start, this.#end);
     files.file(path).syncNow();
     disk.syncDirectoryNow(this.#folder);

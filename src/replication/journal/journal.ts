@@ -13,8 +13,9 @@ import { LogSync } from "../../storage/log/log-sync.ts";
 import { WriteAhead } from "../../storage/log/write-ahead.ts";
 import { BatchWriter } from "./batch-layout.ts";
 import { JournalGroup } from "./journal-group.ts";
-import { recoverJournal } from "./journal-recovery.ts";
+import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
 import { encodeSegmentHead, segmentName } from "./journal-segment.ts";
+import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A file that has more is followed by another. */
 const segmentBytesMost = 16 * 1024 * 1024;
@@ -24,6 +25,10 @@ const segmentsMost = 8;
 const bufferBytesMost = 1024 * 1024;
 const busyBytesMost = 16 * 1024 * 1024;
 const ownerLength = 12;
+/** How far the term ceiling is raised above the highest term, so that few elections have to wait for its sync. */
+const termHeadroom = 64;
+/** Without a watermark, lost batches are assumed to have held fewer elections than this. */
+const maxLostTerms = 1024;
 
 export interface JournalOptions {
   readonly deps: LogDeps;
@@ -43,20 +48,18 @@ export interface JournalOwner {
 
 export interface FoundGroup {
   readonly member: MemberId;
-  /** Null: its vote may be lost. It must not go on under this name. */
-  readonly saved: SavedMember | null;
+  readonly saved: SavedMember;
 }
 
 export class Journal {
   /** Whose journal this is: another one behind each loss of it. */
   readonly owner: string;
   readonly found: Map<string, FoundGroup> = new Map();
-  /** There may have been groups that cannot be found any more. */
-  readonly hasLost: boolean;
   readonly #options: JournalOptions;
   readonly #owner: JournalOwner;
   readonly #sync: LogSync;
   readonly #writer: BatchWriter;
+  readonly #watermark: WatermarkFile;
   readonly #ahead: WriteAhead = new WriteAhead();
   readonly #groups: Map<string, JournalGroup> = new Map();
   #touched: Set<JournalGroup> = new Set();
@@ -68,8 +71,10 @@ export class Journal {
   #end: number;
   #nextBatch: number;
   #written = 0;
-  /** There are too many files, and nobody was asked yet to write the rest of the oldest again. */
-  #isFull = false;
+  /** Segments that no group needs. They are deleted when the watermark durably says so. */
+  #retired: number[] = [];
+  /** The watermark stops saying that groups may be missing when this ticket is durable. */
+  #confirmedAt: number = Number.POSITIVE_INFINITY;
   #failure: string | null = null;
 
   /** Throws ServerError when it cannot be read. */
@@ -82,22 +87,30 @@ export class Journal {
     this.#segments = [...recovered.segments];
     this.#end = recovered.end;
     this.#nextSegment = recovered.nextSegment;
-    this.#isEnded = !recovered.goesOn;
-    this.hasLost = recovered.hasLost;
     this.#nextBatch = Math.max(1, recovered.nextBatch);
-    this.owner = recovered.head?.owner ?? newToken(deps.random, ownerLength);
+    this.owner = recovered.identity?.owner ?? newToken(deps.random, ownerLength);
     this.#salt =
-      recovered.head?.salt ?? new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
-    for (const [name, history] of recovered.groups) {
-      const saved = history.restore();
-      const member = history.last?.member ?? nobody;
-      if (saved !== null && member !== nobody) {
-        this.#groups.set(name, new JournalGroup(name, member, saved, history.place));
-        this.found.set(name, { member, saved: history.isForgotten ? null : saved });
-      }
-    }
+      recovered.identity?.salt ?? new DataView(deps.random.bytes(8).buffer).getBigUint64(0, true);
+    this.#isEnded = !recovered.goesOn;
     if (this.#segments.length === 0) {
       this.#create();
+    }
+    const watermark = this.#watermarkAfter(recovered);
+    this.#isEnded ||= watermark.rewriteBelow >= this.#nextSegment;
+    this.#watermark = new WatermarkFile(deps, watermarkPath(folder), watermark);
+    for (const [name, history] of recovered.groups) {
+      const restored = history.restore();
+      const member = history.last?.member ?? nobody;
+      if (restored !== null && member !== nobody) {
+        this.#groups.set(name, new JournalGroup(name, member, restored, history.place));
+        const saved = history.mayBeStale ? this.doubt(name, restored) : restored;
+        this.found.set(name, { member, saved });
+      }
+    }
+    if (recovered.hasLost) {
+      deps.log.error(
+        `Replication: the journal in ${folder} is truncated or damaged; the affected replicas do not vote until they have caught up with their peers`,
+      );
     }
     this.#sync = new LogSync(deps, folder, {
       onSynced: (ticket) => {
@@ -116,6 +129,50 @@ export class Journal {
   /** What is changed now is written when the disk is done with what came before. */
   get isWriting(): boolean {
     return this.#sync.isRunning;
+  }
+
+  /** True if batches were lost, so that a group missing from `found` may nevertheless have voted here. */
+  get mayLackGroups(): boolean {
+    return this.#watermark.value.mayLackGroups && this.#confirmedAt === Number.POSITIVE_INFINITY;
+  }
+
+  /** Declares that every group assigned to this server has been found or begun again. */
+  confirmGroups(): void {
+    this.#confirmedAt = this.#written;
+    if (!this.#sync.isRunning && this.#touched.size === 0) {
+      this.#recordDurable(this.#written);
+    }
+  }
+
+  get isReceivingSnapshot(): boolean {
+    return this.#watermark.value.isReceivingSnapshot;
+  }
+
+  set isReceivingSnapshot(isReceiving: boolean) {
+    if (isReceiving !== this.isReceivingSnapshot) {
+      this.#watermark.value.isReceivingSnapshot = isReceiving;
+      this.#attempt(() => this.#watermark.write());
+    }
+  }
+
+  /** No group has ever stored a higher term on this server, not even in a lost batch. */
+  get termCeiling(): number {
+    return this.#watermark.value.termCeiling;
+  }
+
+  /** Records that a group's log was once longer, and returns the state to resume it with. */
+  doubt(name: string, { log }: SavedMember): SavedMember {
+    const state = { term: this.termCeiling, vote: nobody, doubt: this.termCeiling };
+    const { lastIndex, lastTerm } = log;
+    this.change(name, { change: 0, state, writes: [], lastIndex, lastTerm });
+    return { state, log };
+  }
+
+  /** Starts a new segment and deletes all existing ones, after their live entries have been rewritten. */
+  rewrite(): void {
+    this.#isEnded = true;
+    this.#watermark.value.rewriteBelow = this.#nextSegment;
+    this.#attempt(() => this.#watermark.write());
   }
 
   /** A replica that is new here. It is there when its ticket is durable. */
@@ -143,15 +200,14 @@ export class Journal {
     return this.#touch(group);
   }
 
-  /** Groups for the sake of which the oldest file would have to stay: `complete` is called for each. */
+  /** The groups that still need a segment which is due for deletion. The caller passes some or all of them to `complete`. */
   stragglers(): readonly string[] {
+    const { rewriteBelow } = this.#watermark.value;
     const [oldest = 0] = this.#segments;
-    const isFull = this.#isFull;
-    this.#isFull = false;
-    return !isFull
+    return oldest >= rewriteBelow || this.#sync.isRunning || this.#failure !== null
       ? []
       : [...this.#groups.values()]
-          .filter(({ neededFrom, member }) => neededFrom <= oldest && member !== nobody)
+          .filter(({ neededFrom, member }) => neededFrom < rewriteBelow && member !== nobody)
           .map(({ name }) => name);
   }
 
@@ -165,21 +221,15 @@ export class Journal {
 
   /** Writes what is pending, unless the disk is still at what came before. */
   flush(): void {
-    if (this.#failure === null && !this.#sync.isRunning && this.#touched.size > 0) {
-      const failure = failureOf(() => {
-        this.#write();
-      });
-      if (failure === null) {
-        this.#sync.start(this.#written);
-      } else {
-        this.#fail(failure.message);
-      }
+    if (!this.#sync.isRunning && this.#touched.size > 0 && this.#attempt(() => this.#write())) {
+      this.#sync.start(this.#written);
     }
   }
 
-  /** Now and then: memory that large batches took is given back. */
+  /** Called about once a second. Releases the memory of large batches and syncs the watermark. */
   rest(): void {
     this.#writer.trim(bufferBytesMost);
+    this.#syncWatermark();
   }
 
   /** Everything is durable, or never will be. */
@@ -189,9 +239,45 @@ export class Journal {
       this.flush();
       await this.#sync.ended();
     }
+    await this.#watermark.synced();
+    this.#syncWatermark();
+    await this.#watermark.synced();
+    this.#watermark.close();
     for (const number of this.#segments) {
       this.#options.deps.files.close(this.#pathOf(number));
     }
+  }
+
+  #watermarkAfter({ watermark, groups, hasLost, hasPlaintext }: FoundJournal): Watermark {
+    let termCeiling = watermark?.termCeiling ?? 0;
+    const headroom = watermark === null && hasLost ? maxLostTerms : termHeadroom;
+    for (const { last } of groups.values()) {
+      const term = last?.state.term ?? 0;
+      termCeiling =
+        watermark === null || term > termCeiling
+          ? Math.max(termCeiling, term + headroom)
+          : termCeiling;
+    }
+    return {
+      owner: this.owner,
+      salt: this.#salt,
+      // After a loss this is above the last batch that is stored, until the next one is written.
+      batch: this.#nextBatch - 1,
+      firstSegment: this.#segments[0] ?? 0,
+      rewriteBelow: hasLost || hasPlaintext ? this.#nextSegment : (watermark?.rewriteBelow ?? 0),
+      termCeiling: Math.max(termCeiling, headroom),
+      mayLackGroups: hasLost || watermark?.mayLackGroups === true,
+      isReceivingSnapshot: watermark?.isReceivingSnapshot === true,
+    };
+  }
+
+  /** Runs a disk operation unless the journal has failed. Returns whether it succeeded. */
+  #attempt(operation: () => void): boolean {
+    const failure = this.#failure === null ? failureOf(operation) : null;
+    if (failure !== null) {
+      this.#fail(failure.message);
+    }
+    return this.#failure === null;
   }
 
   #touch(group: JournalGroup): number {
@@ -240,6 +326,9 @@ export class Journal {
     const head = isNew ? [this.#headOf(number)] : [];
     const start = head[0]?.length ?? this.#end;
     const parts = [...touched].map((group) => group.take(number));
+    this.#raiseTermCeiling(
+      parts.reduce((max, { summary }) => Math.max(max, summary.state.term), 0),
+    );
     const place = { place: start, salt: this.#salt };
     const batch = this.#writer.write(this.#nextBatch, parts, place);
     const path = this.#pathOf(number);
@@ -258,8 +347,16 @@ export class Journal {
     this.#end = start + batch.length;
     this.#nextBatch++;
     this.#writer.trim(busyBytesMost);
-    if (isNew) {
+    if (isNew || (this.#segments[0] ?? 0) < this.#watermark.value.rewriteBelow) {
       this.#drop();
+    }
+  }
+
+  /** Throws DiskError. */
+  #raiseTermCeiling(term: number): void {
+    if (term > this.#watermark.value.termCeiling) {
+      this.#watermark.value.termCeiling = term + termHeadroom;
+      this.#watermark.writeAndSync();
     }
   }
 
@@ -270,17 +367,18 @@ export class Journal {
     }
   }
 
-  /** Files that no group needs go when this batch is durable. */
+  /** Retires the segments that no group needs once the batch just written is durable. */
   #drop(): void {
     let oldest = this.#segments.at(-1) ?? 0;
     for (const group of this.#groups.values()) {
       oldest = group.member === nobody ? oldest : Math.min(oldest, group.neededFrom);
     }
-    for (const number of this.#segments.filter((one) => one < oldest)) {
-      this.#sync.removeLater(this.#pathOf(number), this.#written);
-    }
+    this.#retired.push(...this.#segments.filter((number) => number < oldest));
     this.#segments = this.#segments.filter((number) => number >= oldest);
-    this.#isFull = this.#segments.length > segmentsMost;
+    if (this.#segments.length > segmentsMost) {
+      const { value } = this.#watermark;
+      value.rewriteBelow = Math.max(value.rewriteBelow, oldest + 1);
+    }
     for (const [name, { member, neededFrom }] of this.#groups) {
       if (member === nobody && neededFrom < oldest) {
         this.#groups.delete(name);
@@ -289,9 +387,51 @@ export class Journal {
   }
 
   #onSynced(ticket: number): void {
-    // What came meanwhile is written first: the disk has work while others are told.
-    this.flush();
-    this.#owner.onDurable(ticket);
+    if (this.#recordDurable(ticket)) {
+      // The next batch is written first, so the disk works while the owner is notified.
+      this.flush();
+      this.#owner.onDurable(ticket);
+    }
+  }
+
+  /** Advances the watermark. This must precede any acknowledgement of the batch. Returns false if the disk failed. */
+  #recordDurable(ticket: number): boolean {
+    const { value } = this.#watermark;
+    value.batch = this.#nextBatch - 1;
+    value.firstSegment = this.#segments[0] ?? 0;
+    value.mayLackGroups &&= ticket < this.#confirmedAt;
+    this.#attempt(() => this.#watermark.write());
+    if (this.#retired.length > 0) {
+      this.#syncWatermark();
+    }
+    return this.#failure === null;
+  }
+
+  #syncWatermark(): void {
+    const { firstSegment } = this.#watermark.value;
+    const onSynced = (failure: string | null): void => {
+      if (failure === null) {
+        this.#deleteRetired(firstSegment);
+      } else {
+        this.#fail(failure);
+      }
+    };
+    if (this.#watermark.needsSync) {
+      this.#attempt(() => this.#watermark.sync(onSynced));
+    }
+  }
+
+  #deleteRetired(below: number): void {
+    const { files, disk, log } = this.#options.deps;
+    for (const number of this.#retired.filter((one) => one < below)) {
+      files.close(this.#pathOf(number));
+      const failure = failureOf(() => disk.remove(this.#pathOf(number)));
+      if (failure !== null) {
+        // The next start tries again.
+        log.warn(`Replication: ${failure.message}`);
+      }
+    }
+    this.#retired = this.#retired.filter((number) => number >= below);
   }
 
   #fail(reason: string): void {

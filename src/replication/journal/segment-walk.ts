@@ -28,12 +28,16 @@ export interface FoundBatch {
 
 export class SegmentWalk {
   readonly batches: FoundBatch[] = [];
+  /** There is a sealer, and an entry was written without it. */
+  hasPlaintext = false;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
   readonly #salt: bigint;
   readonly #checksum: RecordChecksum;
   readonly #sealer: Sealer | null;
   #open: FoundBatch | null = null;
+  /** The file offset of each entry of the open batch. */
+  #entryOffsets: number[] = [];
 
   constructor(bytes: Uint8Array, salt: bigint, checksum: RecordChecksum, sealer: Sealer | null) {
     this.#bytes = bytes;
@@ -132,7 +136,7 @@ export class SegmentWalk {
       this.#close();
       this.#batch(at).head = readHead(content);
     } else if (kind === batchKind.entry) {
-      this.#entry(this.#batch(at), readEntry(content));
+      this.#entry(at, readEntry(content));
     } else if (kind === batchKind.tail) {
       this.#tail(readHead(content), at + this.#view.getUint32(at, true));
     }
@@ -145,17 +149,29 @@ export class SegmentWalk {
     }
     const batch = this.#batch(end - head.length);
     batch.isDamaged ||= batch.head === null;
+    // Entries refer to their group by its position in the head, so those of an earlier, headless batch must be dropped.
+    batch.entries.splice(0, this.#entryOffsets.filter((at) => at < end - head.length).length);
     batch.head = head;
     batch.start = end - head.length;
     batch.isClosed = true;
     this.#close();
   }
 
-  #entry(batch: FoundBatch, found: BatchEntry): void {
+  #entry(at: number, found: BatchEntry): void {
+    const open = this.#open;
+    const end = open?.head ? open.start + open.head.length : Number.POSITIVE_INFINITY;
+    if (at >= end) {
+      // Both the tail of the open batch and the head of this entry's batch are unreadable.
+      this.#close();
+      this.#batch(end).isDamaged = true;
+    }
+    const batch = this.#batch(at);
     const { entry } = found;
     try {
       const bytes = this.#sealer === null ? entry.bytes : this.#sealer.open(entry.bytes);
+      this.hasPlaintext ||= this.#sealer !== null && bytes === entry.bytes;
       batch.entries.push({ ...found, entry: { ...entry, bytes: bytes.slice() } });
+      this.#entryOffsets.push(at);
     } catch (failure) {
       if (!(failure instanceof SealError)) {
         throw failure;
@@ -173,6 +189,7 @@ export class SegmentWalk {
     if (this.#open !== null) {
       this.batches.push(this.#open);
       this.#open = null;
+      this.#entryOffsets = [];
     }
   }
 

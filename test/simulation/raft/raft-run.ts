@@ -68,7 +68,10 @@ export class RaftRun {
     } else if (kind < 650) {
       this.#cluster.sync(station);
     } else if (kind < 850) {
-      this.#cluster.step(station, (node) => node.tick());
+      this.#cluster.step(station, (node) => {
+        node.electorate = [...this.#cluster.stations.keys()];
+        node.tick();
+      });
     } else if (kind < 890) {
       this.#propose();
     } else if (kind < 910) {

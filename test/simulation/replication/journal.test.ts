@@ -3,6 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { entryKind } from "../../../src/raft/entry.ts";
+import { batchKind } from "../../../src/replication/journal/batch-layout.ts";
 import { segmentHeadBytes } from "../../../src/replication/journal/journal-segment.ts";
 import { JournalStage, journalFolder, pictureOf, pictureOfEntry } from "./journal-stage.ts";
 
@@ -22,6 +23,7 @@ function live(stage: JournalStage): void {
 
 /** One of the versions since the last that was durable. */
 function checkWhole(stage: JournalStage): void {
+  expect(stage.journal.mayLackGroups).toBe(false);
   for (const [name, versions] of stage.versions) {
     const durableAt = versions.findLastIndex(({ ticket }) => ticket <= stage.durable);
     const saved = stage.journal.found.get(name)?.saved;
@@ -37,8 +39,7 @@ function checkDamaged(stage: JournalStage): number {
     const last = versions.at(-1);
     const saved = stage.journal.found.get(name)?.saved;
     if (!saved || last === undefined) {
-      // It says itself that it does not know.
-      expect(stage.journal.found.has(name)).toBe(true);
+      expect(stage.journal.mayLackGroups).toBe(true);
       hurt++;
       continue;
     }
@@ -51,6 +52,8 @@ function checkDamaged(stage: JournalStage): number {
     const isWhole = readable.length === entries.length && state.doubt === 0;
     if (isWhole) {
       expect(pictureOf(saved)).toBe(last.picture);
+    } else if (state.doubt > 0) {
+      expect(state.doubt).toBeGreaterThanOrEqual(stage.stores.get(name)?.state.term ?? 0);
     }
     hurt += isWhole ? 0 : 1;
   }
@@ -106,7 +109,7 @@ test("what several sectors had is missed, and no vote is given twice", () => {
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(journalFolder));
+    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
     // The last batch stays: what nothing is left of there was never written, as far as anybody can tell.
     const [path, bytes] = stage.random.pick(files);
     const place = segmentHeadBytes + stage.random.below((bytes.length - segmentHeadBytes) / 2);
@@ -124,7 +127,7 @@ test("a flipped bit is never taken for something that was written, nor for nothi
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(journalFolder));
+    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
     const [path, bytes] = stage.random.pick(files);
     const place = stage.random.below(bytes.length);
     const file = stage.disk.openFile(path, "update");
@@ -134,3 +137,71 @@ test("a flipped bit is never taken for something that was written, nor for nothi
   });
   expect(hurt).toBeGreaterThan(0);
 }, 600_000);
+
+/** The offsets at which a record of the segment begins, and its end. */
+function recordBoundaries(bytes: Uint8Array): readonly number[] {
+  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  const offsets = [segmentHeadBytes];
+  for (let at = segmentHeadBytes; at + 4 <= bytes.length && view.getUint32(at, true) > 0; ) {
+    at += view.getUint32(at, true);
+    offsets.push(at);
+  }
+  return offsets;
+}
+
+type Loss = (stage: JournalStage, path: string, bytes: Uint8Array) => void;
+
+function truncate({ disk }: JournalStage, path: string, length: number): void {
+  const file = disk.openFile(path, "update");
+  file.truncate(length);
+  file.syncNow();
+}
+
+const losses: Record<string, Loss> = {
+  "truncated anywhere": (stage, path, bytes) =>
+    truncate(stage, path, stage.random.below(bytes.length)),
+  "truncated on a record boundary": (stage, path, bytes) =>
+    truncate(stage, path, stage.random.pick(recordBoundaries(bytes))),
+  "overwritten with zeros from a record boundary on": (stage, path, bytes) => {
+    truncate(stage, path, stage.random.pick([0, ...recordBoundaries(bytes)]));
+    truncate(stage, path, bytes.length);
+  },
+  "zeroed across a batch boundary": ({ disk, random }, path, bytes) => {
+    const heads = recordBoundaries(bytes).filter((at) => bytes[at + 4] === batchKind.head);
+    const file = disk.openFile(path, "update");
+    const length = 40 + random.below(100);
+    file.write(new Uint8Array(length), 0, length, random.pick([segmentHeadBytes, ...heads]) - 20);
+    file.syncNow();
+  },
+  emptied: (stage, path) => truncate(stage, path, 0),
+  deleted: ({ disk }, path) => disk.remove(path),
+  "deleted with its directory": ({ disk }) => disk.removeDirectory(journalFolder),
+};
+
+test.each(Object.entries(losses))(
+  "a segment that is %s never passes for a complete log",
+  (_, lose) => {
+    let hurt = 0;
+    runAll((stage) => {
+      live(stage);
+      stage.time.advance(1000);
+      const { owner } = stage.journal;
+      const files = [...stage.disk.files()].filter(([name]) =>
+        name.startsWith(`${journalFolder}/`),
+      );
+      lose(stage, ...stage.random.pick(files));
+      // The loss is still known if the process ends again before, or just after, it has written anything.
+      for (let restarts = 0; restarts < 3; restarts++) {
+        stage.restart(restarts === 0);
+        expect(stage.journal.owner).toBe(owner);
+        hurt += checkDamaged(stage);
+        if (stage.random.isOne(2)) {
+          stage.journal.flush();
+          stage.time.advance(stage.random.below(30));
+        }
+      }
+    });
+    expect(hurt).toBeGreaterThan(0);
+  },
+  600_000,
+);

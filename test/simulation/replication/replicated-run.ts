@@ -145,31 +145,31 @@ export class ReplicatedRun {
 
   #begin(server: ReplicatedServer): void {
     this.#note(`${server.address} begins`);
-    const forgotten = this.#tryToBegin(server);
-    if (forgotten === null) {
+    if (!this.#tryToBegin(server)) {
       return;
     }
     for (const group of this.#groups) {
       const isHere = [...group.replicas.values()].includes(server);
       const isUnknown = isHere && server.group(group.name) === undefined;
-      if (isUnknown && (forgotten.includes(group.name) || !group.beginAgain(server))) {
+      if (isUnknown && !group.beginAgain(server)) {
         this.#note(`${server.address} has lost ${group.name}`);
         group.replace(server, server);
       }
     }
   }
 
-  /** Null: its disk does not let it. */
-  #tryToBegin(server: ReplicatedServer): readonly string[] | null {
+  /** False if its disk fails. */
+  #tryToBegin(server: ReplicatedServer): boolean {
     try {
-      return server.begin();
+      server.begin();
+      return true;
     } catch (failure) {
       if (!(failure instanceof ServerError)) {
         throw failure;
       }
       this.#note(`${server.address}: ${failure.message}`);
       server.end(true);
-      return null;
+      return false;
     }
   }
 

@@ -126,8 +126,8 @@ export class ReplicatedServer {
     this.machine.disk.syncDirectoryNow("/");
   }
 
-  /** Gives the groups whose replicas cannot go on under their old names. Throws when the journal cannot be read. */
-  begin(): readonly string[] {
+  /** Throws when the journal cannot be read. */
+  begin(): void {
     const host = this.machine.begin();
     const pause = new Pause();
     const timers = new PausingTimers(host.timers, pause);
@@ -149,11 +149,11 @@ export class ReplicatedServer {
     const replicator = new Replicator(options);
     this.running = { replicator, storage, states: new Map(), pause };
     replicator.start();
-    return replicator.names.filter((name) => {
+    for (const name of replicator.names) {
       const state = this.#stateOf(name);
       const isIntact = state.durableIndex >= replicator.markedIndex(name);
-      return replicator.resume(name, state, isIntact) === "forgotten";
-    });
+      replicator.resume(name, state, isIntact);
+    }
   }
 
   /** A replica that is new here; founders know each other. */

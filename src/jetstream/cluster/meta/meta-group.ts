@@ -4,11 +4,12 @@
 import { newToken } from "../../../base/ids.ts";
 import type { PeerTransport } from "../../../replication/peer-transport.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
-import { type PeerId, peerOf } from "../../../replication/replica-id.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { Replicator } from "../../../replication/replicator.ts";
 import type { Sealer } from "../../../storage/crypto/sealing.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
+import { Announcements, formerIdentities, retire } from "./former-identities.ts";
 import {
   type FoundGroup,
   type FoundingDuty,
@@ -16,6 +17,7 @@ import {
   type SavedFounding,
 } from "./founding.ts";
 import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
+import { type MetaHistory, metaHistory } from "./meta-history.ts";
 import { admit, dropLeft, isDismissal, isMember, isOf, mayTell, promote } from "./meta-members.ts";
 import {
   encodeFounding,
@@ -27,7 +29,6 @@ import { type MembershipListener, MetaReplica } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
 import { OrdersUnderWay } from "./orders-under-way.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
-import { giveBack, returnedServers } from "./returned-servers.ts";
 import { fileName, groupMark, isMetaGroup, savedFounding } from "./saved-founding.ts";
 
 const groupNameLength = 12;
@@ -62,6 +63,7 @@ export class MetaGroup {
   readonly #rescue: MetaRescue;
   readonly #file: ReplacedFile;
   readonly #orders: OrdersUnderWay = new OrdersUnderWay();
+  readonly #announcements: Announcements = new Announcements();
   #saved: SavedFounding;
   readonly #duties: FoundingDuty[] = [];
   #isSaving = false;
@@ -74,7 +76,7 @@ export class MetaGroup {
   /** Who was ever there. */
   readonly #peers: Set<PeerId> = new Set();
 
-  /** Throws ServerError when it cannot be read to which group this server belongs. */
+  /** Throws DiskError. */
   constructor(deps: MetaGroupDeps) {
     const { storage, folder, replicator, messages } = deps;
     this.#deps = deps;
@@ -92,6 +94,9 @@ export class MetaGroup {
       isAlone: () => this.#isAlone,
     });
     this.#goOn(this.#saved);
+    if (this.#saved.group !== "" && this.#file.read() === null) {
+      this.#duties.push({ kind: "save", saved: this.#saved });
+    }
     messages.listen(this.#peer, {
       frame: (from, bytes) => this.#hear(from, readMetaMessage(bytes)),
       connected: (peer) => {
@@ -133,6 +138,26 @@ export class MetaGroup {
   /** It belongs to its group for good, and knows who leads. */
   get isSettled(): boolean {
     return this.isCurrent && this.#founding.group !== "" && this.#group?.leader !== "";
+  }
+
+  /** It never gets a vote, because it is a leaf node of the meta leader's cluster. */
+  get isObserver(): boolean {
+    const group = this.#group;
+    const leader = group === null ? undefined : this.state?.servers.get(peerOf(group.leader));
+    return leader !== undefined && !this.#deps.mayDecide(leader.cluster);
+  }
+
+  /** Replays the log on a copy of the state, so it is not for frequent use. */
+  history(): MetaHistory | null {
+    const replica = this.#replica;
+    const entries = this.#deps.replicator.entriesOf(this.#group?.name ?? "");
+    return (
+      replica &&
+      metaHistory(
+        replica.state,
+        entries.filter(({ index }) => index > replica.index),
+      )
+    );
   }
 
   /** Servers that can be told something now. */
@@ -194,6 +219,10 @@ export class MetaGroup {
     const group = this.#group;
     this.#ticks++;
     this.#rescue.tick(group);
+    this.#announcements.tick();
+    if (group !== null) {
+      this.#reviewVoters(group);
+    }
     if (group !== null && group.leader.length > 0 && isMember(group, group.id)) {
       this.#founding.settled(group.name, this.isOfOthers);
       const hasAll = group.applied === group.log.lastIndex;
@@ -364,9 +393,24 @@ export class MetaGroup {
       }
       return;
     }
-    const group = this.#group;
-    if (group === null || group.name !== message.group) {
-      return;
+    if (this.#group?.name === message.group) {
+      this.#hearInGroup(this.#group, from, message);
+    }
+  }
+
+  #hearInGroup(
+    group: ReplicaGroup,
+    from: PeerId,
+    message: Exclude<MetaMessage, { kind: "founding" }>,
+  ): void {
+    if (message.kind === "join" && peerOf(message.replica) === from) {
+      this.#announcements.noteReplica(from, message.replica);
+    } else if (
+      message.kind === "report" &&
+      message.entry.kind === "server" &&
+      isOf(message.entry, from)
+    ) {
+      this.#announcements.noteName(from, message.entry.server.name);
     }
     if (message.kind === "report" && isDismissal(message.entry, this.#peer)) {
       this.#deps.listener.dismissed();
@@ -453,11 +497,7 @@ export class MetaGroup {
     if (this.isLeading) {
       dropLeft(group, (peer) => this.state?.left.has(peer) === true);
       this.#callBack(group);
-      promote(group, (peer) => {
-        const server = this.state?.servers.get(peer);
-        return server !== undefined && this.#deps.mayDecide(server.cluster);
-      });
-      this.#lookForReturned(group);
+      this.#updateMembers(group);
     }
     this.introduce();
   }
@@ -475,15 +515,46 @@ export class MetaGroup {
     }
   }
 
-  #lookForReturned(group: ReplicaGroup): void {
-    const { replicator, storage } = this.#deps;
+  /** Of a leader: promotes learners and retires former identities. */
+  #updateMembers(group: ReplicaGroup): void {
+    const { replicator, storage, mayDecide } = this.#deps;
     const { state } = this;
-    const isSilent = (peer: PeerId): boolean => replicator.silenceOf(peer).isSilent;
-    for (const pair of state === null ? [] : returnedServers(state, isSilent)) {
-      for (const entry of state === null ? [] : giveBack(pair, state, group, storage.random)) {
+    if (state === null) {
+      return;
+    }
+    promote(group, state, mayDecide, (peer) => replicator.silenceOf(peer).isSilent);
+    for (const pair of formerIdentities(state, replicator)) {
+      for (const entry of retire(pair, state, group, storage.random)) {
         this.propose(entry);
       }
     }
+  }
+
+  /** Tells the group which voters are dead, and from which members it must hear before it may vote in doubt. */
+  #reviewVoters(group: ReplicaGroup): void {
+    const { replicator, others } = this.#deps;
+    const isSilent = (id: ReplicaId): boolean => replicator.silenceOf(peerOf(id)).isSilent;
+    if (this.#ticks % repeatTicks === 0) {
+      for (const peer of this.state?.servers.keys() ?? []) {
+        replicator.watch(peer);
+      }
+      const nameOf = (peer: PeerId): string | undefined =>
+        this.state?.servers.get(peer)?.name ?? this.#loggedName(peer);
+      group.setDeadMembers(this.#announcements.deadVoters(group, nameOf, replicator));
+    }
+    if (group.isInDoubt) {
+      const { voters, leaving } = group.members;
+      const living = [...voters, ...leaving].filter((id) => !group.log.deadMembers.includes(id));
+      // The truncated log may lack membership changes, so it must at least list every server that is known now.
+      const isListed = (peer: PeerId): boolean => group.peers.some((id) => peerOf(id) === peer);
+      const complete = others()?.every(isListed) === true ? living : null;
+      group.electorate = this.#rescue.isActive ? living.filter((id) => !isSilent(id)) : complete;
+    }
+  }
+
+  /** After a restart the snapshot may predate a server's record, and the log is not applied until there is a leader. */
+  #loggedName(peer: PeerId): string | undefined {
+    return this.isCurrent ? undefined : this.history()?.serverNames.get(peer);
   }
 
   get #self(): MetaServer {

@@ -4,6 +4,7 @@
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import type { MetaEntry } from "./meta-entry.ts";
+import type { MetaState } from "./meta-state.ts";
 
 /** Entries that a learner may be behind, and become a voter. */
 const near = 50;
@@ -17,15 +18,30 @@ export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): vo
   }
 }
 
-/** One after the other: somebody who cannot be reached holds up nobody. The older replica of a server makes room. */
-export function promote(group: ReplicaGroup, mayDecide: (peer: PeerId) => boolean): void {
+/**
+ * Makes one caught-up learner a voter. The same membership change removes the voters that the learner's server had before it lost its
+ * data, so that a server never has two votes and a dead identity never raises the quorum.
+ */
+export function promote(
+  group: ReplicaGroup,
+  { servers }: MetaState,
+  mayDecide: (cluster: string) => boolean,
+  isSilent: (peer: PeerId) => boolean,
+): void {
   const { voters, learners } = group.members;
-  const hasCaughtUp = (id: ReplicaId): boolean =>
-    group.matchOf(id) > 0 && group.matchOf(id) + near > group.log.lastIndex;
-  for (const id of learners.filter((one) => mayDecide(peerOf(one)) && hasCaughtUp(one))) {
-    const staying = voters.filter((voter) => peerOf(voter) !== peerOf(id));
+  for (const id of learners) {
+    const server = servers.get(peerOf(id));
+    const hasCaughtUp = group.matchOf(id) > 0 && group.matchOf(id) + near > group.log.lastIndex;
+    if (server === undefined || !mayDecide(server.cluster) || !hasCaughtUp) {
+      continue;
+    }
+    const former = voters.filter((voter) => servers.get(peerOf(voter))?.name === server.name);
+    const staying = voters.filter((voter) => !former.includes(voter));
+    const areDead = former.every(
+      (voter) => peerOf(voter) === server.peer || isSilent(peerOf(voter)),
+    );
     const others = learners.filter((one) => one !== id);
-    if (group.changeMembers([...staying, id], others) === null) {
+    if (areDead && group.changeMembers([...staying, id], others) === null) {
       return;
     }
   }

@@ -1,5 +1,5 @@
-// This server's copy of what the meta group knows, in one small file that is replaced now and then. A file that cannot be read
-// is never taken for an empty one: the state is fetched from another server.
+// Holds this server's replica of the meta state and writes it to a snapshot file from time to time. If the file is unreadable, the state
+// is rebuilt from the log or fetched from a peer.
 
 import { concatBytes } from "../../../base/bytes.ts";
 import { VarintReader } from "../../../base/varint-reader.ts";
@@ -46,6 +46,8 @@ export class MetaReplica implements ReplicatedState {
   readonly #file: ReplacedFile;
   readonly #listener: MetaListener;
   #index = 0;
+  /** The last index that the log delivered. After a restart it is below `#index` until the replay reaches the snapshot. */
+  #replayedIndex = 0;
   #isSaving = false;
   /** When it was written down last, and how long that took; null: not by this process. */
   saved: { readonly atNanos: bigint; readonly tookMillis: number } | null = null;
@@ -69,6 +71,15 @@ export class MetaReplica implements ReplicatedState {
     return this.durableIndex >= this.#index;
   }
 
+  /** The index of the last entry that `state` contains. */
+  get index(): number {
+    return this.#index;
+  }
+
+  isAheadOf(lastIndex: number): boolean {
+    return this.#index > lastIndex;
+  }
+
   makeDurable(): void {
     if (!this.isDurable && !this.#isSaving) {
       this.#save((isDurable) => isDurable && this.#listener.settled());
@@ -85,6 +96,7 @@ export class MetaReplica implements ReplicatedState {
       this.#index = entry.index;
     }
     this.#index = Math.max(this.#index, index);
+    this.#replayedIndex = index;
     if (this.#index - this.durableIndex >= savedEvery) {
       this.makeDurable();
     }
@@ -93,6 +105,12 @@ export class MetaReplica implements ReplicatedState {
   }
 
   lead(): void {
+    if (this.#index > this.#replayedIndex) {
+      // No surviving log reaches the snapshot, as on a single server with a truncated journal. New entries reuse the lost indexes.
+      this.#index = this.#replayedIndex;
+      this.durableIndex = 0;
+      this.makeDurable();
+    }
     this.isLeading = true;
     this.hasLed = true;
     this.#listener.leads(true);

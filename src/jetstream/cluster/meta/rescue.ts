@@ -34,6 +34,10 @@ export class MetaRescue {
     this.#isSilent = isSilent;
   }
 
+  get isActive(): boolean {
+    return this.#ticks > 0;
+  }
+
   /** By order of an administrator. A text says why not. */
   begin(group: ReplicaGroup | null, quorum: number): RescuedQuorum | string {
     const before = group?.quorum ?? 0;

@@ -1,6 +1,5 @@
-// To which meta group this server belongs, as the process before left it on disk.
+// Reads which meta group this server belongs to. The journal is a second source, used when the founding file is damaged or missing.
 
-import { ServerError } from "../../../base/server-error.ts";
 import type { Replicator } from "../../../replication/replicator.ts";
 import type { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
@@ -21,28 +20,27 @@ export interface FoundingPlace {
   readonly replicator: Replicator;
 }
 
-/** Throws ServerError when it cannot be read: that is never taken for nothing. */
+/** Throws DiskError. */
 export function savedFounding(
   { storage, folder, replicator }: FoundingPlace,
   file: ReplacedFile,
 ): SavedFounding {
   const path = `${folder}/${fileName}`;
-  if (!storage.disk.exists(path)) {
-    return nothingFounded;
-  }
+  const groups = replicator.names.filter(isMetaGroup);
   const read = readSavedFounding(file.read() ?? new Uint8Array(0));
   if (read !== null) {
-    // With its journal this server lost all that it ever promised: others know it as one that is gone.
-    return read.owner === replicator.peer ? read.saved : nothingFounded;
+    // A server that lost its replica of the meta group looks for a group as a new server does.
+    const isLost = read.saved.group !== "" && groups.length === 0 && !replicator.isSure;
+    return read.owner === replicator.peer && !isLost ? read.saved : nothingFounded;
   }
-  const isSettled = (name: string): boolean =>
-    isMetaGroup(name) && replicator.markedIndex(name) > 0;
-  const group = replicator.names.find(isSettled);
-  if (group === undefined) {
-    throw new ServerError(
-      "EIO",
-      `${path}: cannot be read, so the cluster of this server is not known`,
+  if (storage.disk.exists(path)) {
+    storage.log.warn(
+      `JetStream cluster: ${path} is damaged; it is restored from the journal and from the other servers`,
     );
   }
-  return { ...nothingFounded, group };
+  // A group with entries has had a leader, so its founding is complete.
+  const group = groups.find(
+    (name) => replicator.markedIndex(name) > 0 || replicator.entriesOf(name).length > 0,
+  );
+  return { ...nothingFounded, group: group ?? "" };
 }

@@ -1,0 +1,24 @@
+// Compares a stream replica's message store with its Raft log at startup. Messages are stored only after their entry is durable in the
+// log, so a message that no entry accounts for proves that the log lost its end.
+
+import type { CommittedEntry } from "../../replication/replicated-state.ts";
+import { readEntry } from "./entry-reader.ts";
+
+/** The highest sequence that these entries assign; 0 if they assign none. */
+export function lastSequenceIn(entries: readonly CommittedEntry[]): number {
+  for (const { bytes } of entries.toReversed()) {
+    const entry = readEntry(bytes);
+    switch (entry?.kind) {
+      case "append":
+        return entry.sequence;
+      case "batch":
+        return entry.drafts.at(-1)?.sequence ?? 0;
+      case "run":
+        return entry.firstSequence + entry.total - 1;
+      case "skip":
+        return entry.next - 1;
+      default:
+    }
+  }
+  return 0;
+}
