@@ -30,9 +30,9 @@ export class ConfiguredLogin {
 
   /** Returns a promise only if a bcrypt hash must be checked. */
   authenticate(request: ConnectOptions, transport: TransportFacts, signal?: AbortSignal): Login {
-    const { hasCredentials, users, mappedUsers, isOpenBesideSystem } = this.realm;
+    const { hasCredentials, openAccount, users, mappedUsers, isOpenBesideSystem } = this.realm;
     if (!hasCredentials) {
-      return accepted(globalIdentity(claimOf(request), "none"));
+      return accepted({ ...globalIdentity(claimOf(request), "none"), account: openAccount });
     }
     const byKey = users.hasKeys ? this.#byKey(request, transport) : null;
     if (byKey !== null) {

@@ -8,11 +8,18 @@ import type { KnownUsers } from "./known-users.ts";
 import { isOpenBesideSystem } from "./open-beside-system.ts";
 import { Password } from "./password.ts";
 import { isLeafnode } from "./transport-facts.ts";
-import { type ConfiguredUser, mapsCertificates, type UserList } from "./user-list.ts";
+import {
+  type ConfiguredUser,
+  globalAccount,
+  mapsCertificates,
+  type UserList,
+} from "./user-list.ts";
 
 export interface Realm {
   /** Whether the configuration has any credentials for this connection type. */
   readonly hasCredentials: boolean;
+  /** The account that every connection joins if there are no credentials. */
+  readonly openAccount: string;
   /** Whether user JWTs and the auth callout apply. They do not to the users of the leafnodes block. */
   readonly isDelegated: boolean;
   readonly users: UserList;
@@ -46,6 +53,7 @@ export function realmOf(
   const isOpen = isOpenBesideSystem(view);
   return {
     hasCredentials: users.hasNames || users.hasKeys || isOpen || Boolean(user || token),
+    openAccount: (isLeafnode(type) && options.leafnodes?.openAccount) || globalAccount,
     isDelegated: true,
     users,
     mappedUsers,
@@ -59,6 +67,7 @@ export function realmOf(
 
 const usersOnly: Omit<Realm, "users" | "mappedUsers"> = {
   hasCredentials: true,
+  openAccount: globalAccount,
   isDelegated: false,
   noAuthUser: "",
   isOpenBesideSystem: false,

@@ -97,6 +97,8 @@ export interface LeafnodeOptions {
     readonly user: LeafnodeUser | null;
     readonly users: readonly LeafnodeUser[];
   } | null;
+  /** An `account` without a user: leaf nodes join it if the server requires no credentials. Null is the global account. */
+  readonly openAccount: string | null;
   /** 0 is the default. */
   readonly authTimeoutMillis: number;
   readonly tls: TlsOptions | null;
@@ -120,6 +122,7 @@ export interface LeafnodeOptions {
 export const defaultLeafnodeOptions: LeafnodeOptions = {
   listen: null,
   authorization: null,
+  openAccount: null,
   authTimeoutMillis: 0,
   tls: null,
   advertise: null,

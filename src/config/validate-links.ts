@@ -80,7 +80,13 @@ function strangeAccountFault(options: Options, leafnodes: LeafnodeOptions): stri
   }
   const strange = (members: readonly { readonly account: string | null }[]): string | undefined =>
     members.map(({ account }) => account ?? "$G").find((account) => !known.has(account));
-  const user = strange([authorization?.user ?? [], authorization?.users ?? []].flat());
+  const user = strange(
+    [
+      { account: leafnodes.openAccount },
+      authorization?.user ?? [],
+      authorization?.users ?? [],
+    ].flat(),
+  );
   const name = user ?? strange(remotes);
   return name === undefined
     ? null

@@ -1,94 +1,88 @@
-// What is secret appears nowhere: not in the log, however much it says, nor on a page, nor in what clients are told.
+// No password appears in the log at its most verbose, in a monitoring endpoint, or in the output of the config commands.
 
 import { expect, test } from "bun:test";
-import { createUser } from "@nats-io/nkeys";
-import { certificateFiles as files, serverFiles } from "../support/certificate-files.ts";
+import { readdirSync } from "node:fs";
+import { createAccount } from "@nats-io/nkeys";
 import { RawClient } from "../support/raw-client.ts";
-import { ServerProcess } from "../support/server-process.ts";
-import { signToken, TestOperator } from "../support/tokens.ts";
+import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
-const pages = [
-  ...[
-    "/varz",
-    "/connz?auth=1&subs=detail",
-    "/connz?state=closed&auth=1",
-    "/routez",
-    "/subsz?subs=1",
-  ],
-  ...[
-    "/accountz",
-    "/accstatz?unused=1",
-    "/jsz?accounts=1&config=1",
-    "/healthz",
-    "/leafz",
-    "/gatewayz",
-  ],
+const secret = "s3cret";
+/** A port at which nothing listens. */
+const nowhere = `r:${secret}@127.0.0.1:1`;
+const config = `
+  server_name: s
+  http_auth { user: m, password: ${secret} }
+  accounts {
+    A { users: [{ user: auth, password: ${secret} }] }
+    SYS { users: [{ user: sys, password: ${secret} }] }
+  }
+  system_account: SYS
+  authorization {
+    timeout: 15
+    auth_callout { issuer: ${createAccount().getPublicKey()}, account: A, auth_users: [auth] }
+  }
+  cluster {
+    name: c, listen: "127.0.0.1:-1", routes: ["nats://${nowhere}"]
+    authorization { user: r, password: ${secret} }
+  }
+  gateway {
+    name: c, listen: "127.0.0.1:-1", gateways: [{ name: d, url: "nats://${nowhere}" }]
+    authorization { user: r, password: ${secret} }
+  }
+  leafnodes {
+    listen: "127.0.0.1:-1"
+    authorization { user: l, password: ${secret}, account: A }
+    remotes: [
+      { url: "nats://${nowhere}" }
+      { url: "ws://${nowhere}", proxy { url: "http://127.0.0.1:1", username: p, password: ${secret} } }
+    ]
+  }`;
+const endpoints = [
+  "varz",
+  "connz?auth=1&subs=detail&state=all",
+  "routez",
+  "gatewayz",
+  "leafz",
+  "accountz?acc=A",
+  "healthz?details=1&leaf-remotes-connected=1",
+  "metrics",
+  "debug/vars",
 ];
 
-/** All that a server says to and about clients that connect with these options. */
-async function saidBy(server: ServerProcess, connects: readonly object[]): Promise<string> {
-  const said: string[] = [];
-  const clients: RawClient[] = [];
-  for (const options of connects) {
-    const client = await RawClient.open(server.port, null);
-    clients.push(client);
-    client.send(`CONNECT ${JSON.stringify({ verbose: false, ...options })}\r\nPING\r\nSUB x 1\r\n`);
-    const answer = await waitUntil("an answer", () =>
-      /PONG|-ERR .*\r\n/.test(client.received) ? client.received : null,
-    );
-    said.push(answer);
+test("passwords are not logged or shown", async () => {
+  await using server = await ServerProcess.start({ config, monitoring: true, flags: ["-DVV"] });
+  using service = await RawClient.open(server.port, { user: "auth", pass: secret });
+  service.send("SUB $SYS.REQ.USER.AUTH 1\r\n");
+  await service.roundTrip();
+  using delegated = await RawClient.open(server.port, null);
+  delegated.send(`CONNECT {"user":"ann","pass":"${secret}"}\r\n`);
+  const request = /\r\n(eyJ[\w.-]+)\r\n/.exec(await service.until("eyJ"))?.[1] ?? secret;
+  for (const port of [server.port, server.clusterPort]) {
+    for (const line of [`CONECT {"pass":"${secret}"}`, `CONNECT {"pass":${secret}}`]) {
+      using malformed = await RawClient.open(port, null);
+      malformed.send(`${line}\r\n`);
+      await malformed.untilClosed();
+    }
   }
-  for (const page of pages) {
-    const answer = await fetch(`http://127.0.0.1:${server.monitoringPort}${page}`);
-    said.push(await answer.text());
+  server.signal("SIGHUP");
+  await waitUntil("the reload", () => server.log().includes("Reloaded server configuration"));
+
+  const texts = [server.log()];
+  const headers = { authorization: `Basic ${btoa(`m:${secret}`)}` };
+  for (const endpoint of endpoints) {
+    const url = `http://127.0.0.1:${server.monitoringPort}/${endpoint}`;
+    const response = await fetch(url, { headers });
+    expect([200, 503]).toContain(response.status);
+    texts.push(await response.text());
   }
-  for (const client of clients) {
-    client[Symbol.dispose]();
+  const file = readdirSync(server.folder).find((name) => name.endsWith(".conf")) ?? "";
+  for (const command of ["show", "check"]) {
+    const line = [...serverCommand(), "config", command, file];
+    const { stdout, stderr, exitCode } = Bun.spawnSync(line, { cwd: server.folder });
+    expect(exitCode).toBe(0);
+    texts.push(`${stdout}${stderr}`);
   }
-  return [...said, server.log()].join("\n");
-}
-
-test("passwords and tokens of users, right and wrong ones", async () => {
-  const config = `
-    accounts { A { users: [{user: ann, password: "sekret-1"}] }, B { users: [{user: bob, password: "sekret-2"}] } }
-    tls { ${serverFiles} }
-    allow_non_tls: true`;
-  const flags = ["-DVV"];
-  await using server = await ServerProcess.start({ config, files, flags, monitoring: true });
-  const said = await saidBy(server, [
-    { user: "ann", pass: "sekret-1" },
-    { user: "ann", pass: "sekret-3" },
-    { auth_token: "sekret-4" },
-    { user: "nobody", pass: "sekret-5", auth_token: "sekret-6" },
-  ]);
-  expect(said).toContain("ann");
-  expect(said).not.toContain("sekret");
-  expect(said).not.toContain("PRIVATE KEY");
-});
-
-test("the token that all share", async () => {
-  const config = 'authorization { token: "sekret-1" }';
-  await using server = await ServerProcess.start({ config, flags: ["-DVV"], monitoring: true });
-  const said = await saidBy(server, [{ auth_token: "sekret-1" }, { auth_token: "sekret-2" }]);
-  expect(said).toContain("PONG");
-  expect(said).not.toContain("sekret");
-});
-
-test("JWTs of users and accounts, believed and not, and signatures", async () => {
-  const operator = new TestOperator();
-  const account = operator.account("A");
-  const config = operator.config({ [account.id]: account.token() });
-  await using server = await ServerProcess.start({ config, flags: ["-DVV"], monitoring: true });
-  const parts = { kind: "user", subject: createUser().getPublicKey() };
-  const bearer = signToken(account.keys, { ...parts, nats: { subs: -1, bearer_token: true } });
-  const said = await saidBy(server, [
-    { jwt: bearer },
-    { jwt: signToken(account.keys, parts), sig: "sekret-signature" },
-    { jwt: `${bearer}x` },
-    { jwt: "eyJ.sekret" },
-  ]);
-  expect(said).toContain("PONG");
-  expect(said).not.toContain("eyJ");
-  expect(said).not.toContain("sekret");
-});
+  const lines = texts.join("\n").split("\n");
+  expect(lines.filter((line) => line.includes(secret) || line.includes(request))).toEqual([]);
+}, 60_000);

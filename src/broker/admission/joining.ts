@@ -1,16 +1,16 @@
-// How a connection comes to belong somewhere: greeted, judging while somebody is asked who it is, joined. What is asked,
-// and what an answer means, it does not know; it sees to it that only an answer somebody still waits for is heard.
+// Tracks a connection's authentication: greeted, judging while a result is awaited, joined. It delivers only the result of the
+// latest check, and none after the connection has closed.
 
-/** A connection that joined may be judged anew: it is joined again only when that is over. */
+/** A second CONNECT takes a joined connection back to "judging". */
 export type JoiningState = "greeted" | "judging" | "joined";
 
-/** What must be known before a connection may go on. */
+/** A check that must complete before the connection continues. */
 export interface Inquiry<Answer> {
-  /** Answers at once, or later; when `signal` says that nobody waits any more, the work may be given up. */
+  /** `signal` is aborted when the result is no longer needed. */
   ask(signal: AbortSignal): Answer | Promise<Answer>;
-  /** An answer that came later. */
+  /** Receives a result that was not available at once. */
   heard(answer: Answer): void;
-  /** Whoever was asked gave no answer, and never will. */
+  /** The check was rejected with an exception. */
   failed(failure: unknown): void;
 }
 
@@ -27,7 +27,7 @@ export class Joining<Answer> {
     return this.#state;
   }
 
-  /** Gives an answer that is there at once. Null: the connection is judging now, and the inquiry will hear. */
+  /** Returns an immediate result. Null means that `heard` or `failed` will be called later. */
   ask(inquiry: Inquiry<Answer>): Answer | null {
     const waiting = new AbortController();
     const answer = inquiry.ask(waiting.signal);
@@ -40,8 +40,8 @@ export class Joining<Answer> {
   }
 
   /**
-   * Who judges goes by another configuration now: what was asked is asked again, and an answer to the earlier question
-   * is not heard. Nothing is heard before this turn's work is done, since whoever changes one thing may change more.
+   * Restarts a pending check after a reload and discards the earlier result. The new check starts in a microtask, so that it
+   * sees the complete reload.
    */
   askAgain(): void {
     if (this.#open === null) {
@@ -58,7 +58,7 @@ export class Joining<Answer> {
     this.#state = "joined";
   }
 
-  /** The connection ended: nobody waits for an answer any more. */
+  /** Cancels a pending check. */
   end(): void {
     const former = this.#open;
     this.#open = null;

@@ -149,6 +149,7 @@ function readLogin(reading: Writable<LeafnodeOptions>, node: ConfigNode, finding
     findings.error(node, fault);
   }
   reading.authTimeoutMillis = timeoutMillis;
+  reading.openAccount = isSingle || users.length > 0 ? null : single.account;
   reading.authorization =
     isSingle || users.length > 0
       ? {

@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Gradual } from "../../../src/base/gradual.ts";
 import type { InternalClient } from "../../../src/broker/internal-client.ts";
+import { applyFlags } from "../../../src/config/flags.ts";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
 import type { Options } from "../../../src/config/options.ts";
 import { validateOptions } from "../../../src/config/validate.ts";
@@ -14,18 +15,22 @@ import { SilentLog } from "../../../src/host/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";
 import { Server } from "../../../src/server/server.ts";
 import { certificateFiles } from "../../support/certificate-files.ts";
+import { meshFiles } from "../../support/mesh-certificates.ts";
 
 export type Listener = "client" | "websocket" | "leafnode";
 
 export interface Setup {
+  /** Here and below, STORE stands for a directory that contains the test certificates. */
   readonly config: string;
-  /** Settings for the tls block of a listener, in addition to its certificate. Listeners that are left out use plaintext. */
+  /** Settings for the tls block of a listener, with a default certificate. Listeners that are left out use plaintext. */
   readonly tls?: Partial<Record<Listener, string>>;
   /** More settings for the leafnodes block. */
   readonly leafnodes?: string;
 }
 
 export const bunHost: BunHost = new BunHost("midge");
+const serverFiles =
+  'cert_file: "STORE/server.pem", key_file: "STORE/server.key", ca_file: "STORE/ca.pem"';
 /** Timers at least this long fire only by `advance`. */
 const longTimerMillis = 10 * 60 * 1000;
 
@@ -44,7 +49,7 @@ export class AdmissionServer implements AsyncDisposable {
 
   private constructor(setup: Setup) {
     this.#setup = setup;
-    for (const [name, text] of Object.entries(certificateFiles)) {
+    for (const [name, text] of Object.entries({ ...certificateFiles, ...meshFiles })) {
       writeFileSync(join(this.#directory, name), text);
     }
     this.server = new Server(this.#options(), this.#host(), () => this.#readAgain());
@@ -102,21 +107,20 @@ export class AdmissionServer implements AsyncDisposable {
 
   #options(): Options {
     const { config, tls = {}, leafnodes = "" } = this.#setup;
-    const files = `cert_file: "${this.#directory}/server.pem", key_file: "${this.#directory}/server.key"`;
-    const block = (settings: string | undefined): string =>
-      settings === undefined
-        ? ""
-        : `tls { ${files}, ca_file: "${this.#directory}/ca.pem", timeout: 15\n${settings} }`;
+    const block = (settings: string | undefined): string => {
+      const files = settings?.includes("cert_file") ? "" : serverFiles;
+      return settings === undefined ? "" : `tls { timeout: 15\n${files}\n${settings} }`;
+    };
     const text = `
       listen: "127.0.0.1:-1"
       http: "127.0.0.1:-1"
       ${block(tls.client)}
       websocket { listen: "127.0.0.1:-1"\n${block(tls.websocket) || "no_tls: true"} }
       leafnodes { listen: "127.0.0.1:-1", compression: off\n${block(tls.leafnode)}\n${leafnodes} }
-      ${config.replace("STORE", this.#directory)}`;
+      ${config}`.replaceAll("STORE", this.#directory);
     const { disk, crypto } = bunHost;
     const ports = { disk, crypto, environment: () => undefined };
-    const { options } = loadOptionsFromText(text, "test.conf", ports);
+    const options = applyFlags(loadOptionsFromText(text, "test.conf", ports).options, {});
     validateOptions(options);
     return options;
   }

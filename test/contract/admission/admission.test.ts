@@ -591,6 +591,15 @@ describe.each([...leafnodeKinds])("$name with the users of the leafnodes block",
     expect(await peer.isOpen()).toBeTrue();
   });
 
+  test("an account without a user applies if the server requires no credentials", async () => {
+    const leafnodes = "authorization { account: B }";
+    await using to = await AdmissionServer.start({ config: "accounts { A {}, B {} }", leafnodes });
+    expect(await accountOf(kind, to, {})).toBe("B");
+    expect(await accountOf(client, to, {})).toBe("$G");
+    to.reload(withUser());
+    expect(await accountOf(kind, to, {})).toBeNull();
+  });
+
   test("an nkey must sign the nonce", async () => {
     const key = createUser();
     const leafnodes = `authorization { nkey: ${key.getPublicKey()}, account: B }`;
