@@ -124,10 +124,10 @@ export class Admission {
       if (result.ok) {
         onAuthenticated(result.value);
       } else {
-        const { logText, detail, violation: told } = result.refusal;
+        const { logText, detail, violation: error } = result.refusal;
         this.#log("error", logText);
         this.#log("debug", detail);
-        this.#refuse(told, request);
+        this.#refuse(error, request);
       }
     };
     const immediate = this.#joining.ask({
@@ -221,11 +221,11 @@ export class Admission {
   }
 
   /** Reports a limit to the peer. Many connections can hit the same limit at once, so the log line is throttled. */
-  exceed(account: Account, told: Violation): void {
-    if (this.#deps.throttle.allows(`${account.name} ${told.text}`)) {
-      this.#log("error", told.text);
+  exceed(account: Account, error: Violation): void {
+    if (this.#deps.throttle.allows(`${account.name} ${error.text}`)) {
+      this.#log("error", error.text);
     }
-    this.session.connection.tell(told);
+    this.session.connection.tell(error);
   }
 
   #limitsIn(account: Account): AccountLimits {
@@ -283,12 +283,12 @@ export class Admission {
     }
   }
 
-  #refuse(told: ClosingViolation, request: ConnectOptions | null): void {
+  #refuse(error: ClosingViolation, request: ConnectOptions | null): void {
     // Expiry and revocation end a valid login; they are not failed authentications.
-    if (told !== violation.accountExpired && told !== violation.userRevoked) {
-      this.session.onRefused(told.reason, request);
+    if (error !== violation.accountExpired && error !== violation.userRevoked) {
+      this.session.onRefused(error.reason, request);
     }
-    this.session.connection.tell(told);
+    this.session.connection.tell(error);
   }
 
   #log(level: "error" | "debug", text: string): void {

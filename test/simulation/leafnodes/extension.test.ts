@@ -87,6 +87,27 @@ describe("a leaf node that extends its hub", () => {
   );
 
   test(
+    "replicates in messages that are larger than max_payload",
+    async () => {
+      const servers = serversOf([]);
+      const names = Array.from("ABCDEFGHIJKL");
+      await servers.play(async () => {
+        for (const index of [0, 1, 2]) {
+          servers.start(index, { maxPayload: 2048 });
+        }
+        for (const name of names) {
+          await make(servers, hub, name);
+        }
+        servers.start(leaf, { maxPayload: 2048 });
+        servers.start(otherLeaf, { maxPayload: 2048 });
+        expect(await make(servers, leaf, "M", { num_replicas: 2 })).toBe("leaf");
+        await sees(servers, leaf, [...names, "M"]);
+      });
+    },
+    limitMillis,
+  );
+
+  test(
     "has no vote: the hub decides without it, and it goes on with its streams meanwhile",
     async () => {
       const servers = serversOf(all);
