@@ -30,7 +30,7 @@ export const usage = `usage: bun run bench [options]
 
 const root: string = resolve(import.meta.dir, "..");
 
-function defaultMidge(): readonly string[] {
+export function defaultMidge(): readonly string[] {
   const built = join(root, "dist", "midge");
   return existsSync(built) ? [built] : [process.execPath, join(root, "src", "cli", "main.ts")];
 }

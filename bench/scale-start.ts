@@ -17,7 +17,7 @@ interface StartCase {
   readonly messagesEach: number;
 }
 
-function freePort(): Promise<number> {
+export function freePort(): Promise<number> {
   const { promise, resolve, reject } = Promise.withResolvers<number>();
   const server = createServer();
   server.on("error", reject);
@@ -28,7 +28,7 @@ function freePort(): Promise<number> {
   return promise;
 }
 
-class Program implements AsyncDisposable {
+export class Program implements AsyncDisposable {
   readonly port: number;
   readonly #child: Bun.Subprocess;
 

@@ -104,6 +104,15 @@ export class SequenceSet {
     return true;
   }
 
+  /** Removes all from first to last, both included; returns how many there were. */
+  removeRange(first: number, last: number): number {
+    const before = this.#size;
+    for (let at = this.nextPresent(first); at >= 0 && at <= last; at = this.nextPresent(at + 1)) {
+      this.remove(at);
+    }
+    return before - this.#size;
+  }
+
   /** Removes all below `first`; gives how many there were. */
   removeBelow(first: number): number {
     const before = this.#size;

@@ -85,6 +85,7 @@ function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly 
     ["JetStreamRequestQueueLimit", "requestQueueLimit", "shown"],
     ["JetStreamInfoQueueLimit", "infoQueueLimit", "shown"],
     ["JetStreamConcurrentIOs", "maxConcurrentIo", "shown"],
+    ["JetStreamScrubRate", "scrubRate", "shown"],
     ["StreamMaxBufferedMsgs", "maxBufferedMessages", "shown"],
     ["StreamMaxBufferedSize", "maxBufferedBytes", "shown"],
   ];
@@ -98,5 +99,5 @@ function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly 
 
 /** The whole block may be taken away, and this with it. */
 function isInForce(field: keyof JetStreamOptions, next: JetStreamOptions): boolean {
-  return field !== "maxConcurrentIo" || next.isEnabled;
+  return (field !== "maxConcurrentIo" && field !== "scrubRate") || next.isEnabled;
 }

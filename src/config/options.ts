@@ -183,6 +183,8 @@ export interface JetStreamOptions {
   readonly requestQueueLimit: number;
   readonly infoQueueLimit: number;
   readonly maxConcurrentIo: number;
+  /** Bytes per second that the scrubber reads. 0 turns off scrubbing and replica comparison. */
+  readonly scrubRate: number;
   readonly limits: {
     readonly maxAckPending: number;
     readonly maxHaAssets: number;
@@ -385,6 +387,7 @@ export const defaultJetStreamOptions: JetStreamOptions = {
   requestQueueLimit: 0,
   infoQueueLimit: 0,
   maxConcurrentIo: 0,
+  scrubRate: 8 * 1024 * 1024,
   limits: {
     maxAckPending: 0,
     maxHaAssets: 0,

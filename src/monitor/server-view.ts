@@ -16,6 +16,7 @@ import type {
   ApiContext,
   ApiStream,
 } from "../jetstream/api/api-context.ts";
+import type { Stores } from "../jetstream/store/stores.ts";
 import type { MissingLink } from "../links/missing-links.ts";
 import type { AccountTraffic } from "../system/server-facts.ts";
 import type { SystemView } from "../system/system-view.ts";
@@ -59,6 +60,7 @@ export interface JetStreamView {
   readonly failures: readonly AssetFailure[];
   /** How long syncs took, in milliseconds, by which files they were of. */
   readonly syncTimes: readonly (readonly [files: string, times: HistogramView])[];
+  readonly stores: Pick<Stores, "status">;
   account(name: string): ApiAccount | null;
   /** Those of its consumers that clients do not see. */
   directConsumersOf(stream: ApiStream): Iterable<ApiConsumer>;

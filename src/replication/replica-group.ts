@@ -66,7 +66,6 @@ export class ReplicaGroup {
   #turnTicks = 0;
   /** Who served last since this process began; nobody at first. */
   lastLeader: MemberId = nobody;
-  #asked = 0;
   /** It led since this process began: others may still believe that it does. */
   #hasLed = false;
   /** The entries up to this index hold data that must not stay on disk; 0 if there are none. */
@@ -263,24 +262,16 @@ export class ReplicaGroup {
     return loweredQuorum || Math.floor(quorumMembers.voters.length / 2) + 1;
   }
 
-  /** What the state of another replica says, each time of the next one. It may never answer. */
-  ask(question: Uint8Array): void {
-    this.#asked++;
-    this.#talk("question", this.peers[this.#asked % this.peers.length] ?? nobody, question);
-  }
-
-  hear({ kind, from, bytes }: Talk): void {
-    if (kind === "answer") {
-      this.state.answered?.(bytes);
-    } else if (this.fault === null && !this.#node.lacksState) {
-      this.#talk("answer", from, this.state.answer?.(bytes) ?? null);
+  /** A question is dropped while the state is halted or waits for a snapshot, because its answer could be wrong. */
+  hear(talk: Talk): void {
+    if (talk.kind === "answer" || (this.fault === null && !this.#node.lacksState)) {
+      this.state.hear?.(talk);
     }
   }
 
-  #talk(kind: Talk["kind"], to: MemberId, bytes: Uint8Array | null): void {
-    if (to !== nobody && bytes !== null) {
-      this.#owner.post(to, { kind, group: this.name, from: this.id, to, bytes });
-    }
+  /** Sends bytes to the state of another replica, outside the log. They may never arrive. */
+  talk(kind: Talk["kind"], to: MemberId, bytes: Uint8Array): void {
+    this.#owner.post(to, { kind, group: this.name, from: this.id, to, bytes });
   }
 
   /** Of a leader: how far this member is. */

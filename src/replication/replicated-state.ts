@@ -1,5 +1,7 @@
 // What a group needs of the state that it replicates. Entries are opaque bytes: what they mean, only the state knows.
 
+import type { Talk } from "./frame.ts";
+
 export interface CommittedEntry {
   readonly index: number;
   /** Nobody changes them any more. */
@@ -50,10 +52,8 @@ export interface ReplicatedState {
   openCopy(): CopySource | null;
   /** A copy of another replica's state at this index begins to come. */
   receiveCopy(index: number): CopyTarget;
-  /** Another replica wants to know something. Null: this one cannot say. */
-  answer?(question: Uint8Array): Uint8Array | null;
-  /** What another one said. */
-  answered?(answer: Uint8Array): void;
+  /** The state of another replica sent this with `ReplicaGroup.talk`. The bytes are valid only during the call. */
+  hear?(talk: Talk): void;
   /** The replica takes no part any more, until the server was started again or its disk is well. */
   halted(reason: string): void;
 }

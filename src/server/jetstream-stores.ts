@@ -72,7 +72,7 @@ export function openStores({ host, options, folder, wake }: StoresDeps): Stores 
     return memory;
   }
   const { disk, clock, timers, random, log, checksumModule, memory: memoryOfSystem } = host;
-  const { syncIntervalMillis, maxConcurrentIo } = options;
+  const { syncIntervalMillis, maxConcurrentIo, scrubRate } = options;
   return openFileStores({
     disk,
     clock,
@@ -84,6 +84,7 @@ export function openStores({ host, options, folder, wake }: StoresDeps): Stores 
     folder,
     syncIntervalMillis,
     maxConcurrentIo,
+    scrubRate,
     sealers: sealersOf(host, options),
     wake,
     memory,

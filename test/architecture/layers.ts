@@ -13,7 +13,6 @@ const outside: readonly string[] = [
   "bun",
   "bun:ffi",
   "node:*",
-  "@msgpack/msgpack",
   "@noble/ciphers/chacha.js",
   "tweetnacl",
 ];
@@ -118,6 +117,7 @@ export const layers: readonly Layer[] = [
       "broker",
     ],
     holds: "streams, consumers, their stores, their API and their clustering",
+    packages: ["@msgpack/msgpack"],
   },
   {
     name: "mqtt",

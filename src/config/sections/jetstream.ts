@@ -110,6 +110,10 @@ const readers: BlockKeys<JetStreamOptions> = {
   max_buffered_msgs: field("maxBufferedMessages", integerOf),
   request_queue_limit: field("requestQueueLimit", integerOf),
   info_queue_limit: field("infoQueueLimit", integerOf),
+  scrub_rate: (options, node) => {
+    options.scrubRate = sizeOf(node);
+    refuseNegative(node, options.scrubRate);
+  },
   max_concurrent_io: (options, node) => {
     options.maxConcurrentIo = integerBetween(node, leastConcurrentIo, mostConcurrentIo);
   },

@@ -5,6 +5,7 @@ import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../base/varint-reader.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
+import type { Talk } from "../../replication/frame.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type {
   CommittedEntry,
@@ -20,9 +21,10 @@ import type { Stream } from "../stream/stream.ts";
 import { entryKind } from "./entry-layout.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import { lastSequenceIn } from "./log-coverage.ts";
-import { answerTo, questionOf, takeAnswer } from "./lost-messages.ts";
 import { ReplicaReads } from "./replica-reads.ts";
-import { eachEntry, isOfEnd, StreamCopy, takeBeside } from "./stream-copy.ts";
+import { ReplicaRepair } from "./replica-repair.ts";
+import { SnapshotReceiver } from "./snapshot-receiver.ts";
+import { eachEntry, isOfEnd, StreamCopy } from "./stream-copy.ts";
 import { StreamReplica } from "./stream-replica.ts";
 
 /** Who runs the consumers of a stream that is led here. */
@@ -55,6 +57,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #committer: LogCommitter;
   readonly #file: ReplacedFile | null;
   readonly #reads: ReplicaReads;
+  readonly #repair: ReplicaRepair | null;
   #applied = 0;
   /** What the messages have for good, and the last sequence that was given by then. */
   #stored = 0;
@@ -75,6 +78,8 @@ export class ReplicatedStream implements ReplicatedState {
     this.#committer = committer;
     this.replica = new StreamReplica(this.stream, deps.clock);
     this.#reads = new ReplicaReads(this.stream);
+    const { integrity } = this.stream.store;
+    this.#repair = integrity === undefined ? null : new ReplicaRepair(this, integrity);
     this.#file = deps.openFile?.(() => this.#content()) ?? null;
     const bytes = this.#file?.read() ?? null;
     if (bytes !== null) {
@@ -88,10 +93,7 @@ export class ReplicatedStream implements ReplicatedState {
 
   /** Now and then. */
   tend(): void {
-    const question = questionOf(this.stream.store);
-    if (question !== null) {
-      this.group?.ask(question);
-    }
+    this.#repair?.tick();
     if (!this.#isLeading) {
       this.#reads.tend(this.group);
     }
@@ -230,12 +232,8 @@ export class ReplicatedStream implements ReplicatedState {
     this.durableIndex = stored;
   }
 
-  answer(question: Uint8Array): Uint8Array | null {
-    return answerTo(question, this.stream);
-  }
-
-  answered(answer: Uint8Array): void {
-    takeAnswer(answer, this.stream);
+  hear(talk: Talk): void {
+    this.#repair?.hear(talk);
   }
 
   // --- copies
@@ -248,18 +246,20 @@ export class ReplicatedStream implements ReplicatedState {
   receiveCopy(index: number): CopyTarget {
     const { stream, replica } = this;
     this.#reads.stop();
+    const receiver = new SnapshotReceiver(stream, (first, end) => this.#repair?.doubt(first, end));
     const last: Uint8Array[] = [];
     const take = (entry: Uint8Array): boolean => {
       if (isOfEnd(entry)) {
         last.push(entry.slice());
         return true;
       }
-      return takeBeside(stream, entry) || replica.apply(index, entry);
+      return receiver.take(entry);
     };
     let isWhole = true;
     return {
       add: (piece) => {
         isWhole &&= eachEntry(piece, take);
+        this.#repair?.snapshotArrived();
       },
       finish: (onDone) => {
         if (isWhole) {

@@ -1,6 +1,6 @@
-// A stream as it is at one place of its log, in pieces: for a replica that is too far behind. A piece is a row of entries, each
-// with its length before it. What changes while the copy is under way does no harm: the entries behind its place come after it,
-// and are applied to what has them already.
+// Writes a snapshot of a stream in pieces, for a replica that is too far behind. A piece is a list of log entries and snapshot records,
+// each preceded by its length. Changes during the snapshot do no harm: the entries after its index follow it, and applying an entry
+// twice changes nothing. Every sequence appears as a message, as removed, or as lost; snapshot-receiver.ts reads the result.
 
 import { VarintReader } from "../../base/varint-reader.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
@@ -9,7 +9,6 @@ import { messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { idsBetween, readIds } from "../stream/publish/gone-ids.ts";
-import { IdHash } from "../stream/publish/id-hash.ts";
 import { MessageDraft } from "../stream/publish/message-draft.ts";
 import { type NatsHeaders, natsHeader } from "../stream/publish/nats-headers.ts";
 import type { Stream } from "../stream/stream.ts";
@@ -37,13 +36,22 @@ export class StreamCopy implements CopySource {
   constructor(stream: Stream, consumers: readonly Uint8Array[]) {
     this.#stream = stream;
     this.#writer = new EntryWriter(stream.createdNanos);
-    const { firstSequence, lastSequence } = stream.store.state;
+    const { state, integrity } = stream.store;
+    const { lastSequence } = state;
+    // The store's first sequence is that of its first readable message. Lost messages before it were not removed.
+    const firstLost = integrity?.lost.nextPresent(0) ?? -1;
+    const firstSequence = Math.min(
+      state.firstSequence,
+      firstLost < 0 ? state.firstSequence : firstLost,
+    );
     this.#next = firstSequence;
     this.#last = lastSequence;
     const write = (entry: Parameters<EntryWriter["write"]>[0]): Uint8Array =>
       this.#writer.write(entry).slice();
     this.#head = [
       write({ kind: "configure", config: stream.config }),
+      // Tells the receiver that this snapshot lists its lost messages.
+      lostRecord(0, 0),
       write({ kind: "purge", filter: "", below: firstSequence, isFew: false }),
       ...idsOf(stream, 0, firstSequence),
     ];
@@ -79,13 +87,13 @@ export class StreamCopy implements CopySource {
     }
   }
 
-  /** The next one that is there; those between are told to be gone. */
+  /** Adds the next present message, preceded by records for the sequences before it. */
   #addMessage(): void {
     const { store } = this.#stream;
     const view = this.#view;
     const { failedReads } = store;
     const isFound = store.next(SubjectFilter.all, this.#next, view) && view.sequence <= this.#last;
-    if (store.failedReads !== failedReads) {
+    if (store.failedReads !== failedReads || store.failure !== null) {
       this.isBroken = true;
       this.close();
       return;
@@ -100,16 +108,22 @@ export class StreamCopy implements CopySource {
     }
   }
 
-  /** What this replica has lost is not gone: who has it keeps it. */
+  /** Describes a range without present messages. */
   #gaps(from: number, below: number): readonly Uint8Array[] {
-    const lost = (this.#stream.store.lost?.sequences ?? [])
-      .filter((sequence) => sequence >= from && sequence < below)
-      .sort((one, other) => one - other);
-    const starts = [from, ...lost.map((sequence) => sequence + 1)];
-    return [...lost, below].flatMap((end, at) => {
-      const start = starts[at] ?? end;
-      return start < end ? [gapOf(start, end)] : [];
-    });
+    const records: Uint8Array[] = [];
+    let next = from;
+    this.#stream.store.integrity?.lost.eachRun((first, last) => {
+      if (first >= below) {
+        return false;
+      }
+      if (first > next) {
+        records.push(gapOf(next, first));
+      }
+      next = Math.min(below, last + 1);
+      records.push(lostRecord(first, next));
+      return true;
+    }, from);
+    return next < below ? [...records, gapOf(next, below)] : records;
   }
 }
 
@@ -138,19 +152,32 @@ function tagsOf(headers: NatsHeaders): number {
   );
 }
 
-/** No version of entries: these are of copies alone. */
-const copyMark = 0;
-/** Between two sequences there is nothing. */
-const gapKind = 1;
-/** Of messages that are gone: they are still known as duplicates. */
-const idsKind = 2;
+/** The first byte of a snapshot record. A log entry has its version there, which is never 0. */
+export const copyMark = 0;
+export const recordKind = {
+  /** From, below: these sequences were removed. */
+  gap: 1,
+  /** The ids of removed messages, which still count as duplicates. */
+  ids: 2,
+  /** 0, 0, from, below: the sender has lost these messages. The previous release reads the zeros as an empty gap. */
+  lost: 3,
+} as const;
 
 export function gapOf(from: number, below: number): Uint8Array {
+  return recordOf(recordKind.gap, [from, below]);
+}
+
+function lostRecord(from: number, below: number): Uint8Array {
+  return recordOf(recordKind.lost, [0, 0, from, below]);
+}
+
+function recordOf(kind: number, numbers: readonly number[]): Uint8Array {
   const writer = new VarintWriter();
   writer.byte(copyMark);
-  writer.byte(gapKind);
-  writer.number(from);
-  writer.number(below);
+  writer.byte(kind);
+  for (const number of numbers) {
+    writer.number(number);
+  }
   return writer.bytes.slice();
 }
 
@@ -158,7 +185,7 @@ function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Arra
   const found = idsBetween(ids.duplicates, from, below);
   const isEmpty = readIds(found).length === 0;
   const record = new Uint8Array(found.length + 2);
-  record.set([copyMark, idsKind]);
+  record.set([copyMark, recordKind.ids]);
   record.set(found, 2);
   return isEmpty ? [] : [record];
 }
@@ -167,38 +194,6 @@ function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Arra
 export function isOfEnd(entry: Uint8Array): boolean {
   const [mark, kind] = entry;
   return mark !== copyMark && (kind === entryKind.consumer || kind === entryKind.origins);
-}
-
-/** What a copy says beside entries. False: it is an entry. */
-export function takeBeside(stream: Stream, bytes: Uint8Array): boolean {
-  const [mark, kind] = bytes;
-  if (mark !== copyMark) {
-    return false;
-  }
-  if (kind === idsKind) {
-    const { duplicates, gone } = stream.ids;
-    const hash = new IdHash();
-    for (const { one, two, three, sequence, timeMicros } of readIds(bytes.subarray(2))) {
-      hash.set(one, two, three);
-      duplicates.addHashed(hash, sequence, timeMicros);
-    }
-    gone?.removedMany();
-  } else {
-    const reader = new VarintReader(bytes.subarray(2));
-    clearGap(stream, reader.number(), reader.number());
-  }
-  return true;
-}
-
-/** A replica may still have what the copy has not. */
-function clearGap(stream: Stream, from: number, below: number): void {
-  const view = new MessageView();
-  const { store } = stream;
-  for (let next = from; store.next(SubjectFilter.all, next, view) && view.sequence < below; ) {
-    const { sequence } = view;
-    stream.replay({ kind: "remove", sequence, erases: false, isAcknowledged: false });
-    next = sequence + 1;
-  }
 }
 
 /** Gives each entry of a piece; false: it is not whole, or not taken. */

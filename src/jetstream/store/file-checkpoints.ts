@@ -26,7 +26,8 @@ export class FileCheckpoints {
   /** Put aside, and the change it waits for. */
   #aside: DiskFile | null = null;
   #ticket = 0;
-  #isForbidden = false;
+  /** False while the index counts messages that the files lack. No checkpoint is written then. */
+  isExact: () => boolean = () => true;
 
   constructor(
     parts: FileStoreParts,
@@ -44,9 +45,13 @@ export class FileCheckpoints {
     this.#end = log.active.end;
   }
 
-  /** The index does not know all: the next start is to walk the log. */
-  forbid(): void {
-    this.#isForbidden = true;
+  /** Deletes the checkpoint durably. Throws DiskError. */
+  discard(): void {
+    const { disk } = this.#parts.deps;
+    if (disk.exists(this.#path)) {
+      disk.remove(this.#path);
+      disk.syncDirectoryNow(this.#parts.folder);
+    }
   }
 
   onWritten(): void {
@@ -55,7 +60,7 @@ export class FileCheckpoints {
     this.#segment = number;
     this.#end = end;
     const { checkpointBytes } = this.#parts.deps;
-    if (this.#bytes < checkpointBytes || this.#aside !== null || this.#isForbidden) {
+    if (this.#bytes < checkpointBytes || this.#aside !== null || !this.isExact()) {
       return;
     }
     const { memoryBytes } = this.#index;
@@ -78,7 +83,7 @@ export class FileCheckpoints {
   /** Everything is durable, nothing will be written any more. */
   async close(): Promise<void> {
     this.#drop();
-    if (this.#log.failure !== null || this.#isForbidden || !this.#log.isBegun) {
+    if (this.#log.failure !== null || !this.isExact() || !this.#log.isBegun) {
       return;
     }
     this.#putAside();

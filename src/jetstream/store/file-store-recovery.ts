@@ -1,6 +1,7 @@
 // Brings the index of a file store back: from its checkpoint and what was written behind that, or from all records. What
 // should be there and is not, is listed as lost.
 
+import { SequenceSet } from "../../base/sequence-set.ts";
 import { ServerError } from "../../base/server-error.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import { type OwnerBytes, readCheckpoint } from "../../storage/log/checkpoint-file.ts";
@@ -11,12 +12,13 @@ import { cutRetoldEnd } from "../../storage/log/retold-end.ts";
 import { isBefore, type LogPlace, type RewrittenTail } from "../../storage/log-tail.ts";
 import { SegmentList } from "../../storage/segment/segment-list.ts";
 import { SegmentReader } from "../../storage/segment/segment-reader.ts";
-import { LostList } from "./lost-list.ts";
+import { LostList, loadLost } from "./lost-list.ts";
 import { type CostKind, messageCost } from "./message-cost.ts";
 import { type IndexedStore, MessageIndex, unknownNeighbour } from "./message-index.ts";
-import { messageTag } from "./message-store.ts";
+import { type LostMessages, messageTag } from "./message-store.ts";
 import { MessageView } from "./message-view.ts";
 import { fillView, RecoveredMessage } from "./record-view.ts";
+import type { Scrubber } from "./scrubber.ts";
 
 export interface FileStoreParts {
   readonly deps: LogDeps;
@@ -32,6 +34,7 @@ export interface FileStoreParts {
   readonly firstSequence: number;
   /** How messages are counted; left out: as those of files are. */
   readonly cost?: CostKind;
+  readonly scrubber?: Scrubber | null;
 }
 
 export interface RecoveredFileStore {
@@ -45,6 +48,10 @@ export interface RecoveredFileStore {
   readonly recoveredBytes: number;
   /** Messages whose removal was lost with the damage that hit it: to be removed again. */
   readonly risen: readonly number[];
+  /** The checkpoint describes more than the log contains. It must be deleted before the log grows past that point again. */
+  readonly isCheckpointStale: boolean;
+  /** Damage was found, or the log is shorter than its checkpoint says. */
+  readonly hasDamage: boolean;
   /** Else the first message must be read to know when it was stored. */
   readonly isFirstTimeKnown: boolean;
 }
@@ -54,7 +61,7 @@ export const checkpointName = "index";
 interface Known {
   readonly checkpoint: LogCheckpoint;
   readonly index: MessageIndex;
-  readonly lost: LostList;
+  readonly lost: LostMessages;
 }
 
 /** Throws DiskError. */
@@ -63,20 +70,40 @@ export function recoverFileStore(parts: FileStoreParts, store: IndexedStore): Re
   const end = isRetold ? cutRetoldEnd(deps, folder, sealer) : null;
   const found = readKnown(parts, store);
   const known = found !== null && isWithin(found.checkpoint, end) ? found : null;
+  const lost = LostList.read(deps, folder);
   if (known !== null) {
-    const { index, lost } = known;
-    const recovery = recoveryOf(parts, known.checkpoint);
+    const { index } = known;
+    const recovery = recoveryOf(parts, known.checkpoint, lost);
     const { firstSequence } = index.state;
-    if (recovery.isFromCheckpoint && applyRemovals(recovery, index, parts.cost ?? "file")) {
+    if (recovery.isFromCheckpoint && applyRemovals(recovery, index, lost, parts.cost ?? "file")) {
       const isMoved = index.state.firstSequence !== firstSequence && index.state.messages > 0;
+      lost.bytes = known.lost.bytes;
+      keepLost(known.lost, recovery, lost);
       return { ...finish(parts, recovery, index, lost, null), isFirstTimeKnown: !isMoved };
     }
   }
   // What was tried has changed what the checkpoint knew: it is read again, to compare.
-  const expected = known === null ? null : (readKnown(parts, store)?.index ?? null);
-  const recovery = recoveryOf(parts, null);
+  const expected = known === null ? null : readKnown(parts, store);
+  const recovery = recoveryOf(parts, null, lost);
   const index = new MessageIndex(store, recovery.firstSequence);
-  return finish(parts, recovery, index, new LostList(), expected);
+  const recovered = finish(parts, recovery, index, lost, expected);
+  const isCheckpointStale = found !== null && isAhead(found.checkpoint, recovery.list);
+  const hasDamage = recovered.hasDamage || (isCheckpointStale && known !== null);
+  return { ...recovered, isCheckpointStale, hasDamage };
+}
+
+function isAhead({ segment, place }: LogCheckpoint, { last }: SegmentList): boolean {
+  const isInLast = last?.lastNumber === segment && last.end < place;
+  return last === undefined || last.lastNumber < segment || isInLast;
+}
+
+/** Messages that a checkpoint lists as lost are still lost, unless a later tombstone names them. */
+function keepLost({ sequences }: LostMessages, recovery: LogRecovery, lost: LostList): void {
+  for (const sequence of sequences) {
+    if (!recovery.removed.has(sequence)) {
+      lost.add(sequence);
+    }
+  }
 }
 
 /** The log still has what the checkpoint tells of. */
@@ -92,7 +119,11 @@ function readKnown(parts: FileStoreParts, store: IndexedStore): Known | null {
   );
 }
 
-function recoveryOf(parts: FileStoreParts, checkpoint: LogCheckpoint | null): LogRecovery {
+function recoveryOf(
+  parts: FileStoreParts,
+  checkpoint: LogCheckpoint | null,
+  lost: LostList,
+): LogRecovery {
   const { deps, folder, sealer, isRelaxed } = parts;
   return new LogRecovery({
     deps,
@@ -102,6 +133,8 @@ function recoveryOf(parts: FileStoreParts, checkpoint: LogCheckpoint | null): Lo
     openTag: messageTag.batchGoesOn,
     firstSequence: Math.max(1, parts.firstSequence),
     isRelaxed,
+    kept: lost.kept,
+    isReplicated: parts.isRetold ?? false,
   });
 }
 
@@ -111,11 +144,17 @@ function finish(
   recovery: LogRecovery,
   index: MessageIndex,
   lost: LostList,
-  expected: MessageIndex | null,
+  expected: Known | null,
 ): RecoveredFileStore {
-  const nextSequence = recovery.replay(new Replay(index, lost, parts.cost ?? "file"));
-  index.skipTo(nextSequence);
-  const risen = expected === null ? [] : compare(expected, index, recovery, lost);
+  const replay = new Replay(index, parts.cost ?? "file");
+  index.skipTo(recovery.replay(replay));
+  const { missing } = replay;
+  const risen = expected === null ? [] : compare(expected, index, recovery, missing, lost);
+  missing.eachRun((first, last) => {
+    lost.add(first, last);
+    return true;
+  });
+  lost.reconcile(index);
   lost.bytes += recovery.damagedBytes;
   tell(parts, lost, recovery.damagedBytes);
   return {
@@ -126,6 +165,8 @@ function finish(
     tail: recovery.tail,
     recoveredBytes: recovery.walkedBytes,
     risen,
+    isCheckpointStale: false,
+    hasDamage: recovery.damagedBytes > 0 || missing.size > 0,
     isFirstTimeKnown: true,
   };
 }
@@ -142,6 +183,8 @@ function nothingRecovered(parts: FileStoreParts, store: IndexedStore): Recovered
     tail: null,
     recoveredBytes: 0,
     risen: [],
+    isCheckpointStale: false,
+    hasDamage: false,
     isFirstTimeKnown: true,
   };
 }
@@ -153,15 +196,20 @@ function loadKnown(
   firstSequence: number,
 ): Known | null {
   const index = new MessageIndex(store, Math.max(1, firstSequence));
-  const lost = index.load(owned) ? LostList.load(owned) : null;
+  const lost = index.load(owned) ? loadLost(owned) : null;
   return lost === null ? null : { checkpoint, index, lost };
 }
 
 /** What was removed behind the checkpoint and stands before it. False: not all of that can be read. */
-function applyRemovals(recovery: LogRecovery, index: MessageIndex, cost: CostKind): boolean {
+function applyRemovals(
+  recovery: LogRecovery,
+  index: MessageIndex,
+  { kept }: LostList,
+  cost: CostKind,
+): boolean {
   const { state } = index;
   const { removed, removedBelow, list } = recovery;
-  if (removedBelow > state.lastSequence) {
+  if (removedBelow > state.lastSequence && kept.size === 0) {
     index.clear(removedBelow);
     for (const segment of list.segments) {
       segment.live = 0;
@@ -169,16 +217,15 @@ function applyRemovals(recovery: LogRecovery, index: MessageIndex, cost: CostKin
     }
   }
   let isDone = true;
-  while (isDone && state.messages > 0 && state.firstSequence < removedBelow) {
-    isDone = removeOne(list, index, state.firstSequence, cost);
-  }
-  removed.eachRun((first, last) => {
+  const removeRun = (first: number, last: number): boolean => {
     const end = Math.min(last, state.lastSequence);
     for (let at = index.nextPresent(first); isDone && at <= end; at = index.nextPresent(at + 1)) {
-      isDone = removeOne(list, index, at, cost);
+      isDone = kept.has(at) || removeOne(list, index, at, cost);
     }
     return isDone;
-  });
+  };
+  removeRun(0, removedBelow - 1);
+  removed.eachRun(removeRun);
   return isDone;
 }
 
@@ -206,15 +253,15 @@ function removeOne(
 }
 
 class Replay implements RecoveryVisitor {
+  /** Sequences that damage may have taken. */
+  readonly missing: SequenceSet = new SequenceSet();
   readonly #index: MessageIndex;
-  readonly #lost: LostList;
   readonly #cost: CostKind;
   readonly #message: RecoveredMessage = new RecoveredMessage();
 
-  constructor(index: MessageIndex, lost: LostList, cost: CostKind) {
+  constructor(index: MessageIndex, cost: CostKind) {
     this.#cost = cost;
     this.#index = index;
-    this.#lost = lost;
   }
 
   message(bytes: Uint8Array, view: DataView, at: number): void {
@@ -227,39 +274,48 @@ class Replay implements RecoveryVisitor {
   skipped(next: number, timeMicros: number, restNanos: number): void {
     const { state } = this.#index;
     this.#index.skipTo(next);
-    if (timeMicros > 0) {
+    if (timeMicros > 0 && timeMicros >= state.lastTimeMicros) {
       state.lastTimeMicros = timeMicros;
       state.lastRestNanos = restNanos;
     }
   }
 
-  lost(sequence: number): void {
-    this.#lost.add(sequence);
+  lost(first: number, last: number): void {
+    this.missing.addRange(first, last);
   }
 }
 
 /**
- * Messages that the checkpoint had, that nobody removed and that were not found, are lost. Gives those that were found
- * and that the checkpoint knew to be removed.
+ * Corrects `missing` with what the checkpoint knew: a message that it had, that was not removed later and that was not found is
+ * missing. Returns the messages that were found although the checkpoint knew them to be removed.
  */
 function compare(
-  expected: MessageIndex,
+  known: Known,
   index: MessageIndex,
   recovery: LogRecovery,
+  missing: SequenceSet,
   lost: LostList,
 ): readonly number[] {
-  const { lastSequence } = expected.state;
+  const { index: expected } = known;
+  const { firstSequence, lastSequence } = expected.state;
   const { removed, removedBelow } = recovery;
-  lost.keep((sequence) => sequence > lastSequence || expected.isPresent(sequence));
+  keepLost(known.lost, recovery, lost);
+  missing.removeBelow(firstSequence);
+  expected.eachGap((first, last) => {
+    missing.removeRange(first, last);
+    return true;
+  });
+  const walked = index.state.lastSequence;
   let at = expected.nextPresent(removedBelow);
-  for (; at <= lastSequence && !lost.isFull; at = expected.nextPresent(at + 1)) {
-    if (!index.isPresent(at) && !removed.has(at) && !recovery.isCompacted(at)) {
-      lost.add(at);
+  for (; at <= lastSequence; at = expected.nextPresent(at + 1)) {
+    if (!index.isPresent(at) && !removed.has(at) && (at > walked || !recovery.isCompacted(at))) {
+      missing.add(at);
     }
   }
   const risen: number[] = [];
-  for (at = index.nextPresent(0); at <= lastSequence; at = index.nextPresent(at + 1)) {
-    if (!expected.isPresent(at)) {
+  const end = Math.min(lastSequence, walked);
+  for (at = index.nextPresent(0); at <= end; at = index.nextPresent(at + 1)) {
+    if (!expected.isPresent(at) && !lost.kept.has(at)) {
       risen.push(at);
     }
   }
@@ -267,10 +323,10 @@ function compare(
   return risen;
 }
 
-function tell(parts: FileStoreParts, lost: LostList, damagedBytes: number): void {
-  if (damagedBytes > 0) {
+function tell(parts: FileStoreParts, { all }: LostList, damagedBytes: number): void {
+  if (damagedBytes > 0 || all.size > 0) {
     parts.deps.log.error(
-      `JetStream: ${parts.name}: ${damagedBytes} damaged bytes in ${parts.folder}, ${lost.sequences.length} messages are lost`,
+      `JetStream: ${parts.name}: ${damagedBytes} damaged bytes in ${parts.folder}, ${all.size} messages are lost`,
     );
   }
 }

@@ -7,11 +7,11 @@ import { fieldOffset, recordKind } from "../../storage/log/record.ts";
 import { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import { FailedReads } from "./failed-reads.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
+import { FileIntegrity } from "./file-integrity.ts";
 import { attemptRecovery, type FileStoreParts } from "./file-store-recovery.ts";
 import type { LostList } from "./lost-list.ts";
 import { type CostKind, messageCost, runCost } from "./message-cost.ts";
 import { type MessageIndex, unknownNeighbour } from "./message-index.ts";
-import { MessageRestoring } from "./message-restoring.ts";
 import { MessageSearch } from "./message-search.ts";
 import type {
   LostMessages,
@@ -33,6 +33,7 @@ const hopsMost = 256;
 export class FileStore implements MessageStore {
   onDurable: () => void = ignore;
   onFailed: (reason: string) => void = ignore;
+  readonly integrity: FileIntegrity;
   /** It could not be read when the first message was stored. */
   #owesFirstTime = false;
   readonly #index: MessageIndex;
@@ -45,7 +46,6 @@ export class FileStore implements MessageStore {
   readonly #lost: LostList;
   readonly #checkpoints: FileCheckpoints;
   readonly #syncs: WaitingSyncs;
-  readonly #restoring: MessageRestoring;
   /** For the store's own reading. */
   readonly #own: MessageView = new MessageView();
 
@@ -80,7 +80,9 @@ export class FileStore implements MessageStore {
           this.#checkpoints.onWritten();
           this.#syncs.goOn(this.#log);
         },
-        isPresent: (sequence) => index.isPresent(sequence),
+        nextPresent: (from) => this.integrity.nextPresent(from),
+        onMissing: (sequence) => this.#attempt(undefined, () => this.#lose(sequence)),
+        beforeWrite: () => this.integrity.beforeWrite(),
         onSynced: () => {
           this.#checkpoints.onSynced();
           this.#syncs.goOn(this.#log);
@@ -95,9 +97,14 @@ export class FileStore implements MessageStore {
     );
     const { recoveredBytes } = recovered;
     this.#checkpoints = new FileCheckpoints(parts, this.#log, index, lost, recoveredBytes);
-    this.#restoring = new MessageRestoring({
-      ...{ deps, log: this.#log, index, lost, checkpoints: this.#checkpoints },
-      ...{ failed: this.#failed, cost: this.#cost, isRetold: parts.isRetold ?? false },
+    this.integrity = new FileIntegrity({
+      parts,
+      recovered,
+      log: this.#log,
+      checkpoints: this.#checkpoints,
+      failed: this.#failed,
+      store: this,
+      onFirstMoved: () => this.#attempt(undefined, () => this.#readFirstTime()),
     });
     if (failure !== null) {
       this.#log.fail(failure);
@@ -111,7 +118,9 @@ export class FileStore implements MessageStore {
     }
     if (this.failedReads > 0) {
       this.#log.fail(`read ${folder}: not all that was removed could be removed again`);
+      return;
     }
+    this.integrity.start();
   }
 
   get state(): StoreState {
@@ -143,6 +152,7 @@ export class FileStore implements MessageStore {
   }
 
   whenSynced(onDone: () => void): void {
+    this.integrity.save();
     this.#syncs.add(this.#log, onDone);
   }
 
@@ -194,12 +204,12 @@ export class FileStore implements MessageStore {
   }
 
   restore(message: NewMessage): boolean {
-    return this.#restoring.restore(message);
+    return this.integrity.restore(message);
   }
 
   remove(sequence: number, erases: boolean): boolean {
     if (this.#log.failure !== null || !this.#index.isPresent(sequence)) {
-      this.#lost.forget(sequence);
+      this.integrity.removeLost(sequence, sequence);
       return false;
     }
     try {
@@ -216,7 +226,7 @@ export class FileStore implements MessageStore {
       return 0;
     }
     const before = state.messages;
-    this.#lost.forgetBelow(first);
+    this.integrity.removeLost(0, first - 1);
     if (first > state.lastSequence) {
       this.#removeAllBelow(first);
       return before;
@@ -235,7 +245,7 @@ export class FileStore implements MessageStore {
     if (this.#log.failure !== null) {
       return 0;
     }
-    this.#lost.forgetBelow(lastSequence + 1);
+    this.integrity.removeLost(0, lastSequence);
     this.#removeAllBelow(lastSequence + 1);
     return messages;
   }
@@ -243,7 +253,7 @@ export class FileStore implements MessageStore {
   // --- reading
 
   awaits(from: number, below: number): boolean {
-    return this.#restoring.awaits(from, below);
+    return this.integrity.awaits(from, below);
   }
 
   read(sequence: number, into: MessageView): boolean {
@@ -342,6 +352,7 @@ export class FileStore implements MessageStore {
       // Else a message could be acknowledged whose stream is not there.
       this.described("closed before the stream was described");
     }
+    this.integrity.close();
     await this.#log.settle();
     await this.#checkpoints.close();
     this.#log.release();
@@ -426,8 +437,10 @@ export class FileStore implements MessageStore {
     const at = block?.find(sequence) ?? -1;
     if (block === null || at < 0) {
       this.#lose(sequence);
-      return false;
+      this.integrity.removeLost(sequence, sequence);
+      return true;
     }
+    this.#lost.release(sequence);
     fillView(view, block.bytes, block.view, at);
     const length = block.view.getInt32(at + fieldOffset.length, true);
     const cost = messageCost(this.#cost, view.subjectLength, view.headerLength, view.bodyLength);
@@ -452,6 +465,7 @@ export class FileStore implements MessageStore {
 
   #removeAllBelow(first: number): void {
     this.#index.clear(first);
+    this.#lost.releaseAll();
     this.#log.uncountAll();
     this.#log.removeBelow(first);
     this.#noteHead();
@@ -468,7 +482,7 @@ export class FileStore implements MessageStore {
     this.#owesFirstTime = true;
     // One that is damaged is lost, and the next one is the first.
     while (state.messages > 0 && !this.#fill(state.firstSequence, view)) {
-      this.#restoring.noteLost(state.firstSequence);
+      this.integrity.noteLost(state.firstSequence);
     }
     this.#owesFirstTime = false;
     if (state.messages > 0) {
@@ -478,7 +492,7 @@ export class FileStore implements MessageStore {
 
   /** It was stored, and is not there any more: never served, and told. */
   #lose(sequence: number): void {
-    if (this.#restoring.noteLost(sequence)) {
+    if (this.integrity.noteLost(sequence)) {
       this.#readFirstTime();
     }
   }

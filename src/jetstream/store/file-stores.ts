@@ -23,6 +23,7 @@ import { SmallFiles } from "../../storage/small-files.ts";
 import { AssetSealers, keyName } from "./asset-sealers.ts";
 import { FileStore } from "./file-store.ts";
 import type { MessageStore } from "./message-store.ts";
+import { Scrubber } from "./scrubber.ts";
 import type { StateJournal } from "./state-journal.ts";
 import type {
   FoundConsumer,
@@ -52,6 +53,8 @@ export interface FileStoresOptions {
   readonly syncIntervalMillis: number;
   /** Syncs at the same time; 0 is the default. */
   readonly maxConcurrentIo?: number;
+  /** Bytes per second that the scrubber reads. 0, or no value, turns it off. */
+  readonly scrubRate?: number;
   /** Null keeps everything as it is: no compression, no encryption. */
   readonly sealers: SealerSource | null;
   /** Asks for a commitTurn() at the end of this turn. May be called often. */
@@ -90,6 +93,7 @@ class FileStores implements Stores {
   readonly #removal: FolderRemoval;
   readonly #lock: Disposable;
   readonly #small: SmallFiles;
+  readonly #scrubber: Scrubber | null;
   /** Of new streams, by their folders. */
   readonly #undescribed: Map<string, FileStore> = new Map();
   #failure: string | null = null;
@@ -111,6 +115,8 @@ class FileStores implements Stores {
       );
     }
     beginAfter(this.#deps.assets, disk, folder, lockName);
+    const { scrubRate = 0 } = options;
+    this.#scrubber = scrubRate > 0 ? new Scrubber(this.#deps, folder, scrubRate) : null;
     this.#removal = new FolderRemoval(disk, timers);
     this.#small = new SmallFiles(this.#deps, folder, (path) => {
       const at = path.lastIndexOf("/");
@@ -126,6 +132,7 @@ class FileStores implements Stores {
       syncs: group.syncs,
       waits: gate.waits,
       syncTimes: group.syncTimes,
+      scrub: this.#scrubber?.status ?? null,
     };
   }
 
@@ -180,6 +187,7 @@ class FileStores implements Stores {
       isRetold: options.isRetold ?? false,
       firstSequence: options.firstSequence,
       cost: options.cost ?? "file",
+      scrubber: this.#scrubber,
     });
     if (options.isNew === true) {
       store.hold();
@@ -257,6 +265,7 @@ class FileStores implements Stores {
   }
 
   async close(): Promise<void> {
+    this.#scrubber?.close();
     await this.#options.memory.close();
     await this.#small.close();
     this.#deps.group.close();

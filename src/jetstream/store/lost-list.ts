@@ -1,89 +1,156 @@
-// Which messages a store had and cannot give any more: within a limit by number, beyond it only counted in bytes.
+// Records which messages a file store has lost. The log alone cannot do that, because its tombstones and rewritten segments do not
+// distinguish a lost message from a removed one. The record is the file `lost` next to the segments.
 
+import { SequenceSet } from "../../base/sequence-set.ts";
+import { readWhole, replaceFileNow } from "../../storage/file/atomic-file.ts";
+import type { LogDeps } from "../../storage/log/log-deps.ts";
+import type { MessageIndex } from "./message-index.ts";
 import type { LostMessages } from "./message-store.ts";
 
-/** More are not listed. */
-const listedMost = 65_536;
+const fileName = "lost";
+/** Limits the list in the stream state and in a checkpoint. The store itself tracks any number. */
+const maxListed = 65_536;
 
 export class LostList implements LostMessages {
-  readonly sequences: number[] = [];
   bytes = 0;
-  readonly #known: Set<number> = new Set();
+  /** The messages that are lost now. */
+  readonly all: SequenceSet = new SequenceSet();
+  /**
+   * The messages that were lost at some time and have not been removed since: this is what the file contains. Recovery ignores
+   * tombstones for them, and reports as lost those that it does not find.
+   */
+  readonly kept: SequenceSet;
+  /** `kept` differs from the file. */
+  isChanged = false;
+  /** The file must be written before the log is, or a crash could turn a lost message into a removed one. */
+  isUrgent = false;
+  #listed: readonly number[] | null = null;
 
-  /** False when it was in before. */
-  add(sequence: number): boolean {
-    if (this.#known.has(sequence) || this.sequences.length >= listedMost) {
-      return false;
-    }
-    this.#known.add(sequence);
-    this.sequences.push(sequence);
-    return true;
+  constructor(kept: SequenceSet = new SequenceSet()) {
+    this.kept = kept;
   }
 
-  /** The others were not lost after all. */
-  keep(isLost: (sequence: number) => boolean): void {
-    for (const sequence of this.sequences.splice(0)) {
-      this.#known.delete(sequence);
-      if (isLost(sequence)) {
-        this.add(sequence);
+  /** Throws DiskError. */
+  static read(deps: LogDeps, folder: string): LostList {
+    const path = `${folder}/${fileName}`;
+    if (!deps.disk.exists(path)) {
+      return new LostList();
+    }
+    const bytes = readWhole(deps, path);
+    const kept = bytes === null ? null : SequenceSet.load(bytes);
+    const list = new LostList(kept ?? undefined);
+    if (kept === null) {
+      deps.log.error(`JetStream: ${path} is damaged: the list of lost messages may be incomplete`);
+      list.isChanged = true;
+    }
+    return list;
+  }
+
+  get sequences(): readonly number[] {
+    if (this.#listed === null) {
+      const listed: number[] = [];
+      let at = this.all.nextPresent(0);
+      for (; at >= 0 && listed.length < maxListed; at = this.all.nextPresent(at + 1)) {
+        listed.push(at);
       }
+      this.#listed = listed;
     }
-  }
-
-  /** It is there again, or was to go anyway. */
-  forget(sequence: number): void {
-    if (this.#known.delete(sequence)) {
-      this.sequences.splice(this.sequences.indexOf(sequence), 1);
-      this.bytes = this.sequences.length === 0 ? 0 : this.bytes;
-    }
-  }
-
-  forgetBelow(first: number): void {
-    for (const sequence of this.sequences.filter((one) => one < first)) {
-      this.forget(sequence);
-    }
-  }
-
-  get isFull(): boolean {
-    return this.sequences.length >= listedMost;
+    return this.#listed;
   }
 
   get isEmpty(): boolean {
-    return this.sequences.length === 0 && this.bytes === 0;
+    return this.all.size === 0 && this.bytes === 0;
   }
 
-  has(sequence: number): boolean {
-    return this.#known.has(sequence);
+  add(first: number, last: number = first): void {
+    const before = this.kept.size;
+    this.all.addRange(first, last);
+    this.kept.addRange(first, last);
+    this.#listed = null;
+    if (this.kept.size > before) {
+      this.isChanged = true;
+      this.isUrgent = true;
+    }
   }
 
-  hasBetween(from: number, below: number): boolean {
-    return below === from + 1
-      ? this.has(from)
-      : this.sequences.some((sequence) => sequence >= from && sequence < below);
+  restored(sequence: number): void {
+    this.all.remove(sequence);
+    this.#shrunk();
   }
 
+  /** These lost messages have been removed. */
+  removed(first: number, last: number): void {
+    this.all.removeRange(first, last);
+    this.kept.removeRange(first, last);
+    this.isChanged = true;
+    this.#shrunk();
+  }
+
+  /** A readable message has been removed. It may be one that was restored. */
+  release(sequence: number): void {
+    if (this.kept.size > 0 && this.kept.remove(sequence)) {
+      this.isChanged = true;
+    }
+  }
+
+  releaseAll(): void {
+    this.isChanged ||= this.kept.size > 0;
+    this.kept.clear();
+  }
+
+  /** After recovery, the kept messages that the index lacks are the lost ones. Sequences after the log's end will be used again. */
+  reconcile(index: MessageIndex): void {
+    const { kept, all } = this;
+    if (kept.removeRange(index.state.lastSequence + 1, Number.MAX_SAFE_INTEGER) > 0) {
+      this.isChanged = true;
+      this.isUrgent = true;
+    }
+    all.clear();
+    kept.eachRun((first, last) => {
+      for (let at = index.nextAbsent(first); at <= last; ) {
+        const present = index.nextPresent(at);
+        const end = present > index.state.lastSequence ? last : Math.min(last, present - 1);
+        all.addRange(at, end);
+        at = index.nextAbsent(end + 1);
+      }
+      return true;
+    });
+    this.#listed = null;
+  }
+
+  /** Throws DiskError. */
+  save(deps: LogDeps, folder: string): void {
+    const path = `${folder}/${fileName}`;
+    if (this.kept.size > 0) {
+      replaceFileNow(deps, folder, fileName, this.kept.dump());
+    } else if (deps.disk.exists(path)) {
+      deps.disk.remove(path);
+      deps.disk.syncDirectoryNow(folder);
+    }
+    this.isChanged = false;
+    this.isUrgent = false;
+  }
+
+  /** The part of a checkpoint that `loadLost` reads. */
   dump(): Uint8Array {
     const numbers = Float64Array.from([this.bytes, this.sequences.length, ...this.sequences]);
     return new Uint8Array(numbers.buffer);
   }
 
-  /** Null when the bytes are none of `dump`. */
-  static load(source: { take(length: number): Uint8Array | null }): LostList | null {
-    const [bytes, count] = numbersOf(source.take(headNumbers * 8)) ?? [];
-    if (bytes === undefined || count === undefined || !(count <= listedMost)) {
-      return null;
-    }
-    const sequences = numbersOf(source.take(count * 8));
-    if (sequences === null) {
-      return null;
-    }
-    const list = new LostList();
-    list.bytes = bytes;
-    for (const sequence of sequences) {
-      list.add(sequence);
-    }
-    return list;
+  #shrunk(): void {
+    this.#listed = null;
+    this.bytes = this.all.size === 0 ? 0 : this.bytes;
   }
+}
+
+/** Returns null if the bytes were not written by `LostList.dump`. */
+export function loadLost(source: { take(length: number): Uint8Array | null }): LostMessages | null {
+  const [bytes, count] = numbersOf(source.take(headNumbers * 8)) ?? [];
+  if (bytes === undefined || count === undefined || !(count <= maxListed)) {
+    return null;
+  }
+  const sequences = numbersOf(source.take(count * 8));
+  return sequences === null ? null : { bytes, sequences: [...sequences] };
 }
 
 const headNumbers = 2;

@@ -34,9 +34,13 @@ const tags: readonly number[] = Object.values(messageTag);
 
 export class MessageIndex {
   readonly state: IndexState;
+  /** A second index that is being built from the stored messages (index-recount.ts). Reset when it can no longer be right. */
+  recount: MessageIndex | null = null;
+  /** Messages that became unreadable after they were counted. The subject totals and the byte count still include them. */
+  readonly miscounted: SequenceSet = new SequenceSet();
   readonly #store: IndexedStore;
   #deletes: SequenceSet = new SequenceSet();
-  readonly #subjects: SubjectTree = new SubjectTree();
+  #subjects: SubjectTree = new SubjectTree();
   #counted: CountMemory | null = null;
   /** Messages removed that were not the first one. */
   #gaps = 0;
@@ -63,6 +67,15 @@ export class MessageIndex {
   nextPresent(from: number): number {
     const start = Math.max(from, this.state.firstSequence);
     return this.#deletes.size === 0 ? start : this.#deletes.nextAbsent(start);
+  }
+
+  /** The first sequence from `from` on that holds no message. */
+  nextAbsent(from: number): number {
+    if (!this.isPresent(from)) {
+      return from;
+    }
+    const gap = this.#deletes.nextPresent(from);
+    return gap < 0 ? this.state.lastSequence + 1 : gap;
   }
 
   /** The last message up to `upTo`; below firstSequence when there is none. */
@@ -130,6 +143,9 @@ export class MessageIndex {
     const { state } = this;
     const { sequence } = view;
     this.#uncount(view, previous, next);
+    if (this.recount?.isPresent(sequence)) {
+      this.recount.removed(view, cost, previous, next);
+    }
     if (view.expiresMicros > 0) {
       this.#expiry.noteDead();
     }
@@ -145,33 +161,51 @@ export class MessageIndex {
    */
   vanished(sequence: number): boolean {
     assert(this.isPresent(sequence), "there is no message to miss");
+    this.miscounted.add(sequence);
+    this.recount = null;
     this.#untag(sequence);
     this.state.messages--;
     return this.#leaveGap(sequence);
   }
 
-  /** One that was lost is there again. `isCounted`: its subject and its cost were never taken back. */
-  restored(message: NewMessage, cost: number, isCounted: boolean): void {
+  /** A lost message is present again. */
+  restored(message: NewMessage, cost: number): void {
     const { state } = this;
     const { sequence, timeMicros, restNanos, expiresMicros } = message;
     assert(sequence <= state.lastSequence && !this.isPresent(sequence), "it was not lost");
+    this.recount = null;
     if (sequence < state.firstSequence) {
       this.#deletes.addRange(sequence, state.firstSequence - 1);
       state.firstSequence = sequence;
       this.setFirstTime(timeMicros, restNanos);
+    }
+    if (timeMicros > state.lastTimeMicros) {
+      state.lastTimeMicros = timeMicros;
+      state.lastRestNanos = restNanos;
     }
     this.#deletes.remove(sequence);
     this.#gaps++;
     state.deleted = this.#deletes.size;
     state.messages++;
     this.#tag(sequence, sequence, message.tags);
+    const isCounted = this.miscounted.remove(sequence);
+    state.subjects = countBetween(this.#subjects, message.subject, sequence, isCounted ? 0 : 1);
     if (!isCounted) {
       state.bytes += cost;
-      state.subjects = countBetween(this.#subjects, message.subject, sequence);
       if (expiresMicros > 0) {
         this.#expiry.add(sequence, expiresMicros);
       }
     }
+  }
+
+  /** Takes the subject totals and the byte count from a recount that has seen every message. */
+  adopt(recount: MessageIndex): void {
+    this.#subjects = recount.#subjects;
+    this.#counted = null;
+    this.state.bytes = recount.state.bytes;
+    this.state.subjects = recount.state.subjects;
+    this.miscounted.clear();
+    this.recount = null;
   }
 
   setFirstTime(micros: number, restNanos: number): void {
@@ -369,6 +403,8 @@ export class MessageIndex {
 
   #emptied(next: number): void {
     const { state } = this;
+    this.recount = null;
+    this.miscounted.clear();
     state.bytes = 0;
     state.firstSequence = next;
     state.lastSequence = next - 1;

@@ -3,6 +3,7 @@
 // later, and is told through tickets.
 
 import type { MessageView } from "./message-view.ts";
+import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
 /** Mutable and reused by the writer: nothing of it is kept, all bytes are copied. */
@@ -102,8 +103,9 @@ export interface SubjectTotals {
   readonly last: number;
 }
 
-/** What could not be read: sequences that were stored and are gone, or cannot be trusted. */
+/** Messages that were stored and never removed, and that this store cannot read. */
 export interface LostMessages {
+  /** The lowest 65,536 of them. */
   readonly sequences: readonly number[];
   readonly bytes: number;
 }
@@ -111,6 +113,8 @@ export interface LostMessages {
 export interface MessageStore {
   readonly state: StoreState;
   readonly lost: LostMessages | null;
+  /** Absent for a store in memory, which cannot be damaged. */
+  readonly integrity?: StoreIntegrity;
 
   // --- writing. Every change takes a ticket; `written` is the last one taken.
   append(message: NewMessage): void;
@@ -120,7 +124,7 @@ export interface MessageStore {
   skipTo(next: number): void;
   /** Gives false when there is no such message. `erases` overwrites its bytes. */
   remove(sequence: number, erases: boolean): boolean;
-  /** One that was lost, from somebody who still has it. False: it was not, or cannot come back. */
+  /** Puts back a lost message. Returns false if it is not lost, or cannot be taken now. */
   restore?(message: NewMessage): boolean;
   /** Removes all below `first`; gives how many messages that were. */
   removeBelow(first: number): number;

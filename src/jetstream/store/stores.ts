@@ -6,6 +6,7 @@ import type { HistogramView } from "../../base/histogram.ts";
 import type { SyncWaits } from "../../storage/file/sync-gate.ts";
 import type { CostKind } from "./message-cost.ts";
 import type { MessageStore } from "./message-store.ts";
+import type { ScrubStatus } from "./scrubber.ts";
 import type { StateJournal } from "./state-journal.ts";
 
 /** Replicas whose stream's own folder is taken have their files below a name that no account has. */
@@ -99,4 +100,6 @@ export interface StoresStatus {
   readonly waits: SyncWaits;
   /** In milliseconds. */
   readonly syncTimes: HistogramView;
+  /** Null or absent: there is no scrubber. */
+  readonly scrub?: Readonly<ScrubStatus> | null;
 }

@@ -42,8 +42,13 @@ export function lastPossible(subjects: SubjectTree, each: EachEntry, upTo: numbe
   return highest;
 }
 
-/** One more message with the subject, which need not be its last. Gives how many subjects there are. */
-export function countBetween(subjects: SubjectTree, subject: string, sequence: number): number {
+/** Widens the subject's bounds to include the sequence, and adds `added` to its count. Returns the number of subjects. */
+export function countBetween(
+  subjects: SubjectTree,
+  subject: string,
+  sequence: number,
+  added: number,
+): number {
   const entry = subjects.insert(subject);
   const messages = subjects.messages(entry);
   const first = messages === 0 ? sequence : subjects.first(entry);
@@ -51,7 +56,7 @@ export function countBetween(subjects: SubjectTree, subject: string, sequence: n
   // A doubtful one is a bound: outside of it there is no doubt any more.
   const isFirstDoubtful = messages > 0 && subjects.isFirstDoubtful(entry) && sequence >= first;
   const isLastDoubtful = messages > 0 && subjects.isLastDoubtful(entry) && sequence <= last;
-  subjects.set(entry, messages + 1, Math.min(first, sequence), Math.max(last, sequence));
+  subjects.set(entry, messages + added, Math.min(first, sequence), Math.max(last, sequence));
   subjects.setDoubts(entry, isFirstDoubtful, isLastDoubtful);
   return subjects.size;
 }

@@ -132,7 +132,9 @@ export class Apply {
   #takeAgain(draft: MessageDraft): void {
     const { view } = this.#deps;
     const { messageId, sequence, timeMicros } = draft;
-    this.#store.restore?.(draft);
+    if (!draft.isUnwanted) {
+      this.#store.restore?.(draft);
+    }
     if (messageId !== "" && view.windowMicros > 0 && view.duplicates.find(messageId) < sequence) {
       view.duplicates.add(messageId, sequence, timeMicros);
     }

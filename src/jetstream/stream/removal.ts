@@ -107,6 +107,7 @@ export class Removal {
         }
         removed++;
       }
+      this.#store.integrity?.removeLost(0, below - 1);
       return removed;
     }
     const former = state.firstSequence;

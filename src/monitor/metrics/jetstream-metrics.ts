@@ -8,6 +8,8 @@ import type {
   SourceStatus,
 } from "../../jetstream/api/api-context.ts";
 import type { ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
+import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
+import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
 import type { JetStreamFigures } from "../../system/jetstream-figures.ts";
 import type { JetStreamView } from "../server-view.ts";
 import { type Column, inSeconds, type Labels, labelled } from "./exposition.ts";
@@ -73,6 +75,7 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
   const enabled = [...jetStream.accounts].filter(({ isEnabled }) => isEnabled);
   yield* totals(scrape, figures, enabled, labels);
   yield* syncMetrics(scrape, jetStream);
+  yield* scrubMetrics(scrape, jetStream);
   if (status !== null) {
     yield* groupMetrics(scrape, status.groupCount, meta, labels);
   }
@@ -127,6 +130,38 @@ function* totals(
     { ...named(prefix, "max_storage", "Disk for streams, in bytes"), value: () => maxStore },
   ];
   yield* scrape.exposition.numbers(columns, labels);
+}
+
+function* scrubMetrics(
+  { exposition, serverLabel }: Scrape,
+  { stores }: JetStreamView,
+): Generator<string> {
+  const counter = (name: string, help: string, field: keyof ScrubStatus): Column<void> => ({
+    name: `midge_scrub_${name}_total`,
+    help,
+    type: "counter",
+    value: () => stores.status.scrub?.[field] ?? null,
+  });
+  const columns = [
+    counter("bytes", "Bytes whose checksums the scrubber has verified", "checkedBytes"),
+    counter("passes", "Completed scrubber passes over all streams", "passes"),
+    counter("damaged_segments", "Damaged segment files the scrubber found", "damagedSegments"),
+    counter("read_errors", "Segment files the scrubber could not read", "readErrors"),
+  ];
+  yield* exposition.numbers(columns, serverLabel);
+}
+
+function integrityColumn(
+  name: string,
+  help: string,
+  field: keyof IntegrityCounts,
+): Column<StreamRow> {
+  return {
+    name: `midge_stream_${name}_total`,
+    help,
+    type: "counter",
+    value: ({ stream }) => stream.access.store.integrity?.counts[field] ?? 0,
+  };
 }
 
 function* syncMetrics(
@@ -233,8 +268,15 @@ function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<s
     {
       name: "midge_stream_lost_messages",
       help: "Messages that were stored and cannot be read any more",
-      value: ({ stream }) => stream.access.store.lost?.sequences.length ?? 0,
+      value: ({ stream }) => stream.access.store.integrity?.lost.size ?? 0,
     },
+    integrityColumn("damaged_segments", "Segment files found damaged", "damagedSegments"),
+    integrityColumn("repaired_messages", "Messages restored after damage", "repairedMessages"),
+    integrityColumn(
+      "divergent_messages",
+      "Messages in which this replica differed from the others",
+      "divergentMessages",
+    ),
     {
       name: "midge_stream_offline",
       help: "1: it could not be recovered and serves nobody",

@@ -40,6 +40,8 @@ export interface HealthBody {
   readonly status: string;
   readonly error?: string;
   readonly errors?: readonly object[];
+  /** Data loss that no replica can repair. It does not make the server unhealthy, because a restart would not help. */
+  readonly warnings?: readonly object[];
 }
 
 /** What is not well, and whose. */
@@ -145,7 +147,35 @@ function jetStreamHealth(view: ServerView, options: HealthzOptions): Health {
     return unwell(options, notFound, unavailable, [absence]);
   }
   const troubles = [...troublesOf(jetStream, options)];
-  return troubles.length === 0 ? well : unwell(options, serviceUnavailable, unavailable, troubles);
+  const warnings: Trouble[] = [];
+  for (const { isRepairable, ...loss } of lossesOf(jetStream, options)) {
+    (isRepairable ? troubles : warnings).push(loss);
+  }
+  const { code, body } =
+    troubles.length === 0 ? well : unwell(options, serviceUnavailable, unavailable, troubles);
+  return { code, body: warnings.length === 0 ? body : { ...body, warnings } };
+}
+
+/** A replica that is waiting for lost messages is unhealthy: taking another server down now could take their last copy. */
+function* lossesOf(
+  jetStream: JetStreamView,
+  options: HealthzOptions,
+): Iterable<Trouble & { readonly isRepairable: boolean }> {
+  for (const account of jetStream.accounts) {
+    const isAsked = options.account === "" || options.account === account.name;
+    for (const { access } of isAsked ? account.streams() : []) {
+      const { integrity } = access.store;
+      if (integrity?.lost.size && (options.stream === "" || options.stream === access.name)) {
+        const { lost, awaited } = integrity;
+        const isRepairable = awaited.size > 0;
+        const what = isRepairable
+          ? `is fetching ${awaited.size} damaged or missing messages from other replicas`
+          : `has lost ${lost.size} messages to damaged files`;
+        const error = `JetStream stream '${account.name} > ${access.name}' ${what}`;
+        yield { type: "STREAM", account: account.name, stream: access.name, error, isRepairable };
+      }
+    }
+  }
 }
 
 /** What was asked about by name is not there. */

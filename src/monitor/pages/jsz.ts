@@ -220,6 +220,18 @@ function unsigned(limit: number): unknown {
   return limit < 0 ? exactInteger(unlimited) : limit;
 }
 
+/** Omitted unless something was found since the server started. */
+function integrityBody({ access }: ApiStream): object | undefined {
+  const { counts } = access.store.integrity ?? {};
+  return counts === undefined || Object.values(counts).every((count) => count === 0)
+    ? undefined
+    : {
+        damaged_segments: counts.damagedSegments,
+        repaired_messages: counts.repairedMessages,
+        divergent_messages: counts.divergentMessages,
+      };
+}
+
 function streamBody(
   view: ServerView,
   jetStream: JetStreamView,
@@ -244,6 +256,7 @@ function streamBody(
     cluster: status?.shown(access.account, access.name) ?? { leader: view.identity().name },
     config: options.config ? streamConfigJson(access.config) : undefined,
     state: stateJson(stream),
+    integrity: integrityBody(stream),
     consumer_detail: listUnlessEmpty(shown, body),
     direct_consumer_detail: listUnlessEmpty(direct, body),
     mirror: mirror === null ? undefined : sourceStatusJson(mirror),

@@ -58,7 +58,7 @@ export async function* examineStore(
   const opened: { stores: Stores | null } = { stores: null };
   const stores = openStores({
     host: { clock, timers, random, checksumModule, ciphers, memory, disk, log },
-    options: { ...options, isInMemory: false },
+    options: { ...options, isInMemory: false, scrubRate: 0 },
     folder,
     wake: () => timers.endOfTurn(() => opened.stores?.commitTurn()),
   });

@@ -19,6 +19,7 @@ export function* examineStream(
   const name = `${account} > ${stream.string("name", "")}`;
   const subject = `stream '${name}'`;
   yield* examineState(stream, subject);
+  yield* examineIntegrity(inside(stream, "integrity"), subject);
   yield* examineReplicas(stream, subject);
   const origins = [...objectsIn(stream, "sources")];
   if (stream.has("mirror")) {
@@ -58,6 +59,23 @@ function* examineState(stream: Fields, subject: string): Iterable<Finding> {
         advice: "see that its consumers keep up, or raise the limit",
       };
     }
+  }
+}
+
+function* examineIntegrity(integrity: Fields, subject: string): Iterable<Finding> {
+  const found = [
+    [integrity.integer("damaged_segments", 0), "segment files were found damaged"],
+    [integrity.integer("divergent_messages", 0), "messages differed from the other replicas"],
+    [integrity.integer("repaired_messages", 0), "messages were repaired"],
+  ] as const;
+  const parts = found.filter(([count]) => count > 0).map(([count, what]) => `${count} ${what}`);
+  if (parts.length > 0) {
+    yield {
+      severity: "warning",
+      subject,
+      problem: `since the server started, ${parts.join(", ")}`,
+      advice: "check the disk (dmesg, smartctl); the server log names the files",
+    };
   }
 }
 

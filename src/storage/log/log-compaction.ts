@@ -16,6 +16,8 @@ const delayMillis = 200;
 /** Between two steps others get their turn. */
 const pauseMillis = 1;
 const blocksPerStep = 16;
+/** This many bytes of restored records count as one block. */
+const restoredBytesPerBlock = 16 * 1024;
 /** Neighbours that become one. */
 const segmentsMost = 16;
 const aside = ".tmp";
@@ -29,8 +31,10 @@ export interface CompactedLog {
   /** The changes taken, and those that are synced. */
   readonly written: number;
   readonly synced: number;
-  /** Whether the message counts. */
-  isPresent(sequence: number): boolean;
+  /** The first message from this sequence on that has not been removed. */
+  nextPresent(from: number): number;
+  /** A message that has not been removed is missing from its segment. */
+  onMissing(sequence: number): void;
   /** More is to be written to it: records, or its footer. */
   isUnfinished(segment: Segment): boolean;
   replace(olds: readonly Segment[], by: Segment): void;
@@ -43,6 +47,8 @@ interface Work {
   /** The segment and block to come. */
   segment: number;
   entry: number;
+  /** All messages below this sequence have been copied. */
+  next: number;
   lastTimeMicros: number;
   lastRestNanos: number;
   /** The change until which nothing may get lost any more; 0 while copying. */
@@ -79,6 +85,14 @@ export class LogCompaction {
     this.#refused.delete(segment);
     this.#wanted.add(segment);
     this.#schedule(delayMillis);
+  }
+
+  /** A message was restored into the segment. A rewrite in progress may have passed its position, and starts again. */
+  restored(segment: Segment): void {
+    if (this.#work?.olds.includes(segment)) {
+      this.#drop();
+      this.#schedule(delayMillis);
+    }
   }
 
   /** A sync ended: what waited for it goes on. */
@@ -194,6 +208,7 @@ export class LogCompaction {
       file,
       segment: 0,
       entry: 0,
+      next: first.firstSequence,
       lastTimeMicros: 0,
       lastRestNanos: 0,
       ticket: 0,
@@ -207,26 +222,93 @@ export class LogCompaction {
     if (segment === undefined) {
       return false;
     }
-    const { reader } = this.#log.list;
-    if (work.entry >= reader.table(segment).count) {
-      work.segment++;
-      work.entry = 0;
+    const { list } = this.#log;
+    if (work.entry >= list.reader.table(segment).count) {
+      if (this.#copyRestored(work, segment, list.sequenceAfter(segment))) {
+        this.#copyKnownRemovals(work, segment);
+        work.segment++;
+        work.entry = 0;
+      }
       return true;
     }
-    const block = reader.uncached(segment, work.entry);
-    work.entry++;
-    if (block.isDamaged) {
-      // What cannot be read must be found again by whoever looks for it.
-      this.#refused.add(segment);
-      this.#drop();
-      this.#schedule(pauseMillis);
+    const { bytes, view, used, isDamaged } = list.reader.uncached(segment, work.entry);
+    if (isDamaged && !segment.isMended) {
+      this.#refuse(segment);
       return true;
     }
-    const { bytes, view, used } = block;
     for (let at = 0; at < used; at += view.getUint32(at, true)) {
+      const isMessage = bytes[at + fieldOffset.kind] === recordKind.message;
+      const sequence = readUint64(view, at + fieldOffset.sequence);
+      const below = segment.restored?.has(sequence) ? sequence + 1 : sequence;
+      if (isMessage && !this.#copyRestored(work, segment, below)) {
+        return true;
+      }
       this.#copyRecord(work, bytes, view, at);
     }
+    work.entry++;
     return true;
+  }
+
+  /**
+   * Copies the messages below a sequence that the file did not contain. One that was not restored either is reported as missing:
+   * in the new file it would look removed. Returns false when the caller has to try again, or the rewrite was given up.
+   */
+  #copyRestored(work: Work, segment: Segment, below: number): boolean {
+    const log = this.#log;
+    let room = restoredBytesPerBlock;
+    for (let at = log.nextPresent(work.next); at < below; at = log.nextPresent(at + 1)) {
+      const record = segment.restored?.get(at);
+      if (record === undefined) {
+        this.#refuse(segment);
+        this.#reportMissing(segment, at, below);
+        return false;
+      }
+      if (room <= 0) {
+        return false;
+      }
+      work.rewriter.message(record, new DataView(record.buffer), 0);
+      work.next = at + 1;
+      room -= record.length;
+    }
+    return true;
+  }
+
+  #reportMissing(segment: Segment, from: number, below: number): void {
+    const log = this.#log;
+    for (let at = from; at < below; at = log.nextPresent(at + 1)) {
+      if (!segment.restored?.has(at)) {
+        log.onMissing(at);
+      }
+    }
+  }
+
+  /** The damage may have hit tombstones. The segment's footer, or its state in memory, still has them. */
+  #copyKnownRemovals(work: Work, segment: Segment): void {
+    if (!segment.isMended) {
+      return;
+    }
+    const removed = segment.removed ?? this.#log.list.reader.footer(segment)?.removed;
+    removed?.eachRun((first, last) => {
+      this.#copyRemoval(work, first, last);
+      return true;
+    });
+    work.rewriter.removalBelow(this.#log.firstSequence);
+  }
+
+  /** Only tombstones for earlier segments are needed: removed messages of these segments are left out. */
+  #copyRemoval(work: Work, from: number, to: number): void {
+    const first = Math.max(from, this.#log.firstSequence);
+    const last = Math.min(to, (work.olds[0]?.firstSequence ?? 0) - 1);
+    if (first <= last) {
+      work.rewriter.removal(first, last);
+    }
+  }
+
+  /** A damaged segment stays as it is, so that the next recovery finds the damage again. */
+  #refuse(segment: Segment): void {
+    this.#refused.add(segment);
+    this.#drop();
+    this.#schedule(pauseMillis);
   }
 
   #copyRecord(work: Work, bytes: Uint8Array, view: DataView, at: number): void {
@@ -235,20 +317,15 @@ export class LogCompaction {
     const operand = readUint64(view, at + fieldOffset.timeMicros);
     const { rewriter } = work;
     if (kind === recordKind.removed) {
-      // Of segments before these: what stood in these themselves is left out.
-      const end = (work.olds[0]?.firstSequence ?? 0) - 1;
-      const first = Math.max(sequence, this.#log.firstSequence);
-      const last = Math.min(operand, end);
-      if (first <= last) {
-        rewriter.removal(first, last);
-      }
+      this.#copyRemoval(work, sequence, operand);
     } else if (kind === recordKind.removedBelow) {
       rewriter.removalBelow(sequence);
     } else if (kind !== recordKind.mark) {
       work.lastTimeMicros = operand;
       work.lastRestNanos = view.getUint16(at + fieldOffset.restNanos, true);
-      if (kind === recordKind.message && this.#log.isPresent(sequence)) {
+      if (kind === recordKind.message && this.#log.nextPresent(work.next) === sequence) {
         rewriter.message(bytes, view, at);
+        work.next = sequence + 1;
       }
     }
   }
@@ -294,6 +371,9 @@ export class LogCompaction {
     files.close(first.path);
     disk.rename(work.file.path, first.path);
     this.#log.replace(work.olds, this.#newSegment(work, first));
+    if (work.olds.some(({ isMended }) => isMended)) {
+      this.#deps.log.notice(`JetStream: damaged segment ${first.path} has been rewritten`);
+    }
     for (const segment of work.olds) {
       this.#wanted.delete(segment);
     }

@@ -12,7 +12,7 @@ import { SegmentTable } from "../segment/segment-table.ts";
 import { TableBuilder } from "../segment/table-builder.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { type FoundSegment, findSalt, findSegments } from "./log-files.ts";
-import { LogWalk, type RecoveryVisitor } from "./log-walk.ts";
+import { LogWalk, type RecoveryVisitor, type WalkRules } from "./log-walk.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 import { type RecordVisitor, walkRecords } from "./record-walk.ts";
 import { Removals } from "./removals.ts";
@@ -43,7 +43,7 @@ export interface LogCheckpoint {
   readonly removedBelow: number;
 }
 
-export interface RecoveryOptions {
+export interface RecoveryOptions extends Pick<WalkRules, "kept" | "isReplicated"> {
   readonly deps: LogDeps;
   readonly folder: string;
   readonly sealer: Sealer | null;
@@ -113,7 +113,9 @@ export class LogRecovery {
     const start =
       this.isFromCheckpoint && checkpoint !== null ? checkpoint.nextSequence : this.#firstSequence;
     const { removed, below } = this.#removals;
-    const walk = new LogWalk(this.#reader, removed, below, start, visitor);
+    const { kept, isReplicated } = this.#options;
+    const rules = { removed, removedBelow: below, kept, isReplicated };
+    const walk = new LogWalk(this.#reader, rules, start, visitor);
     for (const { segment, from } of this.#walked) {
       if (from === headerBytes) {
         walk.enter(segment);

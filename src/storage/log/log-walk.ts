@@ -12,8 +12,18 @@ export interface RecoveryVisitor {
   message(bytes: Uint8Array, view: DataView, at: number): void;
   /** The next message has at least this sequence. The time is that of the last message until then; 0 is not known. */
   skipped(next: number, timeMicros: number, restNanos: number): void;
-  /** A message that was stored and cannot be read. */
-  lost(sequence: number): void;
+  /** Messages that were stored and cannot be read. */
+  lost(first: number, last: number): void;
+}
+
+export interface WalkRules {
+  /** What the log's tombstones say. */
+  readonly removed: SequenceSet;
+  readonly removedBelow: number;
+  /** Messages that count even if a tombstone covers them. */
+  readonly kept: SequenceSet;
+  /** Other replicas can tell lost from removed, so every sequence that damage may have hit is reported as lost. */
+  readonly isReplicated: boolean;
 }
 
 /** More sequences are not believed to be missing before a message: its number must be wrong. */
@@ -23,6 +33,8 @@ export class LogWalk implements RecordVisitor {
   readonly #reader: SegmentReader;
   readonly #removed: SequenceSet;
   readonly #removedBelow: number;
+  readonly #kept: SequenceSet;
+  readonly #isReplicated: boolean;
   readonly #visitor: RecoveryVisitor;
   #segment: Segment | null = null;
   /** What the next message should be. */
@@ -31,18 +43,20 @@ export class LogWalk implements RecordVisitor {
   #pendingBytes = 0;
   #pendingSequence = 0;
   #mayBeChange = false;
+  #isPendingMessage = false;
   damagedBytes = 0;
 
   constructor(
     reader: SegmentReader,
-    removed: SequenceSet,
-    removedBelow: number,
+    { removed, removedBelow, kept, isReplicated }: WalkRules,
     next: number,
     visitor: RecoveryVisitor,
   ) {
     this.#reader = reader;
     this.#removed = removed;
     this.#removedBelow = removedBelow;
+    this.#kept = kept;
+    this.#isReplicated = isReplicated;
     this.#next = next;
     this.#visitor = visitor;
   }
@@ -100,6 +114,7 @@ export class LogWalk implements RecordVisitor {
       const length = isHead ? view.getUint32(from, true) : 0;
       const kind = bytes[from + fieldOffset.kind] ?? 0;
       this.#mayBeChange = to - from === recordOverhead || (length === recordOverhead && kind > 1);
+      this.#isPendingMessage = kind === recordKind.message && !this.#mayBeChange;
       this.#pendingSequence = isHead
         ? this.#reader.sequenceThatFits(bytes, from, to, this.#next) ||
           readUint64(view, from + fieldOffset.sequence)
@@ -135,8 +150,8 @@ export class LogWalk implements RecordVisitor {
     }
     const isLive =
       bytes[at + fieldOffset.kind] === recordKind.message &&
-      sequence >= this.#removedBelow &&
-      !this.#removed.has(sequence);
+      ((sequence >= this.#removedBelow && !this.#removed.has(sequence)) ||
+        this.#kept.has(sequence));
     if (isLive) {
       if (segment !== null) {
         segment.live++;
@@ -171,6 +186,13 @@ export class LogWalk implements RecordVisitor {
     if (this.#pendingBytes === 0) {
       return;
     }
+    if (this.#isReplicated) {
+      // At the end of the log a wrong guess would use up a sequence. The Raft log or a snapshot brings what is really missing there.
+      const isNextMessage = this.#isPendingMessage && this.#pendingSequence === this.#next;
+      const last = isNextMessage ? this.#next : this.#next - 1;
+      this.#account(behind < Number.MAX_SAFE_INTEGER ? behind - 1 : last);
+      return;
+    }
     const sequence = this.#pendingSequence;
     const isPlausible =
       sequence >= this.#next && sequence < behind && sequence - this.#next < plausibleGap;
@@ -182,14 +204,16 @@ export class LogWalk implements RecordVisitor {
   #account(last: number): void {
     const sequence = this.#pendingSequence;
     // Numbers before the first one that cannot be read were left out, if that one can be believed.
-    const first = this.#pendingBytes > 0 && sequence <= last ? sequence : this.#next;
+    const isBelieved = this.#pendingBytes > 0 && sequence <= last && !this.#isReplicated;
+    const first = isBelieved ? sequence : this.#next;
     const from = Math.max(this.#next, this.#removedBelow, first);
     let isMissed = last < this.#next;
-    for (let at = from; at <= last && at - from < plausibleGap; at++) {
-      if (!this.#removed.has(at)) {
-        this.#visitor.lost(at);
-        isMissed = true;
-      }
+    for (let at = this.#removed.nextAbsent(from); at <= last; ) {
+      const removed = this.#removed.nextPresent(at);
+      const end = removed < 0 ? last : Math.min(last, removed - 1);
+      this.#visitor.lost(at, end);
+      isMissed = true;
+      at = this.#removed.nextAbsent(end + 1);
     }
     this.damagedBytes += isMissed ? this.#pendingBytes : 0;
     this.#pendingBytes = 0;

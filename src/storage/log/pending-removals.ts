@@ -20,6 +20,10 @@ export class PendingRemovals {
     }
   }
 
+  addRange(first: number, last: number): void {
+    this.#runs.push(first, last);
+  }
+
   addBelow(first: number): void {
     this.#below = Math.max(this.#below, first);
   }

@@ -67,6 +67,10 @@ function walk(
     return { mark: null, damaged: [0] };
   }
   const { header, size } = file;
+  if (header.isCompacted) {
+    // It was synced before it got its name, and the positions in marks refer to the file that it replaced.
+    return { mark: null, damaged: [] };
+  }
   const segment = new Segment({ ...file, isSealed: header.isSealed, firstSequence: 0 });
   const bytes = reader.bytes(segment, 0, size);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);

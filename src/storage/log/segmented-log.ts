@@ -25,8 +25,12 @@ import { WriteAhead } from "./write-ahead.ts";
 const logBytes = 1500;
 
 export interface LogOwner {
-  /** Whether the message counts. */
-  isPresent(sequence: number): boolean;
+  /** The first message from this sequence on that has not been removed; Infinity when there is none. */
+  nextPresent(from: number): number;
+  /** A message that has not been removed is missing from its segment. */
+  onMissing(sequence: number): void;
+  /** A batch is about to be written. Throws DiskError. */
+  beforeWrite(): void;
   /** `synced` has moved. */
   onSynced(): void;
   /** Everything changed until now has been written; the log is as the owner sees it. */
@@ -67,6 +71,8 @@ export class SegmentedLog implements Committed, CompactedLog {
   #finished: Segment | null = null;
   #begunAtMillis: number;
   #hasBatch = false;
+  /** The active segment is damaged: the next batch begins a new one. */
+  #mustRoll = false;
   #isMarked = false;
   readonly #removals: PendingRemovals = new PendingRemovals();
   /** The first message that counts: what a new segment says of the log. */
@@ -135,12 +141,20 @@ export class SegmentedLog implements Committed, CompactedLog {
     return this.#active;
   }
 
-  isPresent(sequence: number): boolean {
-    return this.#owner.isPresent(sequence);
+  nextPresent(from: number): number {
+    return this.#owner.nextPresent(from);
+  }
+
+  onMissing(sequence: number): void {
+    this.#owner.onMissing(sequence);
   }
 
   isUnfinished(segment: Segment): boolean {
     return segment === this.#active || segment === this.#finished;
+  }
+
+  hasFile(segment: Segment): boolean {
+    return segment !== this.#active || !this.#isActiveNew;
   }
 
   /** It has a file. */
@@ -224,9 +238,33 @@ export class SegmentedLog implements Committed, CompactedLog {
     this.#erasing.want(sequence, this.written);
   }
 
-  /** What could not be read in it is there again, and is to be written. */
-  mended(segment: Segment): void {
+  /** Writes a tombstone for lost messages that are now known to be removed. They are no longer counted in any segment. */
+  removeLost(first: number, last: number): void {
+    this.#change();
+    this.#removals.addRange(first, last);
+  }
+
+  /** Adds a record that the segment's file lacks. It stays in memory until the segment is rewritten. */
+  restore(segment: Segment, sequence: number, record: Uint8Array<ArrayBuffer>): void {
+    segment.restored ??= new Map();
+    segment.restored.set(sequence, record);
+    segment.firstSequence = Math.min(segment.firstSequence, sequence);
+    segment.lastSequence = Math.max(segment.lastSequence, sequence);
+    this.list.forgetHint();
+    this.#compaction.restored(segment);
+  }
+
+  /** Rewrites a damaged segment with its readable and restored records. */
+  mend(segment: Segment): void {
+    segment.isMended = true;
+    this.finish(segment);
     this.#compaction.want(segment);
+  }
+
+  /** Appends nothing more to this segment. Also causes a sync, which a rewrite waits for. */
+  finish(segment: Segment): void {
+    this.#mustRoll ||= segment === this.#active;
+    this.skipTo(this.#writer.nextSequence);
   }
 
   skipTo(next: number): void {
@@ -344,12 +382,12 @@ export class SegmentedLog implements Committed, CompactedLog {
   #isFull(): boolean {
     const { clock, segmentLimits } = this.#deps;
     const age = clock.monotonicMillis() - this.#begunAtMillis;
-    return (
-      !this.#isActiveNew && isSegmentFull(segmentLimits, this.#active.end, this.liveBytes, age)
-    );
+    const isFull = isSegmentFull(segmentLimits, this.#active.end, this.liveBytes, age);
+    return !this.#isActiveNew && (isFull || this.#mustRoll);
   }
 
   #roll(): void {
+    this.#mustRoll = false;
     this.#finished = this.#active;
     this.#active = this.#begin(this.#active.lastNumber, this.#writer.nextSequence);
     this.#isActiveNew = true;
@@ -372,6 +410,7 @@ export class SegmentedLog implements Committed, CompactedLog {
   }
 
   #write(): void {
+    this.#owner.beforeWrite();
     const active = this.#active;
     this.#removals.write(this.#writer, active);
     this.#hasBatch = false;
@@ -471,7 +510,7 @@ export class SegmentedLog implements Committed, CompactedLog {
         }
       }),
     );
-    if (this.#erasing.isWaiting && !this.#hasBatch) {
+    if ((this.#erasing.isWaiting || this.#mustRoll) && !this.#hasBatch) {
       this.#beginBatch();
     }
   }

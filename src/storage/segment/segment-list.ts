@@ -1,7 +1,7 @@
 // The segments of one log in order, and which block of which of them holds a message. Who reads in order finds the next
 // one without looking anything up.
 
-import type { Block } from "../block/block.ts";
+import { Block } from "../block/block.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
@@ -54,6 +54,10 @@ export class SegmentList {
     if (segment === null) {
       return null;
     }
+    const restored = restoredBlock(segment, sequence);
+    if (restored !== null) {
+      return restored;
+    }
     const table = this.reader.table(segment);
     const entry = table.find(sequence);
     if (entry < 0) {
@@ -62,10 +66,27 @@ export class SegmentList {
     const block = this.reader.block(segment, entry);
     const isLast = entry + 1 === table.count;
     // What is being filled gets more messages, and may give way to another block.
-    this.#hint = isLast && segment === this.last ? null : block;
+    this.#hint = (isLast && segment === this.last) || segment.restored !== null ? null : block;
     this.#hintFirst = table.firstOf(entry);
     this.#hintEnd = isLast ? segment.lastSequence + 1 : table.firstOf(entry + 1);
     return block;
+  }
+
+  /** Like `blockOf`, but does not add the block to the cache. Throws DiskError. */
+  uncachedBlockOf(sequence: number): Block | null {
+    const segment = this.segmentOf(sequence);
+    if (segment === null) {
+      return null;
+    }
+    const restored = restoredBlock(segment, sequence);
+    const entry = restored === null ? this.reader.table(segment).find(sequence) : -1;
+    return entry < 0 ? restored : this.reader.uncached(segment, entry);
+  }
+
+  /** The first sequence of the segment after this one; Infinity for the last segment. */
+  sequenceAfter(segment: Segment): number {
+    const next = this.segments[this.segments.indexOf(segment) + 1];
+    return next?.firstSequence ?? Number.POSITIVE_INFINITY;
   }
 
   segmentOf(sequence: number): Segment | null {
@@ -120,4 +141,14 @@ export class SegmentList {
   forgetHint(): void {
     this.#hint = null;
   }
+}
+
+function restoredBlock(segment: Segment, sequence: number): Block | null {
+  const record = segment.restored?.get(sequence);
+  if (record === undefined) {
+    return null;
+  }
+  const block = Block.of(record, record.length, null);
+  block.isAsOnDisk = false;
+  return block;
 }

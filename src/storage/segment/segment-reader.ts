@@ -10,7 +10,6 @@ import type { LogDeps } from "../log/log-deps.ts";
 import {
   checksumBytes,
   fieldOffset,
-  readUint64,
   recordKind,
   recordOverhead,
   writeUint64,
@@ -56,6 +55,11 @@ export class SegmentReader {
   /** As `block`, for who needs it only once. */
   uncached(segment: Segment, entry: number): Block {
     return segment.blocks.get(entry) ?? this.#load(segment, entry, null);
+  }
+
+  /** Reads the block from the file even if it is cached. Throws DiskError. */
+  fromDisk(segment: Segment, entry: number): Block {
+    return this.#load(segment, entry, null);
   }
 
   /** The block may be taken from memory again when others need the room. */
@@ -214,19 +218,16 @@ export class SegmentReader {
     const count = files.read(segment.path, buffer, 0, length, start);
     const bytes = buffer.subarray(0, count);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    const restored = restoredIn(segment, table, entry);
     if (
       !segment.isSealed &&
-      restored.length === 0 &&
       checksum.check(bytes, view, 0, bytes.length, this.salt) === bytes.length
     ) {
       return Block.of(buffer, count, buffers);
     }
     const gathered = new Gathered(this);
     walkRecords(bytes, view, { start: 0, end: bytes.length }, this.salt, checksum, gathered);
-    gathered.insert(restored);
-    const isDamaged = gathered.damagedBytes > 0 && !segment.isMended;
-    if (isDamaged) {
+    const isDamaged = gathered.damagedBytes > 0;
+    if (isDamaged && !segment.isDamaged) {
       this.#deps.log.error(
         `JetStream: ${gathered.damagedBytes} damaged bytes in ${segment.path} are left out`,
       );
@@ -253,21 +254,6 @@ export class SegmentReader {
   }
 }
 
-/** Of the records that came from elsewhere, those that belong to this block. */
-function restoredIn(segment: Segment, table: SegmentTable, entry: number): readonly Uint8Array[] {
-  return [...(segment.restored ?? [])]
-    .filter(([sequence]) => Math.max(0, table.find(sequence)) === entry)
-    .map(([, record]) => record);
-}
-
-/** Undefined: it is no message. */
-function sequenceOf(record: Uint8Array): number | undefined {
-  const kind = record[fieldOffset.kind];
-  const view = new DataView(record.buffer, record.byteOffset, record.byteLength);
-  const isMessage = kind === recordKind.message || kind === recordKind.erased;
-  return isMessage ? readUint64(view, fieldOffset.sequence) : undefined;
-}
-
 /** Puts the right records of a damaged or sealed block together. */
 class Gathered implements RecordVisitor {
   readonly #reader: SegmentReader;
@@ -289,15 +275,6 @@ class Gathered implements RecordVisitor {
 
   damaged(_bytes: Uint8Array, _view: DataView, from: number, to: number): void {
     this.damagedBytes += to - from;
-  }
-
-  /** Each before the first message behind it. */
-  insert(restored: readonly Uint8Array[]): void {
-    for (const record of restored) {
-      const sequence = sequenceOf(record) ?? 0;
-      const at = this.#parts.findIndex((part) => (sequenceOf(part) ?? 0) > sequence);
-      this.#parts.splice(at < 0 ? this.#parts.length : at, 0, record);
-    }
   }
 
   whole(): Uint8Array<ArrayBuffer> {

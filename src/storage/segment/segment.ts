@@ -20,8 +20,8 @@ export class Segment {
   readonly lastNumber: number;
   readonly path: string;
   readonly isSealed: boolean;
-  /** No message in it has a lower sequence. */
-  readonly firstSequence: number;
+  /** No message in it has a lower sequence. Lowered when a message is restored whose own segment is gone. */
+  firstSequence: number;
   /** Of the last message in it; 0 is none. */
   lastSequence = 0;
   /** Where its records end. */
@@ -35,9 +35,13 @@ export class Segment {
   /** What the tombstones in it say; null is not known (of a finished segment). */
   removed: SequenceSet | null = null;
   removedBelow = 0;
-  /** Records that cannot be read in its file and came from elsewhere, by sequence. They are there when it is written anew. */
-  restored: Map<number, Uint8Array> | null = null;
-  /** With those nothing is missing. */
+  /** Records that the file lacks and that were restored, by sequence. They are held here until the segment is rewritten. */
+  restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
+  /** Damage in its file has been found and reported. */
+  isDamaged = false;
+  /** The scrubber has looked for all messages that the damage took. It skips the segment until the next start. */
+  isExamined = false;
+  /** No missing message is expected back any more, so the segment may be rewritten despite its damage. */
   isMended = false;
 
   constructor(origin: SegmentOrigin) {

@@ -83,6 +83,7 @@ test.each([false, true])("what was lost is there again, sealed: %p", async (isSe
     expected ??= seen(store);
     expect([path, at, seen(store)]).toEqual([path, at, expected]);
     // Then it is written anew.
+    await time.run(200);
     stores.commitTurn();
     await time.run(3000);
     disk = disk.killProcess(time);

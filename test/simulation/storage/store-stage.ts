@@ -44,6 +44,8 @@ export interface StoreVariety {
   readonly isSealed?: boolean;
   readonly sealers?: SealerSource;
   readonly log?: Log;
+  readonly scrubRate?: number;
+  readonly wake?: () => void;
 }
 
 export function openStores(

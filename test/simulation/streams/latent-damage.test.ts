@@ -21,12 +21,16 @@ async function damage(cluster: StreamCluster, body: string, isEverywhere = false
   // So much that the log gives it away when nothing happens: then the stores alone have it.
   await cluster.ask(0, "s.c", "x".repeat(20_000), done);
   await cluster.pause(15_000);
-  for (const at of isEverywhere ? [0, 1, 2] : [0]) {
+  const damaged = isEverywhere ? [0, 1, 2] : [0];
+  for (const at of damaged) {
     await cluster.stop(at);
     cluster.damage(at, (path) => path.includes("messages/0"), body);
-    cluster.start(at);
-    await cluster.pause(5000);
   }
+  for (const at of damaged) {
+    // Without the scrubber, which would find the damage first.
+    cluster.start(at, { jetStream: { ...cluster.options(at).jetStream, scrubRate: 0 } });
+  }
+  await cluster.pause(5000);
   await cluster
     .client(0)
     .request("$JS.API.STREAM.LEADER.STEPDOWN.S", '{"placement":{"preferred":"one"}}');

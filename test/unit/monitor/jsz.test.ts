@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
 import { type HealthzOptions, healthz } from "../../../src/monitor/pages/healthz.ts";
 import { type JszOptions, jsz, jszOfAccount } from "../../../src/monitor/pages/jsz.ts";
 import { varz } from "../../../src/monitor/pages/varz.ts";
@@ -225,6 +226,7 @@ describe("/healthz with streams", () => {
     expect(engine).not.toBeNull();
     view.streams = engine && {
       syncTimes: [],
+      stores: new MemoryStores({ wake: () => undefined }),
       isRecovered: false,
       context: engine.context,
       accounts: engine.accounts,

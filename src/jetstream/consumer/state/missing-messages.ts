@@ -11,7 +11,7 @@ export function dropMissing(
 ): void {
   for (let index = pending.first(); index !== -1 && store.state.deleted > 0; ) {
     const sequence = pending.sequence(index);
-    if (!store.isPresent(sequence)) {
+    if (!store.isPresent(sequence) && !store.integrity?.awaited.has(sequence)) {
       drop(index, sequence);
     }
     index = pending.firstFrom(sequence + 1);

@@ -1,12 +1,9 @@
 // A copy of a stream, taken by a replica that has something already.
 
 import { expect, test } from "bun:test";
-import {
-  eachEntry,
-  StreamCopy,
-  takeBeside,
-} from "../../../../src/jetstream/cluster/stream-copy.ts";
-import { StreamReplica } from "../../../../src/jetstream/cluster/stream-replica.ts";
+import { SequenceSet } from "../../../../src/base/sequence-set.ts";
+import { SnapshotReceiver } from "../../../../src/jetstream/cluster/snapshot-receiver.ts";
+import { eachEntry, StreamCopy } from "../../../../src/jetstream/cluster/stream-copy.ts";
 import { nobody, noMembers } from "../../../../src/raft/members.ts";
 import { CopyOut } from "../../../../src/replication/copy-out.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
@@ -27,15 +24,16 @@ test("what is gone there goes here, and what is only lost there stays here", () 
   for (const sequence of [2, 3, 4]) {
     source.store.remove(sequence, false);
   }
-  Object.defineProperty(source.store, "lost", { value: { sequences: [3], bytes: 40 } });
+  const lost = new SequenceSet();
+  lost.add(3);
+  Object.defineProperty(source.store, "integrity", { value: { lost } });
   endFollowing(source.stream);
   endFollowing(target.stream);
   target.stream.stop();
-  const replica = new StreamReplica(target.stream, { now: 0, wallMillis: 0 });
+  const receiver = new SnapshotReceiver(target.stream, () => undefined);
   const copy = new StreamCopy(source.stream, []);
   for (let piece = copy.next(); piece !== null; piece = copy.next()) {
-    const take = (entry: Uint8Array): boolean =>
-      takeBeside(target.stream, entry) || replica.apply(1, entry);
+    const take = (entry: Uint8Array): boolean => receiver.take(entry);
     expect(eachEntry(piece, take)).toBeTrue();
   }
   expect(target.sequences).toEqual([1, 3, 5, 6, 7]);

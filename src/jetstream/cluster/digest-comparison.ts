@@ -1,0 +1,270 @@
+// Compares a replica with its peers, one range of sequences at a time, and corrects this replica where it is the one in error. This
+// finds differences that no checksum shows, such as a lost tombstone or files restored from an old backup.
+//
+// A shallow pass compares which messages are present and reads only the index. A deep pass also compares their contents. Replicas need
+// not be at the same log index: a peer replies after it has applied every entry that the asker had, and the asker decides after it has
+// applied every entry that the peers had.
+
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import {
+  decide,
+  digestOf,
+  hashesOf,
+  type SequenceState,
+  takeInventory,
+  uniformRanges,
+} from "./range-inventory.ts";
+import type { RepairContext } from "./repair-context.ts";
+import type { Compare, Compared, Inventory } from "./repair-message.ts";
+
+const firstPassMillis = 5000;
+const shallowPauseMillis = 15_000;
+/** The pause after a deep pass grows with the square of its duration, like that of the scrubber. */
+const minDeepPauseMillis = 30_000;
+const maxDeepPauseMillis = 24 * 60 * 60 * 1000;
+/** A round is given up after this many ticks, for example because a peer is down. */
+const roundTicks = 5;
+/** What a round and each hashed message count as, besides the bytes read, in the server's budget for comparisons. */
+const roundBytes = 16 * 1024;
+const messageBytes = 200;
+const maxDropsPerRound = 1000;
+
+export interface LogPosition {
+  readonly applied: number;
+  /** The store reflects no entry after this one. After a restart it can be ahead of `applied`. */
+  readonly lastIndex: number;
+}
+
+interface Pass {
+  readonly isDeep: boolean;
+  next: number;
+  /** Messages that arrive during a pass are left for the next one. */
+  below: number;
+  startedMillis: number;
+  dueMillis: number;
+}
+
+interface Round {
+  readonly id: number;
+  readonly pass: Pass;
+  readonly own: Inventory;
+  /** Null for a peer that runs the previous release, and cannot compare. */
+  readonly replies: Map<ReplicaId, Compared | null>;
+  ticks: number;
+}
+
+export class DigestComparison {
+  readonly #context: RepairContext;
+  readonly #passes: readonly Pass[];
+  /** Requests that wait until this replica has applied their index. */
+  readonly #requests: Map<ReplicaId, Compare> = new Map();
+  #round: Round | null = null;
+  #lastRoundId: number;
+  #budgetMillis = 0;
+
+  constructor(context: RepairContext) {
+    this.#context = context;
+    const now = context.stream.clock.monotonicMillis();
+    // A reply to a request from before a restart must not match a new round.
+    this.#lastRoundId = Math.floor(context.stream.clock.wallMillis());
+    const dueMillis = now + firstPassMillis;
+    this.#passes = [false, true].map((isDeep) => ({
+      isDeep,
+      next: 0,
+      below: 0,
+      startedMillis: 0,
+      dueMillis,
+    }));
+  }
+
+  /** Called once a second while the replica is up to date. */
+  tick(position: LogPosition): void {
+    for (const [peer, request] of this.#requests) {
+      this.answer(peer, request, position);
+    }
+    const round = this.#round;
+    if (round !== null) {
+      this.#tryToFinish(round, position);
+    }
+    if (this.#round === null) {
+      this.#begin(position);
+    }
+  }
+
+  /** The store is being replaced: what was known about it is out of date. */
+  interrupt(): void {
+    this.#round = null;
+    this.#requests.clear();
+  }
+
+  answer(peer: ReplicaId, request: Compare, { applied, lastIndex }: LogPosition): void {
+    const { integrity, stream, send } = this.#context;
+    if (applied < request.index) {
+      this.#requests.set(peer, request);
+      return;
+    }
+    this.#requests.delete(peer);
+    const end = Math.min(request.below, stream.store.state.lastSequence + 1);
+    const taken = takeInventory(integrity, request.from, end, request.isDeep);
+    if (taken !== null) {
+      const { below, present, lost, hashes } = taken;
+      send(peer, {
+        kind: "compared",
+        round: request.round,
+        index: lastIndex,
+        hasSeenDamage: integrity.hasSeenDamage,
+        inventory: digestOf(taken) === request.digest ? null : { below, present, lost, hashes },
+      });
+    }
+  }
+
+  /** `reply` is null for a peer that runs the previous release. */
+  take(peer: ReplicaId, reply: Compared | null): void {
+    if (reply === null || reply.round === this.#round?.id) {
+      this.#round?.replies.set(peer, reply);
+    }
+  }
+
+  #begin({ lastIndex }: LogPosition): void {
+    const { integrity, stream, peers, send } = this.#context;
+    const now = stream.clock.monotonicMillis();
+    const pass = this.#passes.find(({ dueMillis }) => dueMillis <= now);
+    if (pass === undefined || now < this.#budgetMillis || peers().length === 0) {
+      return;
+    }
+    if (this.#budgetMillis === 0) {
+      // The first round waits its turn too, or all streams of a server would start at once.
+      this.#budgetMillis = now + integrity.reserve(roundBytes);
+      return;
+    }
+    if (pass.next === 0) {
+      pass.startedMillis = now;
+      pass.below = stream.store.state.lastSequence + 1;
+    }
+    const { isDeep, next: from } = pass;
+    const own = takeInventory(integrity, from, pass.below, isDeep);
+    const bytes = own === null ? 0 : own.readBytes + own.hashes.length * messageBytes;
+    // Each peer reads as much, and asks as much of this server.
+    this.#budgetMillis = now + integrity.reserve(roundBytes + bytes * (peers().length + 1));
+    if (own !== null) {
+      const id = ++this.#lastRoundId;
+      this.#round = { id, pass, own, replies: new Map(), ticks: 0 };
+      const range = { from, below: own.below, isDeep, digest: digestOf(own) };
+      for (const peer of peers()) {
+        send(peer, { kind: "compare", round: id, index: lastIndex, ...range });
+      }
+    }
+  }
+
+  #tryToFinish(round: Round, { applied }: LogPosition): void {
+    const { pass, own } = round;
+    const replies = this.#context.peers().map((peer) => round.replies.get(peer));
+    const ready = replies.filter((reply) => reply !== undefined);
+    const now = this.#context.stream.clock.monotonicMillis();
+    if (ready.length < replies.length || ready.some((reply) => (reply?.index ?? 0) > applied)) {
+      if (++round.ticks >= roundTicks) {
+        this.#round = null;
+        pass.dueMillis = now + firstPassMillis;
+      }
+      return;
+    }
+    this.#round = null;
+    const inventories = ready.map((reply) => reply && (reply.inventory ?? own));
+    let below = Math.min(own.below, ...inventories.map((one) => one?.below ?? own.below));
+    if (ready.some((reply) => reply?.inventory)) {
+      const damage = ready.map((reply) => reply?.hasSeenDamage ?? false);
+      below = this.#correctPresence([own, ...inventories], damage, pass.next, below);
+      this.#correctContents(own, inventories);
+    }
+    const isOver = below <= pass.next || below >= pass.below || ready.every((one) => one === null);
+    pass.next = isOver ? 0 : below;
+    if (isOver) {
+      const deepPause = (now - pass.startedMillis) ** 2 / minDeepPauseMillis;
+      const pause = Math.min(maxDeepPauseMillis, Math.max(minDeepPauseMillis, deepPause));
+      pass.dueMillis = now + (pass.isDeep ? pause : shallowPauseMillis);
+    }
+  }
+
+  /** This replica's inventory is the first. Returns the sequence below which the range has been dealt with. */
+  #correctPresence(
+    inventories: readonly (Inventory | null)[],
+    peerDamage: readonly boolean[],
+    from: number,
+    below: number,
+  ): number {
+    const { integrity, drop } = this.#context;
+    const damage = [integrity.hasSeenDamage, ...peerDamage];
+    let [missing, dropped, end] = [0, 0, below];
+    for (const { first, last, states } of uniformRanges(inventories, from, below)) {
+      const action = actionFor(states, damage);
+      if (action === "fetch") {
+        missing += states[0] === "removed" ? last - first + 1 : 0;
+        this.#fetch(first, last, states[0] === "removed");
+      }
+      let at = action === "drop" ? integrity.nextPresent(first) : Number.POSITIVE_INFINITY;
+      for (; at <= last && dropped < maxDropsPerRound; at = integrity.nextPresent(at + 1)) {
+        drop(at);
+        dropped++;
+      }
+      end = at <= last ? Math.min(end, at) : end;
+    }
+    this.#report(missing, "are missing here but present on other replicas; fetching them");
+    this.#report(dropped, "are present here but removed on all other replicas; removing them");
+    return end;
+  }
+
+  /** Messages that were restored or removed since the inventory was taken are left alone. */
+  #fetch(first: number, last: number, wereRemoved: boolean): void {
+    const { integrity } = this.#context;
+    const isUnchanged = wereRemoved
+      ? integrity.nextPresent(first) > last
+      : integrity.lost.countBetween(first, last) === last - first + 1;
+    if (isUnchanged) {
+      integrity.markLost(first, last);
+    }
+  }
+
+  #correctContents(own: Inventory, inventories: readonly (Inventory | null)[]): void {
+    const others = inventories.map((one) => (one === null ? null : hashesOf(one)));
+    let [replaced, undecided] = [0, 0];
+    for (const [sequence, hash] of hashesOf(own)) {
+      const theirs = others.map((hashes) => hashes?.get(sequence));
+      const [first] = theirs;
+      if (theirs.includes(hash) || theirs.every((one) => one === undefined)) {
+        continue;
+      }
+      if (theirs.length > 1 && theirs.every((one) => one === first)) {
+        this.#context.integrity.discard(sequence);
+        replaced++;
+      } else {
+        undecided++;
+      }
+    }
+    this.#report(replaced, "differ from those of all other replicas; replacing them");
+    this.#report(undecided, "differ between replicas, and no majority shows which one is right");
+  }
+
+  #report(count: number, what: string): void {
+    const { integrity, stream, where } = this.#context;
+    if (count > 0) {
+      integrity.counts.divergentMessages += count;
+      stream.log.error(`${where}: replica comparison: ${count} messages ${what}`);
+    }
+  }
+}
+
+/** What this replica, whose state is the first, has to do. */
+function actionFor(
+  states: readonly SequenceState[],
+  damage: readonly boolean[],
+): "fetch" | "drop" | "nothing" {
+  const [own] = states;
+  if (!states.includes("present")) {
+    return "nothing";
+  }
+  const result = states.includes("removed") ? decide(states, damage) : "keep";
+  if (own === "present") {
+    return result === "remove" ? "drop" : "nothing";
+  }
+  return result === "keep" || own === "lost" ? "fetch" : "nothing";
+}

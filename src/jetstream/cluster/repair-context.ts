@@ -1,0 +1,18 @@
+// Declares what fetching lost messages and comparing digests both need from the replica they work for.
+
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import type { StoreIntegrity } from "../store/store-integrity.ts";
+import type { Stream } from "../stream/stream.ts";
+import type { RepairMessage } from "./repair-message.ts";
+
+export interface RepairContext {
+  readonly stream: Stream;
+  readonly integrity: StoreIntegrity;
+  /** The other members of the replica group. */
+  peers(): readonly ReplicaId[];
+  send(to: ReplicaId, message: RepairMessage): void;
+  /** Removes a present message that a committed entry is known to have removed. */
+  drop(sequence: number): void;
+  /** Names the stream in log lines. */
+  readonly where: string;
+}

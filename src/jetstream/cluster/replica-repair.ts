@@ -1,0 +1,124 @@
+// Connects a stream replica's repair of lost messages and its digest comparison to the replica group: it decodes what peers send,
+// and decides when the replica's state is settled enough to be compared.
+
+import type { Talk } from "../../replication/frame.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import type { StoreIntegrity } from "../store/store-integrity.ts";
+import type { Stream } from "../stream/stream.ts";
+import { DigestComparison, type LogPosition } from "./digest-comparison.ts";
+import { LostMessageRepair } from "./lost-messages.ts";
+import type { RepairContext } from "./repair-context.ts";
+import { decodeRepair, encodeRepair, isRepairMessage } from "./repair-message.ts";
+
+/** A snapshot can contain changes after its index. The replica is not compared until the log has had time to bring them. */
+const settleTicks = 3;
+
+export interface RepairedReplica {
+  readonly stream: Stream;
+  readonly group: ReplicaGroup | null;
+  readonly isLeading: boolean;
+}
+
+export class ReplicaRepair {
+  readonly #replica: RepairedReplica;
+  readonly #context: RepairContext;
+  readonly #lost: LostMessageRepair;
+  readonly #comparison: DigestComparison;
+  #settleTicks = 0;
+
+  constructor(replica: RepairedReplica, integrity: StoreIntegrity) {
+    const { stream } = replica;
+    this.#replica = replica;
+    this.#context = {
+      stream,
+      integrity,
+      where: `JetStream stream '${stream.account} > ${stream.name}'`,
+      peers: () => replica.group?.peers ?? [],
+      send: (to, message) => {
+        const isReply = message.kind === "fetched" || message.kind === "compared";
+        replica.group?.talk(isReply ? "answer" : "question", to, encodeRepair(message));
+      },
+      drop: (sequence) => {
+        const entry = { kind: "remove", sequence, erases: false, isAcknowledged: false } as const;
+        if (replica.isLeading) {
+          stream.propose(entry);
+        } else {
+          stream.replay(entry);
+        }
+      },
+    };
+    this.#lost = new LostMessageRepair(this.#context);
+    this.#comparison = new DigestComparison(this.#context);
+  }
+
+  /** Called once a second. */
+  tick(): void {
+    const { group, stream } = this.#replica;
+    // A new replica does not know its peers until it has a snapshot or the first entries.
+    if (group === null || !stream.isAlive || group.members.voters.length === 0) {
+      return;
+    }
+    this.#lost.tick();
+    this.#settleTicks = Math.max(0, this.#settleTicks - 1);
+    const position = this.#position;
+    if (position !== null) {
+      this.#comparison.tick(position);
+    }
+  }
+
+  /** A piece of a snapshot has been applied. */
+  snapshotArrived(): void {
+    this.#settleTicks = settleTicks;
+    this.#comparison.interrupt();
+  }
+
+  doubt(first: number, last: number): void {
+    this.#lost.doubt(first, last);
+  }
+
+  hear(talk: Talk): void {
+    const { from, bytes } = talk;
+    if (!this.#replica.stream.isAlive) {
+      return;
+    }
+    if (!isRepairMessage(bytes)) {
+      this.#hearLegacy(talk);
+      return;
+    }
+    const message = decodeRepair(bytes);
+    const position = this.#position;
+    if (message?.kind === "fetch") {
+      this.#context.send(from, this.#lost.answer(message.wanted));
+    } else if (message?.kind === "fetched") {
+      this.#lost.take(from, message);
+    } else if (message?.kind === "compare" && position !== null) {
+      this.#comparison.answer(from, message, position);
+    } else if (message?.kind === "compared") {
+      this.#comparison.take(from, message);
+    }
+  }
+
+  #hearLegacy({ kind, from, bytes }: Talk): void {
+    if (kind === "question") {
+      this.#talk("answer", from, this.#lost.answerLegacy(bytes));
+    } else {
+      this.#comparison.take(from, null);
+      this.#talk("question", from, this.#lost.takeLegacy(from, bytes));
+    }
+  }
+
+  #talk(kind: Talk["kind"], to: ReplicaId, bytes: Uint8Array | null): void {
+    if (bytes !== null) {
+      this.#replica.group?.talk(kind, to, bytes);
+    }
+  }
+
+  /** Null while the replica cannot be compared. */
+  get #position(): LogPosition | null {
+    const { group } = this.#replica;
+    const isSettled =
+      group?.isServed && group.isUpToDate && group.fault === null && this.#settleTicks === 0;
+    return isSettled ? { applied: group.applied, lastIndex: group.log.lastIndex } : null;
+  }
+}

@@ -1,0 +1,425 @@
+// Tracks the lost messages of a file store, takes them back when another replica or the cache still has them, and has damaged
+// segments rewritten. A restored message is readable at once; if the server stops before the rewrite, it is lost and fetched again.
+
+import { SequenceSet } from "../../base/sequence-set.ts";
+import { failureOf } from "../../base/server-error.ts";
+import type { Block } from "../../storage/block/block.ts";
+import {
+  backUnknown,
+  fieldOffset,
+  messageLength,
+  recordKind,
+  writeMessage,
+} from "../../storage/log/record.ts";
+import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
+import type { Segment } from "../../storage/segment/segment.ts";
+import type { FailedReads } from "./failed-reads.ts";
+import type { FileCheckpoints } from "./file-checkpoints.ts";
+import type { FileStoreParts, RecoveredFileStore } from "./file-store-recovery.ts";
+import { recountStep } from "./index-recount.ts";
+import type { LostList } from "./lost-list.ts";
+import { messageCost } from "./message-cost.ts";
+import type { IndexedStore, MessageIndex } from "./message-index.ts";
+import type { MessageStore, NewMessage } from "./message-store.ts";
+import { MessageView } from "./message-view.ts";
+import { fillView } from "./record-view.ts";
+import type { ScrubTarget } from "./scrubber.ts";
+import type { IntegrityCounts, SequenceView, StoreIntegrity } from "./store-integrity.ts";
+
+/** Readers wait this long for an awaited message, unless `keepWaiting` is called. */
+const awaitedMillis = 30_000;
+/** Collects changes before the list of lost messages is saved and segments are rewritten. */
+const reviewMillis = 100;
+const retryMillis = 1000;
+/** Restored records held in memory. At this limit their segments are rewritten before more are accepted. */
+const maxRestoredBytes = 64 * 1024 * 1024;
+/** A start re-reads this many messages that were lost before and that the checkpoint still lists. */
+const maxRecheckedMessages = 1000;
+
+export interface FileIntegrityDeps {
+  readonly parts: FileStoreParts;
+  readonly recovered: RecoveredFileStore;
+  readonly log: SegmentedLog;
+  readonly checkpoints: FileCheckpoints;
+  readonly failed: FailedReads;
+  readonly store: IndexedStore & Pick<MessageStore, "remove">;
+  /** The first message was lost: the store has to read the time of the new first one. */
+  readonly onFirstMoved: () => void;
+}
+
+export class FileIntegrity implements StoreIntegrity, ScrubTarget {
+  readonly awaited: SequenceSet = new SequenceSet();
+  readonly counts: IntegrityCounts = {
+    damagedSegments: 0,
+    repairedMessages: 0,
+    divergentMessages: 0,
+  };
+  hasSeenDamage: boolean;
+  readonly log: SegmentedLog;
+  readonly #deps: FileIntegrityDeps;
+  readonly #parts: FileStoreParts;
+  readonly #index: MessageIndex;
+  readonly #lost: LostList;
+  /** Segments that are damaged or hold restored records, and have not been rewritten yet. */
+  readonly #unrepaired: Set<Segment> = new Set();
+  #restoredBytes = 0;
+  /** Messages lost since the last log line. */
+  #unreported = 0;
+  #isCheckpointStale: boolean;
+  #waitUntilMillis = 0;
+  #peeked: Block | null = null;
+  #timer: Disposable | null = null;
+  #scrubbing: Disposable | null = null;
+  #isClosed = false;
+
+  constructor(deps: FileIntegrityDeps) {
+    const { parts, recovered } = deps;
+    this.#deps = deps;
+    this.#parts = parts;
+    this.log = deps.log;
+    this.#index = recovered.index;
+    this.#lost = recovered.lost;
+    this.#isCheckpointStale = recovered.isCheckpointStale;
+    this.hasSeenDamage = recovered.hasDamage;
+    deps.checkpoints.isExact = (): boolean =>
+      this.#index.miscounted.size === 0 && !this.log.list.segments.some(({ restored }) => restored);
+  }
+
+  get lost(): SequenceView {
+    return this.#lost.all;
+  }
+
+  /** Called once, after recovery has succeeded. */
+  start(): void {
+    const { all, kept } = this.#lost;
+    all.eachRun((first, last) => {
+      this.#await(first, last);
+      return true;
+    });
+    const view = new MessageView();
+    let at = kept.nextPresent(0);
+    for (let left = maxRecheckedMessages; at >= 0 && left > 0; left--) {
+      this.peek(at, view);
+      at = kept.nextPresent(at + 1);
+    }
+    if (this.#isCheckpointStale && all.size > 0) {
+      // Without the checkpoint, only this record tells how far the sequences had come.
+      this.log.skipTo(this.#index.state.lastSequence + 1);
+    }
+    if (this.#lost.isChanged) {
+      this.#reviewAfter(reviewMillis);
+    }
+    this.#scrubbing = this.#parts.scrubber?.add(this) ?? null;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#scrubbing?.[Symbol.dispose]();
+    this.#timer?.[Symbol.dispose]();
+    this.save();
+  }
+
+  /** Throws DiskError. */
+  beforeWrite(): void {
+    if (this.#lost.isUrgent) {
+      this.#lost.save(this.#parts.deps, this.#parts.folder);
+    }
+    if (this.#isCheckpointStale) {
+      this.#deps.checkpoints.discard();
+      this.#isCheckpointStale = false;
+    }
+  }
+
+  /** Makes the list of lost messages durable. A failure fails the log. */
+  save(): void {
+    if (this.#lost.isChanged && this.log.failure === null) {
+      const failure = failureOf(() => this.#lost.save(this.#parts.deps, this.#parts.folder));
+      if (failure !== null) {
+        this.log.fail(failure.message);
+      }
+    }
+  }
+
+  // --- reading
+
+  nextPresent(from: number): number {
+    const next = this.#index.nextPresent(from);
+    return next > this.#index.state.lastSequence ? Number.POSITIVE_INFINITY : next;
+  }
+
+  nextAbsent(from: number): number {
+    return this.#index.nextAbsent(from);
+  }
+
+  awaits(from: number, below: number): boolean {
+    if (this.awaited.size === 0) {
+      return false;
+    }
+    const next = this.awaited.nextPresent(from);
+    const isAwaited =
+      next >= 0 && next < below && this.#parts.deps.clock.monotonicMillis() < this.#waitUntilMillis;
+    this.#deps.failed.count += isAwaited ? 1 : 0;
+    return isAwaited;
+  }
+
+  peek(sequence: number, into: MessageView): boolean {
+    if (!this.#index.isPresent(sequence)) {
+      return false;
+    }
+    let block = this.#peeked;
+    try {
+      if (block === null || block.isGone || block.find(sequence) < 0) {
+        block = this.log.list.uncachedBlockOf(sequence);
+      }
+    } catch (failure) {
+      this.#deps.failed.add(failure);
+      return false;
+    }
+    const at = messageAt(block, sequence);
+    if (block === null || at < 0) {
+      this.#lose(sequence);
+      return false;
+    }
+    // The last block of a run of reads is dropped, so that an idle store holds none.
+    this.#peeked = block.findFrom(sequence + 1) < 0 ? null : block;
+    fillView(into, block.bytes, block.view, at);
+    return true;
+  }
+
+  hashOf(message: MessageView): number {
+    const { bytes, subjectStart, bodyStart, bodyLength, timeMicros } = message;
+    const content = this.#parts.deps.checksum.of(
+      bytes.subarray(subjectStart, bodyStart + bodyLength),
+    );
+    return (Number(BigInt.asUintN(32, content)) ^ timeMicros) >>> 0;
+  }
+
+  reserve(bytes: number): number {
+    return this.#parts.scrubber?.reserve(bytes) ?? Number.POSITIVE_INFINITY;
+  }
+
+  // --- losing
+
+  /** A present message cannot be read. Returns true if the store now has another first message. */
+  noteLost(sequence: number): boolean {
+    const segment = this.log.list.segmentOf(sequence);
+    if (segment !== null) {
+      segment.live--;
+      segment.isMended = false;
+      this.#noteDamaged(segment);
+    }
+    const isMoved = this.#index.vanished(sequence);
+    this.#unreported++;
+    this.#lost.add(sequence);
+    this.#await(sequence, sequence);
+    this.#reviewAfter(reviewMillis);
+    return isMoved;
+  }
+
+  markLost(first: number, last: number): void {
+    this.#lost.add(first, last);
+    this.#await(first, last);
+    this.#reviewAfter(reviewMillis);
+  }
+
+  discard(sequence: number): void {
+    if (this.#deps.store.remove(sequence, false)) {
+      this.#peeked = null;
+      this.markLost(sequence, sequence);
+    }
+  }
+
+  removeLost(first: number, last: number): void {
+    const { all } = this.#lost;
+    if (all.size === 0 || this.log.failure !== null) {
+      return;
+    }
+    for (let at = all.nextPresent(first); at >= 0 && at <= last; at = all.nextPresent(at)) {
+      const end = Math.min(last, all.nextAbsent(at) - 1);
+      this.#lost.removed(at, end);
+      this.awaited.removeRange(at, end);
+      this.log.removeLost(at, end);
+      this.#reviewAfter(reviewMillis);
+    }
+  }
+
+  giveUp(first: number, last: number): void {
+    this.awaited.removeRange(first, last);
+    this.#reviewAfter(reviewMillis);
+  }
+
+  keepWaiting(): void {
+    this.#waitUntilMillis = this.#parts.deps.clock.monotonicMillis() + awaitedMillis;
+  }
+
+  // --- repairing
+
+  restore(message: NewMessage): boolean {
+    const { log } = this;
+    const { sequence, subject, headerLength, bodyLength } = message;
+    if (!this.#lost.all.has(sequence) || log.failure !== null) {
+      return false;
+    }
+    this.#reviewAfter(reviewMillis);
+    if (this.#restoredBytes >= maxRestoredBytes) {
+      return false;
+    }
+    const segment = log.list.segmentOf(sequence) ?? log.list.segments[0] ?? log.active;
+    const record = new Uint8Array(messageLength(message));
+    const view = new DataView(record.buffer);
+    // The checksum is added when the segment is rewritten.
+    writeMessage(
+      record,
+      view,
+      0,
+      record.length,
+      message,
+      0,
+      backUnknown,
+      this.#parts.deps.copyBytes,
+    );
+    this.#putBack(segment, sequence, record);
+    segment.live++;
+    if (!this.#index.miscounted.has(sequence)) {
+      segment.liveBytes += record.length;
+      log.liveBytes += record.length;
+    }
+    const cost = messageCost(this.#parts.cost ?? "file", subject.length, headerLength, bodyLength);
+    this.#index.restored(message, cost);
+    log.firstSequence = Math.min(log.firstSequence, sequence);
+    this.#lost.restored(sequence);
+    this.awaited.remove(sequence);
+    this.keepWaiting();
+    return true;
+  }
+
+  *examine(segment: Segment): Generator<number, void> {
+    const { list } = this.log;
+    const { deps, name } = this.#parts;
+    deps.log.error(`JetStream: ${name}: the scrubber found damage in ${segment.path}`);
+    this.#noteDamaged(segment);
+    if (segment === this.log.active) {
+      this.log.finish(segment);
+    }
+    const end = Math.min(list.sequenceAfter(segment), this.#index.state.lastSequence + 1);
+    let next = this.nextPresent(segment.firstSequence);
+    while (next < end && list.segments.includes(segment)) {
+      const table = list.reader.table(segment);
+      const entry = table.find(next);
+      const below = entry + 1 < table.count ? Math.min(end, table.firstOf(entry + 1)) : end;
+      // A block without a position has not been written yet.
+      const block = table.placeOf(entry) < 0 ? null : list.reader.fromDisk(segment, entry);
+      for (; next < below; next = this.nextPresent(next + 1)) {
+        if (messageAt(block, next) < 0 && !segment.restored?.has(next)) {
+          this.#rescue(segment, segment.blocks.get(entry) ?? null, next);
+        }
+      }
+      yield block?.used ?? 0;
+      next = this.nextPresent(below);
+    }
+    this.#unrepaired.add(segment);
+    this.#reviewAfter(reviewMillis);
+  }
+
+  // --- inside
+
+  /** The file lacks the message. The cache may still have a good copy. */
+  #rescue(segment: Segment, cached: Block | null, sequence: number): void {
+    const at = messageAt(cached, sequence);
+    if (cached === null || at < 0) {
+      this.#lose(sequence);
+    } else if (at < cached.written) {
+      this.#putBack(
+        segment,
+        sequence,
+        cached.bytes.slice(at, at + cached.view.getUint32(at, true)),
+      );
+    }
+  }
+
+  #putBack(segment: Segment, sequence: number, record: Uint8Array<ArrayBuffer>): void {
+    this.log.restore(segment, sequence, record);
+    this.#restoredBytes += record.length;
+    this.counts.repairedMessages++;
+    this.#unrepaired.add(segment);
+    this.#peeked = null;
+  }
+
+  #lose(sequence: number): void {
+    if (this.log.failure === null && this.noteLost(sequence)) {
+      this.#deps.onFirstMoved();
+    }
+  }
+
+  #await(first: number, last: number): void {
+    if (this.#parts.isRetold === true) {
+      this.awaited.addRange(first, last);
+      this.keepWaiting();
+    }
+  }
+
+  #noteDamaged(segment: Segment): void {
+    this.hasSeenDamage = true;
+    this.counts.damagedSegments += segment.isDamaged ? 0 : 1;
+    segment.isDamaged = true;
+    this.#unrepaired.add(segment);
+  }
+
+  #reviewAfter(millis: number): void {
+    if (this.#timer === null && !this.#isClosed) {
+      this.#timer = this.#parts.deps.timers.after(millis, () => {
+        this.#timer = null;
+        this.#review();
+      });
+    }
+  }
+
+  #review(): void {
+    const { deps, name, cost = "file" } = this.#parts;
+    if (this.#unreported > 0) {
+      deps.log.error(`JetStream: ${name}: ${this.#unreported} messages are lost to damaged files`);
+      this.#unreported = 0;
+    }
+    this.save();
+    if (this.log.failure !== null) {
+      return;
+    }
+    this.#mendSegments();
+    if (this.#index.miscounted.size > 0 && this.awaited.size === 0) {
+      const outcome = recountStep(this.#index, this.#deps.store, this, cost);
+      if (outcome !== "done") {
+        this.#reviewAfter(outcome === "more" ? 1 : retryMillis);
+      }
+    }
+  }
+
+  /** A segment is rewritten when nothing in it is awaited. One with lost messages and nothing restored is left for inspection. */
+  #mendSegments(): void {
+    const { list } = this.log;
+    const isFull = this.#restoredBytes >= maxRestoredBytes;
+    for (const segment of this.#unrepaired) {
+      if (!list.segments.includes(segment)) {
+        this.#unrepaired.delete(segment);
+        for (const { length } of segment.restored?.values() ?? []) {
+          this.#restoredBytes -= length;
+        }
+      } else if (!segment.isMended) {
+        const blocking = segment.restored === null ? this.#lost.all : this.awaited;
+        const next = blocking.nextPresent(segment.firstSequence);
+        const isComplete = next < 0 || next >= list.sequenceAfter(segment);
+        if (isComplete || (isFull && segment.restored !== null)) {
+          this.log.mend(segment);
+        }
+      }
+      if (segment.isMended) {
+        this.#reviewAfter(reviewMillis);
+      }
+    }
+  }
+}
+
+/** The offset of the message's record in the block; -1 if it is not there. */
+function messageAt(block: Block | null, sequence: number): number {
+  const at = block?.find(sequence) ?? -1;
+  return at >= 0 && block?.bytes[at + fieldOffset.kind] === recordKind.message ? at : -1;
+}

@@ -1,0 +1,45 @@
+// Corrects the subject totals and the byte count of an index after messages were lost for good. The subject and size of an unreadable
+// message are unknown, so the index still includes them. All remaining messages are counted again, a few in each step.
+
+import { type CostKind, messageCost } from "./message-cost.ts";
+import { type IndexedStore, MessageIndex } from "./message-index.ts";
+import { emptyMessage } from "./message-store.ts";
+import { MessageView } from "./message-view.ts";
+
+const maxStepMessages = 2000;
+const maxStepBytes = 512 * 1024;
+
+export interface RecountSource {
+  nextPresent(from: number): number;
+  peek(sequence: number, into: MessageView): boolean;
+}
+
+/** Returns "done" when the index has taken the new totals, and "failed" when a message could not be read. */
+export function recountStep(
+  index: MessageIndex,
+  store: IndexedStore,
+  source: RecountSource,
+  cost: CostKind,
+): "done" | "more" | "failed" {
+  index.recount ??= new MessageIndex(store, index.state.firstSequence);
+  const { recount } = index;
+  const view = new MessageView();
+  const message = emptyMessage();
+  let bytes = 0;
+  for (let count = 0; count < maxStepMessages && bytes < maxStepBytes; count++) {
+    const sequence = source.nextPresent(recount.state.lastSequence + 1);
+    if (sequence > index.state.lastSequence) {
+      index.adopt(recount);
+      return "done";
+    }
+    if (!source.peek(sequence, view)) {
+      return "failed";
+    }
+    const size = messageCost(cost, view.subjectLength, view.headerLength, view.bodyLength);
+    message.sequence = sequence;
+    message.subject = view.subject;
+    recount.added(message, size);
+    bytes += size;
+  }
+  return "more";
+}

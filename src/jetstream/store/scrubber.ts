@@ -1,0 +1,208 @@
+// Reads the segment files of all open streams in the background and verifies their checksums, so that damage is found before a client
+// needs the message. It reads at a limited rate, in small steps, past the block cache, and resumes a pass after a restart.
+
+import { failureOf } from "../../base/server-error.ts";
+import type { LogDeps } from "../../storage/log/log-deps.ts";
+import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
+import type { Segment } from "../../storage/segment/segment.ts";
+import { SegmentCheck } from "../../storage/segment/segment-check.ts";
+
+/** At this rate or below, the scrubber takes at most `maxTimeShare` of the event loop's time. Higher rates get more. */
+const baseBytesPerSecond = 8 * 1024 * 1024;
+const maxTimeShare = 0.01;
+/** A slow step, for example while the process was not scheduled, delays the next one by at most this. */
+const maxBackoffMillis = 1000;
+const stepBytes = 256 * 1024;
+/** What opening a file counts as, however little is read from it. */
+const minFileBytes = 32 * 1024;
+const firstPassMillis = 3000;
+/** The pause after a pass grows with the square of its duration: a small store is checked often, a large one a few times a day. */
+const minPauseMillis = 10_000;
+const maxPauseMillis = 6 * 60 * 60 * 1000;
+const saveEveryMillis = 30_000;
+/** Replica comparisons hash each message, and may read this share of the rate. */
+const comparisonShare = 1 / 16;
+const positionName = ".scrub";
+
+export interface ScrubTarget {
+  readonly log: SegmentedLog;
+  /** Finds the messages that a damaged segment lacks, and starts their repair. Yields the bytes read. Throws DiskError. */
+  examine(segment: Segment): Generator<number, void>;
+}
+
+/** Counted since the server started. */
+export interface ScrubStatus {
+  checkedBytes: number;
+  passes: number;
+  damagedSegments: number;
+  /** Segments that could not be checked because the disk returned an error. */
+  readErrors: number;
+}
+
+interface Position {
+  readonly folder: string;
+  readonly segment: number;
+}
+
+export class Scrubber {
+  readonly status: ScrubStatus = { checkedBytes: 0, passes: 0, damagedSegments: 0, readErrors: 0 };
+  readonly #deps: LogDeps;
+  readonly #path: string;
+  readonly #bytesPerMilli: number;
+  readonly #check: SegmentCheck;
+  readonly #targets: Set<ScrubTarget> = new Set();
+  #pass: Generator<number, void> | null = null;
+  #position: Position | null;
+  #savedMillis = 0;
+  #reservedUntilMillis = 0;
+  #timer: Disposable | null = null;
+
+  constructor(deps: LogDeps, folder: string, bytesPerSecond: number) {
+    this.#deps = deps;
+    this.#path = `${folder}/${positionName}`;
+    this.#bytesPerMilli = bytesPerSecond / 1000;
+    this.#check = new SegmentCheck(deps, stepBytes);
+    this.#position = this.#readPosition();
+  }
+
+  add(target: ScrubTarget): Disposable {
+    this.#targets.add(target);
+    if (this.#timer === null) {
+      this.#stepAfter(firstPassMillis);
+    }
+    return { [Symbol.dispose]: (): void => void this.#targets.delete(target) };
+  }
+
+  /** Books reading for a replica comparison. Returns the milliseconds until all booked reading is paid for. */
+  reserve(bytes: number): number {
+    const now = this.#deps.clock.monotonicMillis();
+    const millis = bytes / (this.#bytesPerMilli * comparisonShare);
+    this.#reservedUntilMillis = Math.max(now, this.#reservedUntilMillis) + millis;
+    return this.#reservedUntilMillis - now;
+  }
+
+  close(): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#savePosition();
+  }
+
+  #stepAfter(millis: number): void {
+    this.#timer = this.#deps.timers.after(Math.ceil(millis), () => this.#step());
+  }
+
+  #step(): void {
+    const { clock } = this.#deps;
+    const started = clock.monotonicMillis();
+    this.#pass ??= this.#passes();
+    let bytes = 0;
+    while (bytes < stepBytes) {
+      const { done, value } = this.#pass.next();
+      if (done) {
+        return;
+      }
+      bytes += value;
+    }
+    if (started - this.#savedMillis >= saveEveryMillis) {
+      this.#savePosition();
+    }
+    const scale = Math.min(1, baseBytesPerSecond / 1000 / this.#bytesPerMilli);
+    const backoff = ((clock.monotonicMillis() - started) * scale) / maxTimeShare;
+    this.#stepAfter(Math.max(bytes / this.#bytesPerMilli, Math.min(backoff, maxBackoffMillis)));
+  }
+
+  /** One pass over all streams, in the order of their directories. Yields the bytes read, and schedules the next pass. */
+  *#passes(): Generator<number, void> {
+    const { clock } = this.#deps;
+    const started = clock.monotonicMillis();
+    this.#savedMillis = started;
+    const { folder = "", segment = 0 } = this.#position ?? {};
+    const targets = [...this.#targets]
+      .filter(({ log }) => log.folder >= folder)
+      .sort((one, other) => (one.log.folder < other.log.folder ? -1 : 1));
+    for (const target of targets) {
+      yield* this.#scrub(target, target.log.folder === folder ? segment : 0);
+    }
+    this.status.passes++;
+    this.#pass = null;
+    this.#position = null;
+    this.#savePosition();
+    const pause = (clock.monotonicMillis() - started) ** 2 / minPauseMillis;
+    this.#stepAfter(Math.min(maxPauseMillis, Math.max(minPauseMillis, pause)));
+  }
+
+  *#scrub(target: ScrubTarget, from: number): Generator<number, void> {
+    const { log } = target;
+    // Segments that are begun during the pass are left for the next one, or a busy stream would never let it end.
+    for (const segment of log.list.segments.filter(({ lastNumber }) => lastNumber >= from)) {
+      this.#position = { folder: log.folder, segment: segment.number };
+      const work = this.#scrubSegment(target, segment);
+      let isDone = false;
+      while (!isDone && this.#isOpen(target) && log.list.segments.includes(segment)) {
+        let bytes = 0;
+        const failure = failureOf(() => {
+          const step = work.next();
+          isDone = step.done === true;
+          bytes = step.value ?? 0;
+        });
+        if (failure !== null) {
+          this.status.readErrors++;
+          this.#deps.log.error(
+            `JetStream: the scrubber cannot check a segment: ${failure.message}`,
+          );
+        }
+        yield isDone ? minFileBytes : bytes;
+      }
+    }
+  }
+
+  /** Throws DiskError. */
+  *#scrubSegment(target: ScrubTarget, segment: Segment): Generator<number, void> {
+    const { log } = target;
+    if (segment.isMended || segment.isExamined || !log.hasFile(segment)) {
+      return;
+    }
+    const end = log.isUnfinished(segment) ? segment.end : Number.POSITIVE_INFINITY;
+    for (let place = 0; place < end; ) {
+      const next = this.#check.step(segment, log.list.reader.salt, place, end);
+      if (next === "damaged") {
+        this.status.damagedSegments++;
+        yield* target.examine(segment);
+        segment.isExamined = true;
+      }
+      if (next === "damaged" || next === place) {
+        return;
+      }
+      this.status.checkedBytes += next - place;
+      yield next - place;
+      place = next;
+    }
+  }
+
+  #isOpen(target: ScrubTarget): boolean {
+    return this.#targets.has(target) && target.log.failure === null;
+  }
+
+  /** The position is only a hint. If the file is missing or damaged, the pass starts from the beginning. */
+  #readPosition(): Position | null {
+    const { disk } = this.#deps;
+    let text = "";
+    failureOf(() => {
+      text = disk.exists(this.#path) ? disk.readText(this.#path) : "";
+    });
+    const [segment = "", folder = ""] = text.split("\n");
+    return /^\d{1,10}$/.test(segment) ? { folder, segment: Number(segment) } : null;
+  }
+
+  #savePosition(): void {
+    const { disk, clock } = this.#deps;
+    const position = this.#position;
+    this.#savedMillis = clock.monotonicMillis();
+    failureOf(() => {
+      if (position !== null) {
+        disk.writeText(this.#path, `${position.segment}\n${position.folder}\n`);
+      } else if (disk.exists(this.#path)) {
+        disk.remove(this.#path);
+      }
+    });
+  }
+}

@@ -1,0 +1,52 @@
+// Defines what a store on disk offers for finding and repairing damage. Every sequence up to the last one is in one of three states:
+// present; lost (stored and never removed, but unreadable here); or removed. A damaged message counts as present until a read or
+// the scrubber finds the damage, and as lost from then on.
+
+import type { SequenceSet } from "../../base/sequence-set.ts";
+import type { MessageView } from "./message-view.ts";
+
+export type SequenceView = Pick<
+  SequenceSet,
+  "size" | "has" | "countBetween" | "nextPresent" | "nextAbsent" | "eachRun"
+>;
+
+/** Counted since the store was opened. */
+export interface IntegrityCounts {
+  /** Segment files in which damage was found. */
+  damagedSegments: number;
+  /** Messages that were restored from another replica or from the cache. */
+  repairedMessages: number;
+  /** Messages in which this replica differed from the others. */
+  divergentMessages: number;
+}
+
+export interface StoreIntegrity {
+  readonly lost: SequenceView;
+  /** The lost messages that another replica may still have. Always empty for an unreplicated stream. */
+  readonly awaited: SequenceView;
+  readonly counts: IntegrityCounts;
+  /** Damage was found since the store was opened, so tombstones may be missing too. */
+  readonly hasSeenDamage: boolean;
+
+  /** The first present message from this sequence on; Infinity when there is none. */
+  nextPresent(from: number): number;
+  /** The first sequence from this one on that is lost, removed or not used yet. */
+  nextAbsent(from: number): number;
+  /** Reads a present message without adding to the cache. Returns false if it is now lost, or if the disk fails. */
+  peek(sequence: number, into: MessageView): boolean;
+  /** A 32-bit hash of the message's time, subject, headers and body. It is the same on every replica. */
+  hashOf(message: MessageView): number;
+  /** Books background reading against the server's budget. Returns the milliseconds to wait before reading more. */
+  reserve(bytes: number): number;
+
+  /** Marks absent sequences, none above the last one, as lost and awaited. */
+  markLost(first: number, last: number): void;
+  /** Drops a present message whose content differs from that of the other replicas, and marks it as lost. */
+  discard(sequence: number): void;
+  /** Any lost messages in this range are now known to be removed. Present messages are not affected. */
+  removeLost(first: number, last: number): void;
+  /** No replica has these messages. They stay lost, and readers no longer wait for them. */
+  giveUp(first: number, last: number): void;
+  /** A replica that may have an awaited message has not replied yet, so readers keep waiting. */
+  keepWaiting(): void;
+}

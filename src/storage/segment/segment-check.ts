@@ -1,0 +1,76 @@
+// Verifies a segment file piece by piece: its header, the checksum of every record, and its length. The file is opened for each piece
+// and read into one reused buffer, so neither the block cache nor the cache of open files is disturbed.
+
+import { equalBytes } from "../../base/bytes.ts";
+import type { DiskFile } from "../../ports/disk.ts";
+import type { LogDeps } from "../log/log-deps.ts";
+import type { Segment } from "./segment.ts";
+import { decodeHeader, headerBytes } from "./segment-header.ts";
+
+export class SegmentCheck {
+  readonly #deps: LogDeps;
+  readonly #pieceBytes: number;
+  #buffer: Uint8Array | null = null;
+
+  constructor(deps: LogDeps, pieceBytes: number) {
+    this.#deps = deps;
+    this.#pieceBytes = pieceBytes;
+  }
+
+  /**
+   * Checks one piece from `place`, which is 0 or a result of this method, but not past `end`. Returns where the next piece begins,
+   * or `place` at the end of the file. A deleted file is replaced by an empty one, so that readers see its messages as missing
+   * instead of failing forever. Throws DiskError.
+   */
+  step(segment: Segment, salt: bigint, place: number, end: number): number | "damaged" {
+    const { disk, files, directories } = this.#deps;
+    const { path } = segment;
+    if (!disk.exists(path)) {
+      directories.make(path.slice(0, path.lastIndexOf("/")));
+      files.file(path, "create");
+      return "damaged";
+    }
+    const file = disk.openFile(path, "read");
+    try {
+      const size = file.size();
+      if (size < segment.end) {
+        return "damaged";
+      }
+      if (place === 0) {
+        return this.#isHeaderSound(this.#read(file, 0, headerBytes)) ? headerBytes : "damaged";
+      }
+      const next = this.#checkRecords(file, salt, place, Math.min(end, size));
+      return next === place && place < segment.end ? "damaged" : next;
+    } finally {
+      file[Symbol.dispose]();
+    }
+  }
+
+  #isHeaderSound(bytes: Uint8Array): boolean {
+    const half = headerBytes / 2;
+    const areCopiesEqual = equalBytes(bytes.subarray(0, half), bytes.subarray(half));
+    return areCopiesEqual && decodeHeader(bytes, this.#deps.checksum) !== null;
+  }
+
+  #checkRecords(file: DiskFile, salt: bigint, place: number, end: number): number | "damaged" {
+    const left = Math.max(0, end - place);
+    let bytes = this.#read(file, place, Math.min(left, this.#pieceBytes));
+    const length = bytes.length < 4 ? 0 : viewOf(bytes).getUint32(0, true);
+    if (length > bytes.length && length <= left) {
+      bytes = this.#read(file, place, length);
+    }
+    const good = this.#deps.checksum.check(bytes, viewOf(bytes), 0, bytes.length, salt);
+    // A record that the end of the piece cuts is checked with the next piece. Zeros were written ahead, and are not records.
+    return good > 0 || bytes.every((byte) => byte === 0) ? place + good : "damaged";
+  }
+
+  #read(file: DiskFile, place: number, length: number): Uint8Array {
+    this.#buffer ??= new Uint8Array(this.#pieceBytes);
+    const buffer = length > this.#buffer.length ? new Uint8Array(length) : this.#buffer;
+    return buffer.subarray(0, file.read(buffer, 0, length, place));
+  }
+}
+
+function viewOf(bytes: Uint8Array): DataView {
+  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}

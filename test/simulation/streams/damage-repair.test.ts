@@ -1,0 +1,248 @@
+// Damages the message files of one replica in various ways, and checks that every replica ends up with exactly the acknowledged
+// messages, without a client reading them in between.
+
+import { expect, test } from "bun:test";
+import type { Received } from "../host/simulated-client.ts";
+import type { SimulatedDisk } from "../host/simulated-disk.ts";
+import { agreedReplica } from "./replica-comparison.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const names = ["one", "two", "three"] as const;
+const count = 30;
+const removed: readonly number[] = [3, 20];
+const all = Array.from({ length: count }, (_, at) => at + 1);
+const kept = all.filter((sequence) => !removed.includes(sequence));
+const done = ({ body }: Received): string | null => (body.includes('"error"') ? null : body);
+const bodyOf = (sequence: number): string => `<message ${sequence}>`.padEnd(90_000, "x");
+
+async function create(cluster: StreamCluster, replicas = 3): Promise<void> {
+  const stream = { name: "S", subjects: ["s.*"], num_replicas: replicas };
+  await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
+}
+
+/** Fills three segments. */
+async function publish(cluster: StreamCluster, sequences: readonly number[]): Promise<void> {
+  for (const sequence of sequences) {
+    await cluster.ask(0, `s.${sequence % 4}`, bodyOf(sequence), done);
+    await cluster.pause(150);
+  }
+}
+
+/** Then waits until the Raft log has been trimmed, so that only the stores have the messages. */
+async function remove(cluster: StreamCluster): Promise<void> {
+  for (const seq of removed) {
+    await cluster.ask(0, "$JS.API.STREAM.MSG.DELETE.S", { seq, no_erase: true }, done);
+  }
+  await cluster.pause(15_000);
+}
+
+async function lead(cluster: StreamCluster, at: number): Promise<void> {
+  const placement = JSON.stringify({ placement: { preferred: names[at] } });
+  for (let tries = 0; tries < 20; tries++) {
+    const info = await cluster.ask(at, "$JS.API.STREAM.INFO.S", "", done);
+    if (info.includes(`"leader":"${names[at]}"`)) {
+      return;
+    }
+    await cluster.client(at).request("$JS.API.STREAM.LEADER.STEPDOWN.S", placement);
+    await cluster.pause(500);
+  }
+  throw new Error(`${names[at]} does not become the leader`);
+}
+
+function segments(disk: SimulatedDisk): readonly string[] {
+  return [...disk.files().keys()].filter((path) => /messages\/\d+\.log$/.test(path)).sort();
+}
+
+/** The sequences whose bodies are intact in a server's segment files. */
+function onDisk(cluster: StreamCluster, at: number): readonly number[] {
+  const { disk } = cluster.machine(at);
+  const files = segments(disk).map((path) => Buffer.from(disk.readBytes(path)).toString("latin1"));
+  const starts = files.flatMap((text) =>
+    [...text.matchAll(/<message (\d+)>/g)]
+      .filter((match) => text.startsWith(bodyOf(Number(match[1])), match.index))
+      .map((match) => Number(match[1])),
+  );
+  return starts.filter((sequence) => !removed.includes(sequence)).sort((a, b) => a - b);
+}
+
+function flip(disk: SimulatedDisk, sequence: number): void {
+  for (const path of segments(disk)) {
+    const at = Buffer.from(disk.readBytes(path)).indexOf(`<message ${sequence}>`);
+    if (at >= 0) {
+      const file = disk.openFile(path, "update");
+      file.write(Uint8Array.of(0x79), 0, 1, at + 100);
+      file.syncNow();
+    }
+  }
+}
+
+function truncate(disk: SimulatedDisk, at: number, length: (size: number) => number): void {
+  const file = disk.openFile(segments(disk).at(at) ?? "", "update");
+  file.truncate(length(file.size()));
+  file.syncNow();
+}
+
+function removeIndex(disk: SimulatedDisk): void {
+  disk.remove((segments(disk)[0] ?? "").replace(/\d+\.log$/, "index"));
+}
+
+async function health(cluster: StreamCluster, at: number): Promise<string> {
+  const admin = cluster.administrator(at);
+  const filter = { server_name: names[at], exact_match: true };
+  const reply = await cluster.ask(
+    admin,
+    "$SYS.REQ.SERVER.PING.HEALTHZ",
+    filter,
+    ({ body }) => body,
+  );
+  return JSON.stringify(JSON.parse(reply).data);
+}
+
+async function expectRepaired(cluster: StreamCluster): Promise<void> {
+  await cluster.pause(18_000);
+  expect(await agreedReplica(cluster, "S")).toBe(`${kept.length} messages, 1 to ${count}`);
+  for (const at of names.keys()) {
+    expect([at, onDisk(cluster, at)]).toEqual([at, kept]);
+    expect(await health(cluster, at)).not.toContain("messages");
+  }
+}
+
+const half = (size: number): number => size >> 1;
+const damages: Readonly<Record<string, (disk: SimulatedDisk) => void>> = {
+  "a flipped bit": (disk) => flip(disk, 17),
+  "a flipped bit in the first message": (disk) => flip(disk, 1),
+  "a flipped bit in the last message": (disk) => flip(disk, count),
+  "a truncated segment": (disk) => truncate(disk, 1, half),
+  "a deleted first segment": (disk) => disk.remove(segments(disk)[0] ?? ""),
+  "a deleted first segment and index": (disk) => {
+    removeIndex(disk);
+    disk.remove(segments(disk)[0] ?? "");
+  },
+  "a truncated last segment": (disk) => truncate(disk, -1, half),
+  "a deleted last segment": (disk) => disk.remove(segments(disk).at(-1) ?? ""),
+};
+
+test.each(Object.keys(damages))("%s does not spread through a snapshot", async (name) => {
+  const cluster = new StreamCluster(51);
+  await cluster.play(async () => {
+    await create(cluster);
+    await publish(cluster, all.slice(0, 2));
+    await cluster.pause(1000);
+    cluster.kill(2);
+    await publish(cluster, all.slice(2));
+    await remove(cluster);
+    await cluster.stop(0);
+    await cluster.stop(1);
+    damages[name]?.(cluster.machine(0).disk);
+    // The only complete replica is down while the lagging one catches up from the damaged one.
+    cluster.start(0);
+    cluster.start(2);
+    await cluster.pause(10_000);
+    expect(onDisk(cluster, 2)).toEqual(expect.arrayContaining([1, 2]));
+    // The lagging replica can repair the first message itself.
+    const expected = name.endsWith("first message") ? '"ok"' : "is fetching";
+    expect(await health(cluster, 0)).toContain(expected);
+    expect(await health(cluster, 2)).toContain(expected);
+    // What is lost is still known after a crash.
+    cluster.kill(2);
+    cluster.start(2);
+    cluster.start(1);
+    await expectRepaired(cluster);
+  });
+});
+
+test.each([
+  "a flipped bit",
+  "a truncated segment",
+  "a deleted first segment",
+  "a deleted last segment",
+])("%s on a running leader is found and repaired", async (name) => {
+  const cluster = new StreamCluster(52);
+  await cluster.play(async () => {
+    await create(cluster);
+    await publish(cluster, all);
+    await remove(cluster);
+    // A restart empties the cache, from which the messages could otherwise be repaired.
+    await cluster.stop(0);
+    cluster.start(0);
+    await lead(cluster, 0);
+    damages[name]?.(cluster.machine(0).disk);
+    await expectRepaired(cluster);
+    expect(cluster.complaintsOf(0).join()).toContain("damage");
+    await cluster.stop(0);
+    cluster.start(0);
+    await expectRepaired(cluster);
+    expect(cluster.complaintsOf(0).join()).not.toContain("damage");
+  });
+});
+
+test.each([0, 1])(
+  "tombstones cut off without a trace are repaired on server %d",
+  async (leader) => {
+    const cluster = new StreamCluster(53);
+    await cluster.play(async () => {
+      await create(cluster);
+      await publish(cluster, all);
+      const { disk } = cluster.machine(0);
+      const before = disk.size(segments(disk).at(-1) ?? "");
+      await remove(cluster);
+      await cluster.stop(0);
+      removeIndex(cluster.machine(0).disk);
+      truncate(cluster.machine(0).disk, -1, () => before);
+      cluster.start(0);
+      await lead(cluster, leader);
+      await expectRepaired(cluster);
+      expect(cluster.complaintsOf(0).join()).toContain("2 messages are present here but removed");
+    });
+  },
+);
+
+test("a consumer waits for a lost message while the replica that has it is down", async () => {
+  const cluster = new StreamCluster(54);
+  await cluster.play(async () => {
+    await create(cluster);
+    const config = { durable_name: "C", ack_policy: "none" };
+    await cluster.ask(0, "$JS.API.CONSUMER.CREATE.S.C", { stream_name: "S", config }, done);
+    cluster.kill(2);
+    await publish(cluster, all);
+    await cluster.stop(0);
+    await cluster.stop(1);
+    flip(cluster.machine(0).disk, 2);
+    cluster.start(0);
+    cluster.start(2);
+    const taken: string[] = [];
+    const pull = async (times: number): Promise<void> => {
+      for (let left = times; left > 0 && taken.length < 3; left--) {
+        const request = '{"batch":1,"expires":1000000000}';
+        await cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.S.C", request, ({ body }) => {
+          taken.push(...(body.match(/<message \d+>/) ?? []));
+          return true;
+        });
+        await cluster.pause(500);
+      }
+    };
+    await pull(50);
+    expect(taken).toEqual(["<message 1>"]);
+    cluster.start(1);
+    await pull(20);
+    expect(taken).toEqual(["<message 1>", "<message 2>", "<message 3>"]);
+  });
+});
+
+test("damage in an unreplicated stream is reported, and the server stays healthy", async () => {
+  const cluster = new StreamCluster(55);
+  await cluster.play(async () => {
+    await create(cluster, 1);
+    await publish(cluster, all.slice(0, 5));
+    const at = [0, 1, 2].find((one) => onDisk(cluster, one).length > 0) ?? 0;
+    await cluster.stop(at);
+    flip(cluster.machine(at).disk, 4);
+    cluster.start(at);
+    await cluster.pause(20_000);
+    const { status, warnings } = JSON.parse(await health(cluster, at));
+    expect([status, warnings[0].error]).toEqual([
+      "ok",
+      "JetStream stream '$G > S' has lost 1 messages to damaged files",
+    ]);
+  });
+});
