@@ -1,17 +1,41 @@
-// From unknown JSON to typed values, once at the edge. It knows no message: a module says which fields it wants and what
-// stands in for an absent one; a field of a wrong type is a problem, never a cast.
+// Parses JSON from outside and checks its shape. A reader names the fields it wants and their defaults; a field of the wrong
+// type is reported, never cast or converted.
 
 import { accepted, type Result, refused } from "./result.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
+/** Far deeper than any document of the protocol, and shallow enough for recursive code such as JSON.stringify. */
+export const maxJsonDepth = 1000;
+
 /** Any JSON text; the refusal is the reason. */
 export function parseJson(text: string): Result<unknown, string> {
+  if (text.length > 2 * maxJsonDepth && isNestedTooDeeply(text)) {
+    return refused("exceeded max depth");
+  }
   try {
     return accepted(JSON.parse(text));
   } catch (error) {
     return refused(error instanceof Error ? error.message : String(error));
   }
+}
+
+function isNestedTooDeeply(text: string): boolean {
+  let depth = 0;
+  let isInString = false;
+  for (let at = 0; at < text.length && depth <= maxJsonDepth; at++) {
+    const character = text[at];
+    if (character === '"') {
+      isInString = !isInString;
+    } else if (isInString) {
+      at += character === "\\" ? 1 : 0;
+    } else if (character === "[" || character === "{") {
+      depth++;
+    } else if (character === "]" || character === "}") {
+      depth--;
+    }
+  }
+  return depth > maxJsonDepth;
 }
 
 /** A JSON text that must hold an object. */
@@ -30,8 +54,8 @@ export function isJsonObject(value: unknown): value is JsonObject {
 }
 
 /**
- * The fields of one object. Absent and null give the shadow subscription, a wrong type gives it too and is remembered in
- * `problem`: ask for it after the last field. Names match exactly, or else whatever their case.
+ * The fields of one object. An absent or null field gives the default. So does a field of the wrong type, which is recorded
+ * in `problem`: check it after reading the last field. An exact name wins over one that differs in case.
  */
 export class Fields {
   readonly #object: JsonObject;
@@ -80,7 +104,10 @@ export class Fields {
 
   number(name: string, otherwise: number): number {
     const value = this.#value(name);
-    return typeof value === "number" ? value : this.#otherwise(name, "number", value, otherwise);
+    // JSON.parse turns 1e400 into Infinity.
+    return typeof value === "number" && Number.isFinite(value)
+      ? value
+      : this.#otherwise(name, "number", value, otherwise);
   }
 
   object(name: string): JsonObject | null {
@@ -106,6 +133,19 @@ export class Fields {
     return strings;
   }
 
+  /** The entries of an object whose values are all strings. */
+  stringEntries(name: string): readonly (readonly [string, string])[] {
+    const entries: [string, string][] = [];
+    for (const [key, entry] of Object.entries(this.object(name) ?? {})) {
+      if (typeof entry === "string") {
+        entries.push([key, entry]);
+      } else {
+        this.#otherwise(name, "object of strings", entry, null);
+      }
+    }
+    return entries;
+  }
+
   #value(name: string): unknown {
     const found = Object.hasOwn(this.#object, name)
       ? name
@@ -113,11 +153,11 @@ export class Fields {
     return found === undefined ? undefined : (this.#object[found] ?? undefined);
   }
 
-  #otherwise<T>(name: string, wanted: string, found: unknown, shadowSpec: T): T {
+  #otherwise<T>(name: string, wanted: string, found: unknown, fallback: T): T {
     if (found !== undefined && this.#problem === null) {
       this.#problem = `field ${JSON.stringify(name)} must be of type ${wanted}, not ${typeNameOf(found)}`;
     }
-    return shadowSpec;
+    return fallback;
   }
 }
 

@@ -1,6 +1,7 @@
 // Gives each handoff row to the subscriber its receiver number names. What a subscriber is, the router does not ask.
 
 import { assert } from "../base/assert.ts";
+import { markFatal } from "../base/input-guard.ts";
 import type { Fabric } from "../wasm/fabric.ts";
 import { PassingMessage } from "./message.ts";
 import type { Subscriber } from "./subscriber.ts";
@@ -60,6 +61,9 @@ export class Router {
         }
       }
       this.#fabric.clearRows();
+    } catch (error) {
+      // A subscriber such as a stream may be half changed, and the remaining rows are undelivered.
+      throw markFatal(error);
     } finally {
       this.#isRouting = false;
     }

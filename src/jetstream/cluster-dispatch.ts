@@ -3,6 +3,7 @@
 // declines keeps nothing, so no request can run twice, or long after its client was told that it failed.
 
 import { isJsonObject, type JsonObject, parseJsonObject } from "../base/decode.ts";
+import { isClientInfo } from "../broker/imports/request-info.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { PeerId } from "../replication/replica-id.ts";
@@ -338,7 +339,7 @@ function isRequest(value: unknown): value is RoutedRequest {
   }
   const { kind, subject, skipped, text, headers, client, index, inactiveNanos } = operation;
   if (kind === "api") {
-    const hasClient = client === null || isJsonObject(client);
+    const hasClient = client === null || isClientInfo(client);
     return [subject, text, headers].every(isText) && typeof skipped === "number" && hasClient;
   }
   if (kind === "checkConsumers") {

@@ -1,7 +1,7 @@
 // Backups that are restored in a cluster. Whoever decides for all takes one in as a server alone does; when the stream is whole the
 // others hear of it, and it gets the place and the replicas that were asked for. Until then it is nobody's, so that a failure leaves nothing.
 
-import { parseJsonObject } from "../base/decode.ts";
+import { Fields, parseJsonObject } from "../base/decode.ts";
 import { goJson } from "../base/go-json.ts";
 import type { Result } from "../base/result.ts";
 import { requestInfoHeader } from "../broker/imports/request-info.ts";
@@ -230,10 +230,15 @@ function failureIn(reply: PassingMessage | null): ApiError | null {
   if (!answer?.ok) {
     return apiErrors.clusterNotAvail;
   }
-  const { error } = answer.value as {
-    error?: { code: number; err_code: number; description: string };
+  const error = new Fields(answer.value).object("error");
+  if (error === null) {
+    return null;
+  }
+  const fields = new Fields(error);
+  const failure = {
+    code: fields.integer("code", 0),
+    errCode: fields.integer("err_code", 0),
+    description: fields.string("description", ""),
   };
-  return error === undefined
-    ? null
-    : { code: error.code, errCode: error.err_code, description: error.description };
+  return fields.problem === null ? failure : apiErrors.clusterNotAvail;
 }

@@ -1,7 +1,7 @@
 // What accounts use in the whole cluster. Each server tells the others what is on it, now and then and when it changed, and counts theirs
 // to its own: limits are kept as far as that is known, so that an account may exceed them by what it writes in a moment.
 
-import { isJsonObject, parseJsonObject } from "../base/decode.ts";
+import { Fields, isJsonObject, parseJsonObject } from "../base/decode.ts";
 import { goJson } from "../base/go-json.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -166,9 +166,14 @@ export class ClusterUsage implements Disposable {
       known.set(account, readUsage(usage));
     }
     if (isJsonObject(change)) {
-      const { account, replicas, consumers } = change;
-      const more = readUsage({ [String(replicas)]: { consumers } });
-      known.set(String(account), sumOf([known.get(String(account)) ?? {}, more]));
+      const fields = new Fields(change);
+      const account = fields.string("account", "");
+      const more = readUsage({
+        [fields.integer("replicas", 0)]: { consumers: change["consumers"] },
+      });
+      if (fields.problem === null) {
+        known.set(account, sumOf([known.get(account) ?? {}, more]));
+      }
     }
   }
 }
@@ -202,11 +207,14 @@ function roomIn(
 function readUsage(value: unknown): Usage {
   const tiers: Record<string, TierUsage> = {};
   for (const [replicas, tier] of isJsonObject(value) ? Object.entries(value) : []) {
-    const { memory, storage, consumers } = isJsonObject(tier) ? tier : {};
-    const number = (one: unknown): number => (typeof one === "number" ? one : 0);
-    tiers[replicas] = {
-      ...{ memory: number(memory), storage: number(storage), consumers: number(consumers) },
-    };
+    const fields = new Fields(isJsonObject(tier) ? tier : {});
+    if (/^\d+$/.test(replicas)) {
+      tiers[replicas] = {
+        memory: fields.number("memory", 0),
+        storage: fields.number("storage", 0),
+        consumers: fields.number("consumers", 0),
+      };
+    }
   }
   return tiers;
 }

@@ -2,6 +2,7 @@
 // together to the shapes of messages; the first fault in the order of the text counts.
 
 import { byteTextOf } from "../base/byte-text.ts";
+import { guardedRead } from "../base/input-guard.ts";
 import { parseGoTime } from "../base/parse-go-time.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { goQuote } from "../protocol/go-quote.ts";
@@ -83,13 +84,15 @@ export function decodeRequest<T>(
   kind: Kind<T>,
   { isStrict }: Strictness,
 ): Result<T, string> {
-  const texts = isStrict ? parseJsonTexts(text) : parseJsonText(text.trim() === "" ? "{}" : text);
-  return decoded(texts, kind, isStrict, isStrict ? faultOfStream : faultOfText);
+  return guardedRead(() => {
+    const texts = isStrict ? parseJsonTexts(text) : parseJsonText(text.trim() === "" ? "{}" : text);
+    return decoded(texts, kind, isStrict, isStrict ? faultOfStream : faultOfText);
+  });
 }
 
 /** One value, unknown fields ignored: what is read without strictness even by a strict server. */
 export function decodeText<T>(text: string, kind: Kind<T>): Result<T, string> {
-  return decoded(parseJsonText(text), kind, false, faultOfText);
+  return guardedRead(() => decoded(parseJsonText(text), kind, false, faultOfText));
 }
 
 function decoded<T>(

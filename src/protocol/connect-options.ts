@@ -1,6 +1,6 @@
 // What a client says of itself in CONNECT. It decodes and judges what can be judged without knowing users or accounts.
 
-import { Fields, isJsonObject, type JsonObject } from "../base/decode.ts";
+import { Fields, isJsonObject, type JsonObject, parseJson } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { type ClosingViolation, violation } from "./violation.ts";
 
@@ -122,11 +122,8 @@ export function clientLabel(options: ConnectOptions): string {
 }
 
 function parse(text: string): Result<unknown, string> {
-  try {
-    return accepted(JSON.parse(text));
-  } catch {
-    return refused("invalid CONNECT: not valid JSON");
-  }
+  const parsed = parseJson(text);
+  return parsed.ok ? parsed : refused("invalid CONNECT: not valid JSON");
 }
 
 /** null leaves a field as it was. */

@@ -1,5 +1,7 @@
 // The port for monitoring: the pages for tools and the dashboard for browsers, behind one listener.
 
+import { containedError } from "../base/input-guard.ts";
+import { loggable } from "../base/loggable.ts";
 import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
@@ -64,6 +66,20 @@ export class MonitorPort implements Disposable {
   }
 
   #answer(request: HttpRequest): HttpReply {
+    const failed = (error: unknown): HttpResponse => {
+      const which = `${request.remoteAddress} - HTTP request "${loggable(request.path)}"`;
+      this.#server.host.log.error(`${which}: ${containedError(error)}`);
+      return { status: 500, contentType: "text/plain", headers: {}, body: "internal error" };
+    };
+    try {
+      const reply = this.#authenticated(request);
+      return reply instanceof Promise ? reply.catch(failed) : reply;
+    } catch (error) {
+      return failed(error);
+    }
+  }
+
+  #authenticated(request: HttpRequest): HttpReply {
     if (!this.#login.isOn) {
       return this.#page(request);
     }

@@ -2,10 +2,13 @@
 
 import type { Account } from "../accounts/account.ts";
 import { type AccountRegistry, globalAccountName } from "../accounts/account-registry.ts";
+import { containedError } from "../base/input-guard.ts";
+import { loggable } from "../base/loggable.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import { closeAccountSurplus } from "../broker/reloading.ts";
+import type { Subscriber } from "../broker/subscriber.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { MonitorPages } from "../monitor/page-source.ts";
 import type { RequestCounts } from "../monitor/pages/varz.ts";
@@ -54,18 +57,29 @@ export function openSystemService(deps: SystemServiceDeps): SystemService | null
   return channel === null ? null : new SystemService(deps, channel);
 }
 
-function channelOf({ broker, accounts }: SystemServiceDeps): SystemChannel | null {
+function channelOf({ broker, accounts, host }: SystemServiceDeps): SystemChannel | null {
   const { system } = accounts;
   if (system === null) {
     return null;
   }
   const client = broker.internalClient(system);
+  const guarded = (subscriber: Subscriber): Subscriber => ({
+    deliver: (message) => {
+      const { subject } = message;
+      try {
+        subscriber.deliver(message);
+      } catch (error) {
+        host.log.error(`System request or event "${loggable(subject)}": ${containedError(error)}`);
+      }
+    },
+  });
   return {
     publish: (subject, body, options) => client.publish(subject, body, options),
     mustWait: (onWritable) => client.mustWait(onWritable),
-    subscribe: (subject, subscriber, queue) => client.subscribe(subject, subscriber, queue),
+    subscribe: (subject, subscriber, queue) =>
+      client.subscribe(subject, guarded(subscriber), queue),
     subscribeHere: (subject, subscriber) =>
-      client.subscribe(subject, subscriber, "", interestSource.unshared),
+      client.subscribe(subject, guarded(subscriber), "", interestSource.unshared),
     hasInterest: (subject) => broker.fabric.hasInterest(system.index, subject),
   };
 }

@@ -1,5 +1,7 @@
 // Where websocket clients come in: judges their upgrade requests by the configuration and hands the sockets on.
 
+import { containedError } from "../base/input-guard.ts";
+import { loggable } from "../base/loggable.ts";
 import type { ConnectionOrigin } from "../broker/connection/connection-origin.ts";
 import type { WebsocketOptions } from "../config/websocket-options.ts";
 import type { Log } from "../ports/log.ts";
@@ -11,7 +13,7 @@ import type {
   WebsocketListener,
   Websockets,
 } from "../ports/websocket.ts";
-import { judgeUpgrade } from "../websocket/upgrade.ts";
+import { judgeUpgrade, type UpgradeRules, type UpgradeVerdict } from "../websocket/upgrade.ts";
 import { WebsocketSocket } from "../websocket/websocket-socket.ts";
 import type { ListenerSecurity } from "./listener-security.ts";
 import { SecuredSocket } from "./secured-socket.ts";
@@ -66,11 +68,19 @@ export function openWebsocketListener(deps: WebsocketListenerDeps): WebsocketLis
   );
 }
 
+function validate(request: UpgradeRequest, rules: UpgradeRules): UpgradeVerdict {
+  try {
+    return judgeUpgrade(request, rules);
+  } catch (error) {
+    return { kind: "refused", status: 400, reason: containedError(error) };
+  }
+}
+
 function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): UpgradeAnswer {
-  const verdict = judgeUpgrade(request, deps.options);
+  const verdict = validate(request, deps.options);
   if (verdict.kind === "refused") {
     const from = `${request.remoteAddress}:${request.remotePort}`;
-    deps.log.error(`${from} - websocket handshake error: ${verdict.reason}`);
+    deps.log.error(`${from} - websocket handshake error: ${loggable(verdict.reason)}`);
     return {
       kind: "refused",
       status: verdict.status,

@@ -1,10 +1,11 @@
 // Says what is wrong with a JSON text in the words of Go's decoder, which tools show to their users. It makes no values.
 
+import { maxJsonDepth } from "../base/decode.ts";
+
 const endOfInput = "unexpected end of JSON input";
 const blank = /[ \t\r\n]/;
 const digit = /[0-9]/;
 const hexDigit = /[0-9a-fA-F]/;
-const maxDepth = 10_000;
 
 /** Null for a valid text. */
 export function jsonSyntaxError(text: string): string | null {
@@ -29,7 +30,7 @@ class Scanner {
   value(depth: number, context: string): string | null {
     this.#skipBlanks();
     const first = this.#text.charAt(this.#at);
-    if (depth > maxDepth) {
+    if (depth > maxJsonDepth) {
       return "exceeded max depth";
     }
     switch (first) {

@@ -5,7 +5,7 @@ import { FabricFull } from "./fabric-full.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
 /** The largest chunk that goes in at once (memory/layout.ts CHUNK_BYTES). */
-const chunkBytes = 512 * 1024;
+export const maxChunkBytes: number = 512 * 1024;
 
 const noBytes = new Uint8Array(0);
 
@@ -21,14 +21,14 @@ export class Ingress {
   }
 
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome {
-    if (chunk.length <= chunkBytes) {
+    if (chunk.length <= maxChunkBytes) {
       return this.#take(slot, chunk, nowMillis);
     }
     // A socket never gives so much at once; other callers may.
     let offset = 0;
     let result: Outcome = outcome.done;
     while (offset < chunk.length && result === outcome.done) {
-      const part = chunk.subarray(offset, offset + chunkBytes);
+      const part = chunk.subarray(offset, offset + maxChunkBytes);
       offset += part.length;
       result = this.#take(slot, part, nowMillis);
     }

@@ -1,7 +1,9 @@
 // Asks a service who a client is: a signed request goes to it in its account, a signed answer comes back with the token of a
 // user made for this one question. What the token grants others work out.
 
+import { Fields } from "../../base/decode.ts";
 import { omitEmpty } from "../../base/go-json.ts";
+import { loggable } from "../../base/loggable.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType } from "../../config/options.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -197,16 +199,17 @@ function responseFault(
   userKey: string,
   serverId: string,
 ): string | null {
-  const { error } = nats;
+  const fields = new Fields(nats);
+  const error = fields.string("error", "");
   if (subject !== userKey) {
     return "auth callout response is not for expected user";
   }
   if (server !== serverId) {
     return "auth callout response is not for server";
   }
-  return typeof error === "string" && error !== ""
-    ? `auth callout service returned an error: ${error.slice(0, 1024)}`
-    : null;
+  return error === ""
+    ? fields.problem
+    : `auth callout service returned an error: ${loggable(error)}`;
 }
 
 function connectOptions(request: ConnectOptions): unknown {

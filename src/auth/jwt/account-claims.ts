@@ -2,6 +2,7 @@
 // definition is worked out in account-definition.ts.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
+import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { AccountOptions, MappingOptions, MessageTraceOptions } from "../../config/options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
@@ -10,7 +11,7 @@ import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
 import { withoutPlaceholders } from "../../subjects/transform.ts";
 import { isPublicNkey } from "../nkey.ts";
 import { readJetStreamLimits } from "./account-limits.ts";
-import { ClaimFindings, nameSet } from "./claim-reader.ts";
+import { ClaimFindings, nameSet, readRevocations } from "./claim-reader.ts";
 import { type ClaimedExport, readExport } from "./export-claims.ts";
 import { type ClaimedImport, readImport } from "./import-claims.ts";
 import type { Token } from "./token.ts";
@@ -62,6 +63,10 @@ const none = -1;
 
 /** The refusal lists the faults. */
 export function readAccountClaims(token: Token, crypto: Crypto): Result<AccountClaims, string> {
+  return guardedRead(() => accountClaimsIn(token, crypto));
+}
+
+function accountClaimsIn(token: Token, crypto: Crypto): Result<AccountClaims, string> {
   const findings = new ClaimFindings();
   const { nats, subject } = token;
   const fields = new Fields(nats);
@@ -165,21 +170,6 @@ function readSigningKeys(
   return keys;
 }
 
-export function readRevocations(
-  object: JsonObject | null,
-  findings: ClaimFindings,
-): ReadonlyMap<string, number> {
-  const revocations = new Map<string, number>();
-  for (const [key, seconds] of Object.entries(object ?? {})) {
-    if (typeof seconds === "number") {
-      revocations.set(key, seconds);
-    } else {
-      findings.fault("revocations must be times");
-    }
-  }
-  return revocations;
-}
-
 function readAuthorization(
   object: JsonObject | null,
   findings: ClaimFindings,
@@ -210,7 +200,7 @@ function readMappings(
   findings: ClaimFindings,
 ): readonly MappingOptions[] {
   const all = new Fields(object ?? {});
-  return Object.keys(object ?? {}).map((source) => ({
+  const mappings = Object.keys(object ?? {}).map((source) => ({
     source,
     destinations: findings.objects(all, source).map((entry) => {
       const fields = new Fields(entry);
@@ -226,6 +216,10 @@ function readMappings(
       return destination;
     }),
   }));
+  if (all.problem !== null) {
+    findings.fault(all.problem);
+  }
+  return mappings;
 }
 
 function defaultPermissionsIn(

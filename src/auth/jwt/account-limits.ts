@@ -26,13 +26,16 @@ export function readJetStreamLimits(
   }
   const clusterTraffic = traffic === "owner" ? "owner" : "system";
   const own = limitsIn(limits, findings);
-  const tiered = new Fields(limits).object("tiered_limits") ?? {};
+  const fields = new Fields(limits);
+  const tiered = fields.object("tiered_limits") ?? {};
+  const byName = new Fields(tiered);
   const tiers = Object.fromEntries(
-    Object.keys(tiered).map((name) => [
-      name,
-      limitsIn(new Fields(tiered).object(name) ?? {}, findings),
-    ]),
+    Object.keys(tiered).map((name) => [name, limitsIn(byName.object(name) ?? {}, findings)]),
   );
+  const problem = fields.problem ?? byName.problem;
+  if (problem !== null) {
+    findings.fault(problem);
+  }
   if (Object.keys(tiers).length === 0) {
     return isAnything(own) ? { ...own, clusterTraffic } : null;
   }

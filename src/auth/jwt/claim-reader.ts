@@ -52,3 +52,19 @@ export class ClaimFindings {
 export function nameSet(names: string): ReadonlySet<string> {
   return new Set(names.split(/\s+/));
 }
+
+/** The time of each revocation in seconds, by public key or `*`. */
+export function readRevocations(
+  object: JsonObject | null,
+  findings: ClaimFindings,
+): ReadonlyMap<string, number> {
+  const revocations = new Map<string, number>();
+  for (const [key, seconds] of Object.entries(object ?? {})) {
+    if (typeof seconds === "number" && Number.isFinite(seconds)) {
+      revocations.set(key, seconds);
+    } else {
+      findings.fault("revocations must be times");
+    }
+  }
+  return revocations;
+}

@@ -4,7 +4,7 @@ import { Fields, type JsonObject } from "../../base/decode.ts";
 import type { ExportOptions, LatencyOptions } from "../../config/options.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { anyToken, tokenAt } from "../../subjects/tokens.ts";
-import { type ClaimFindings, nameSet } from "./claim-reader.ts";
+import { type ClaimFindings, nameSet, readRevocations } from "./claim-reader.ts";
 
 export interface ClaimedExport {
   readonly option: ExportOptions;
@@ -44,12 +44,7 @@ export function readExport(object: JsonObject, findings: ClaimFindings): Claimed
     allowTrace: fields.boolean("allow_trace", false),
   };
   const needsActivation = fields.boolean("token_req", false);
-  const revocations = Object.fromEntries(
-    Object.entries(fields.object("revocations") ?? {}).map(([key, seconds]) => [
-      key,
-      Number(seconds),
-    ]),
-  );
+  const revocations = Object.fromEntries(readRevocations(fields.object("revocations"), findings));
   findings.checkSubjects([subject]);
   const fault = exportFault(option, responseType);
   if (fault !== null) {
@@ -88,7 +83,10 @@ function exportFault(option: ExportOptions, responseType: string): string | null
 function readLatency(object: JsonObject, findings: ClaimFindings): LatencyOptions {
   const fields = new Fields(object);
   const rate = object["sampling"];
-  const isByHeaders = rate === 0 || String(rate).toLowerCase() === "headers" || rate === undefined;
+  const isByHeaders =
+    rate === 0 ||
+    rate === undefined ||
+    (typeof rate === "string" && rate.toLowerCase() === "headers");
   const sampling = isByHeaders ? "headers" : fields.integer("sampling", 0);
   const subject = fields.string("results", "");
   findings.checkSubjects([subject]);

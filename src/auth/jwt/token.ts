@@ -2,6 +2,7 @@
 // issuer; whether anybody trusts the issuer, and what the claims mean, is for others to say.
 
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
+import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { decodePublicNkey, type NkeyRole } from "../nkey.ts";
@@ -60,6 +61,10 @@ const decoder: TextDecoder = new TextDecoder();
 
 /** The refusal says what is wrong, and quotes nothing of the token but names of fields. */
 export function decodeToken(text: string, crypto: Crypto): Result<Token, string> {
+  return guardedRead(() => verifiedToken(text, crypto));
+}
+
+function verifiedToken(text: string, crypto: Crypto): Result<Token, string> {
   if (text.length > tokenBytesMax) {
     return refused(`token size ${text.length} exceeds maximum of ${tokenBytesMax} bytes`);
   }

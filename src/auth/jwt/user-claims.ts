@@ -1,6 +1,7 @@
 // The claims of a user: who it is, who says so, and what it may do if that is not said by the key that signed it.
 
 import { parseAddressRange } from "../../base/address-range.ts";
+import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { isPublicNkey } from "../nkey.ts";
 import { ClaimFindings, nameSet } from "./claim-reader.ts";
@@ -27,6 +28,10 @@ const fields: ReadonlySet<string> = grantFields.union(nameSet("type version tags
 const noLimit = -1;
 
 export function readUserClaims(token: Token): Result<UserClaims, string> {
+  return guardedRead(() => userClaimsIn(token));
+}
+
+function userClaimsIn(token: Token): Result<UserClaims, string> {
   const findings = new ClaimFindings();
   const { issuer, issuerAccount, subject, nats } = token;
   const grants = readGrants(nats, token.version === 1 ? noLimit : 0, findings);

@@ -1,13 +1,14 @@
 // One socket from open to closed: bytes in through the fabric, bytes out of its outbox, holding, draining and the last
 // words. It knows no protocol beyond the outcomes of the fabric; its session does.
 
+import { containedError } from "../../base/input-guard.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { TlsSession } from "../../ports/tls.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { errorLine, type Violation } from "../../protocol/violation.ts";
 import { noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
-import { type Session, verdict } from "../session/session.ts";
+import { type Session, type Verdict, verdict } from "../session/session.ts";
 import { giveBack } from "./chunk-memory.ts";
 import type { ConnectionDeps } from "./connection-deps.ts";
 import { connectionLabel } from "./connection-label.ts";
@@ -165,7 +166,11 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.lastActiveMillis = now;
     }
     if (this.#entrance !== null) {
-      this.#entrance.data(chunk);
+      try {
+        this.#entrance.data(chunk);
+      } catch (error) {
+        this.#closeAfter(error);
+      }
     } else if (this.#isHeld) {
       this.#waiting ??= [];
       this.#waiting.push(chunk);
@@ -294,7 +299,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** Whether the rest of the bytes may be taken. */
   #actOn(what: Outcome): boolean {
     if (what === outcome.op) {
-      const told = this.#session?.decide?.(this.#deps.fabric.op) ?? verdict.stop;
+      const told = this.#decide();
       this.#mustTell = told === verdict.resumeAndTell;
       return told !== verdict.stop && !this.#isClosed;
     }
@@ -303,6 +308,21 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       return !this.#isClosed;
     }
     return what !== outcome.stalled || !this.#waitsFor(this.#deps.fabric.stalledBy);
+  }
+
+  /** The session decodes and validates the op: CONNECT, INFO and whatever else the fabric does not handle itself. */
+  #decide(): Verdict {
+    try {
+      return this.#session?.decide?.(this.#deps.fabric.op) ?? verdict.stop;
+    } catch (error) {
+      this.#closeAfter(error);
+      return verdict.stop;
+    }
+  }
+
+  #closeAfter(error: unknown): void {
+    this.#deps.log.error(`${this.label} - ${containedError(error)}`);
+    this.closeFor(closedReason.protocolViolation);
   }
 
   /** Whether this connection now waits for that receiver, which was found full. */

@@ -2,6 +2,7 @@
 // so that a request costs no JSON. It does not decide how much is disclosed.
 
 import { readableText } from "../../base/byte-text.ts";
+import { isJsonObject, parseJsonObject } from "../../base/decode.ts";
 import { goJson, omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import { withOnlyHeader } from "../../protocol/headers.ts";
@@ -78,6 +79,35 @@ export interface ClientInfo {
   readonly client_type: string | undefined;
   /** The requester's own reply, where the service must know it. */
   readonly reply?: string;
+}
+
+const textFields: ReadonlySet<string> = new Set(
+  "start host acc svc user name lang ver server cluster kind client_type reply".split(" "),
+);
+
+/** Fields that this server does not know, such as the JWT that nats-server adds, are passed on unread. */
+function hasRightType([name, value]: readonly [string, unknown]): boolean {
+  if (name === "alts") {
+    return Array.isArray(value) && value.every((cluster) => typeof cluster === "string");
+  }
+  if (name === "id" || name === "rtt") {
+    return Number.isFinite(value);
+  }
+  return !textFields.has(name) || typeof value === "string";
+}
+
+export function isClientInfo(value: unknown): value is ClientInfo {
+  return isJsonObject(value) && Object.entries(value).every(hasRightType);
+}
+
+/**
+ * Reads the header that another server added. A field of the wrong type is left out rather than the whole header ignored,
+ * which would make the request look like one of the account that it was relayed in.
+ */
+export function readClientInfo(header: string): ClientInfo | null {
+  const parsed = parseJsonObject(header);
+  const info = parsed.ok && Object.fromEntries(Object.entries(parsed.value).filter(hasRightType));
+  return isClientInfo(info) ? info : null;
 }
 
 export function clientInfo(

@@ -136,15 +136,16 @@ export class SessionPages implements Disposable {
   async #request(fields: Fields, client: SessionClient): Promise<HttpResponse> {
     const subject = fields.string("subject", "");
     const isForAll = fields.boolean("all", false);
-    const headers = Object.entries(fields.object("headers") ?? {}).map(
-      ([name, value]) => [name, String(value)] as const,
-    );
+    const headers = fields.stringEntries("headers");
     const payload = bytesOf(fields.string("data", ""));
     if (fields.problem !== null || payload === null || !word.test(subject)) {
       return refusal(
         badRequest,
         fields.problem ?? "a request has a subject, and its data in base64",
       );
+    }
+    if (!headers.every(([name]) => word.test(name) && !name.includes(":"))) {
+      return refusal(badRequest, "invalid header name");
     }
     const timeoutMillis = isForAll ? gatherMillis : requestMillis;
     const outcome = await client.request({ subject, payload, headers, timeoutMillis, isForAll });

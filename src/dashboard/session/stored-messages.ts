@@ -1,7 +1,7 @@
 // Messages of a stream for somebody to look at, read one by one by the API that every client has. Long ones are cut.
 
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
-import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
+import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { trimEnd } from "../../base/trim.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -204,21 +204,23 @@ export class StoredMessages {
     if (isJsonObject(error)) {
       return error["err_code"] === noMessageFound
         ? accepted(null)
-        : refused(String(error["description"]));
+        : refused(new Fields(error).string("description", "the request failed"));
     }
     if (!isJsonObject(message)) {
       return refused("the answer holds no message");
     }
-    const data = String(message["data"] ?? "");
+    const fields = new Fields(message);
+    const data = fields.string("data", "");
     const isCut = !this.#wanted.isWhole && data.length > shownMost;
-    return accepted({
-      seq: Number(message["seq"]),
-      subject: String(message["subject"]),
-      time: String(message["time"]),
-      headers: String(message["hdrs"] ?? ""),
+    const stored = {
+      seq: fields.number("seq", 0),
+      subject: fields.string("subject", ""),
+      time: fields.string("time", ""),
+      headers: fields.string("hdrs", ""),
       data: isCut ? data.slice(0, shownMost) : data,
       size: Math.floor((trimEnd(data, "=").length * 3) / 4),
       isCut,
-    });
+    };
+    return fields.problem === null ? accepted(stored) : refused(fields.problem);
   }
 }

@@ -4,6 +4,8 @@ import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { jsonPieces } from "../../base/gradual-json.ts";
+import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
+import { loggable } from "../../base/loggable.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -162,9 +164,7 @@ export class ApiCall {
   get nearClusters(): readonly string[] {
     const { client, isRelayed } = this.#operation;
     const { cluster = "", alts = [] } = (isRelayed ? client : null) ?? {};
-    const others: readonly unknown[] = Array.isArray(alts) ? alts : [];
-    const isName = (one: unknown): one is string => typeof one === "string" && one !== "";
-    return [cluster, ...others].filter(isName);
+    return [cluster, ...alts].filter((name) => name !== "");
   }
 
   // --- the answer
@@ -221,8 +221,23 @@ export class ApiCall {
       this.drop();
       return;
     }
-    const response = { type: this.#type, error: errorJson(error), ...this.#form.always };
+    const response = {
+      type: this.#type,
+      error: errorJson(this.#reported(error)),
+      ...this.#form.always,
+    };
     this.#send(response, true, headers);
+  }
+
+  /** The details of an exception that a reader contained are for the log, not for the client. */
+  #reported(error: ApiError): ApiError {
+    if (!isContainedError(error.description)) {
+      return error;
+    }
+    this.context.log.error(
+      `JetStream API request "${loggable(this.subject)}": ${loggable(error.description)}`,
+    );
+    return { ...error, description: unexpectedErrorText };
   }
 
   refuseLater(error: ApiError): void {

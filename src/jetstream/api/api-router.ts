@@ -2,11 +2,14 @@
 // executing server it queues requests, so that a flood neither starves messages nor grows without limit.
 
 import { byteTextAt } from "../../base/byte-text.ts";
-import { parseJsonObject } from "../../base/decode.ts";
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
-import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request-info.ts";
+import {
+  type ClientInfo,
+  readClientInfo,
+  requestInfoHeader,
+} from "../../broker/imports/request-info.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { headerBlock, headerValue } from "../../protocol/headers.ts";
 import { apiErrors } from "../api-error.ts";
@@ -391,10 +394,8 @@ function forwardPulls(account: ApiAccount, prefix: string): Disposable {
 /** Who asks at another server, if it was there. */
 function relayedFor(message: PassingMessage): ClientInfo | null {
   const info = message.headerLength === 0 ? null : headerValue(message.headers, requestInfoHeader);
-  const parsed = info === null ? null : parseJsonObject(info);
-  return parsed?.ok && typeof parsed.value["acc"] === "string"
-    ? (parsed.value as unknown as ClientInfo)
-    : null;
+  const client = info === null ? null : readClientInfo(info);
+  return client?.acc === undefined ? null : client;
 }
 
 function fits(pattern: string, tokens: readonly string[]): boolean {

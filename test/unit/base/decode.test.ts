@@ -1,6 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { Fields, parseJson, parseJsonObject } from "../../../src/base/decode.ts";
 
+test("JSON may be nested 1000 levels deep, and brackets in strings do not count", () => {
+  const nested = (depth: number): string => "[".repeat(depth) + "]".repeat(depth);
+  expect(parseJson(nested(1000)).ok).toBe(true);
+  expect(parseJson(nested(1001))).toEqual({ ok: false, refusal: "exceeded max depth" });
+  expect(parseJson(JSON.stringify([`"${nested(2000)}`])).ok).toBe(true);
+  expect(parseJson(`["\\\\",${nested(2000)}]`).ok).toBe(false);
+});
+
 describe("fields of a JSON object", () => {
   test("are taken by type, with a stand-in for absent ones and null", () => {
     const fields = new Fields({ a: "x", b: true, c: 5, d: 1.5, e: { f: 1 }, g: ["h"], i: null });

@@ -2,6 +2,7 @@
 // matched by clients. It knows no other consumer: those rules stand in work-queue-check.ts.
 
 import { goDuration } from "../../../base/go-time.ts";
+import { containedError } from "../../../base/input-guard.ts";
 import { isSubset } from "../../../subjects/overlap.ts";
 import { PatternTree } from "../../../subjects/pattern-tree.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
@@ -28,26 +29,30 @@ export function checkConsumerConfig(
   limits: ConsumerLimits,
   isRecovering: boolean,
 ): ApiError | null {
-  return (
-    checkNames(config) ??
-    checkReplicas(config, stream, isRecovering) ??
-    checkWaits(config) ??
-    checkFlowControlPolicy(config) ??
-    checkBackoffLength(config) ??
-    checkDescription(config) ??
-    (config.deliverSubject === ""
-      ? checkPull(config, stream, limits)
-      : checkPush(config, stream)) ??
-    checkLimits(config, stream, limits) ??
-    checkDirect(config) ??
-    checkFilters(config) ??
-    checkStart(config) ??
-    checkSampling(config) ??
-    checkNamesMatch(config) ??
-    checkMetadata(config) ??
-    checkPriority(config) ??
-    checkPlacement(stream)
-  );
+  try {
+    return (
+      checkNames(config) ??
+      checkReplicas(config, stream, isRecovering) ??
+      checkWaits(config) ??
+      checkFlowControlPolicy(config) ??
+      checkBackoffLength(config) ??
+      checkDescription(config) ??
+      (config.deliverSubject === ""
+        ? checkPull(config, stream, limits)
+        : checkPush(config, stream)) ??
+      checkLimits(config, stream, limits) ??
+      checkDirect(config) ??
+      checkFilters(config) ??
+      checkStart(config) ??
+      checkSampling(config) ??
+      checkNamesMatch(config) ??
+      checkMetadata(config) ??
+      checkPriority(config) ??
+      checkPlacement(stream)
+    );
+  } catch (error) {
+    return apiErrors.consumerCreate(containedError(error));
+  }
 }
 
 /** The filters it has, of either form; empty is all. */

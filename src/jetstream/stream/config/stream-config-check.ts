@@ -3,6 +3,7 @@
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goDuration } from "../../../base/go-time.ts";
+import { containedError } from "../../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../publish/rules/limits.ts";
@@ -54,11 +55,15 @@ export function checkStreamConfig(
   context: StreamCheckContext,
 ): Result<StreamConfig, ApiError> {
   const config: OpenConfig = { ...asked };
-  for (const check of checks) {
-    const refusal = check(config, context);
-    if (refusal !== null) {
-      return refused(refusal);
+  try {
+    for (const check of checks) {
+      const refusal = check(config, context);
+      if (refusal !== null) {
+        return refused(refusal);
+      }
     }
+  } catch (error) {
+    return refused(apiErrors.streamInvalidConfig(containedError(error)));
   }
   return accepted(config);
 }

@@ -1,0 +1,108 @@
+// Plants a bug in code that readers use, and checks which errors the server survives (decision 0004).
+
+import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
+import { AssertionError } from "../../../src/base/assert.ts";
+import { Fields } from "../../../src/base/decode.ts";
+import { containedError, unexpectedErrorText } from "../../../src/base/input-guard.ts";
+import { Publishing } from "../../../src/jetstream/stream/publish/publishing.ts";
+import { OptionReader } from "../../../src/system/option-reader.ts";
+import { World } from "./world.ts";
+
+const trigger = "trigger";
+const login = 'CONNECT {"user":"a","pass":"a","verbose":false}\r\n';
+let world: World;
+
+beforeEach(async () => {
+  world = new World(1, []);
+  world.start(`
+    jetstream { store_dir: /store }
+    system_account: SYS
+    accounts {
+      SYS { users: [{ user: sys, password: sys }] }
+      A { jetstream: enabled, users: [{ user: a, password: a }] }
+    }`);
+  await world.run(100);
+});
+
+afterEach(() => {
+  mock.restore();
+  world[Symbol.dispose]();
+});
+
+/** From now on, reading a JSON string with the value "trigger" throws. */
+function plant(error: Error): void {
+  const original = Fields.prototype.string;
+  spyOn(Fields.prototype, "string").mockImplementation(function (
+    this: Fields,
+    name: string,
+    otherwise: null,
+  ) {
+    const value = original.call(this, name, otherwise);
+    if (value === trigger) {
+      throw error;
+    }
+    return value;
+  } as never);
+}
+
+async function expectLoggedAndServing(): Promise<void> {
+  expect(await world.talk(0, `${login}PING\r\n`)).toContain("PONG");
+  expect(world.containedErrors).toHaveLength(1);
+  expect(world.containedErrors[0]).toContain("TypeError: planted");
+}
+
+test("an exception while reading CONNECT closes only that connection", async () => {
+  plant(new TypeError("planted"));
+  const received = await world.talk(0, `CONNECT {"name":"${trigger}"}\r\n${login}PING\r\n`);
+  expect(received).not.toContain("PONG");
+  await expectLoggedAndServing();
+});
+
+test("an exception in a dashboard request fails only that request", async () => {
+  plant(new TypeError("planted"));
+  expect(await world.http(0, "/dashboard/login", `{"login":"${trigger}"}`)).toBe("internal error");
+  await expectLoggedAndServing();
+});
+
+test("an exception while reading a system request drops only that request", async () => {
+  spyOn(OptionReader.prototype, "text").mockImplementationOnce(() => {
+    throw new TypeError("planted");
+  });
+  const client = await world.client(0, "sys");
+  client.publish("$SYS.REQ.SERVER.PING.CONNZ", "{}", "reply");
+  await expectLoggedAndServing();
+  expect(client.connections).toBe(1);
+});
+
+test("an exception while validating a JetStream request gets an error reply without the stack", async () => {
+  const original = TextEncoder.prototype.encode;
+  spyOn(TextEncoder.prototype, "encode").mockImplementation(function (this: TextEncoder, text) {
+    if (text === trigger) {
+      throw new TypeError("planted");
+    }
+    return original.call(this, text);
+  });
+  const client = await world.client(0, "a");
+  const config = `{"name":"S","description":"${trigger}"}`;
+  const reply = await world.settled(client.request("$JS.API.STREAM.CREATE.S", config));
+  expect(JSON.parse(reply?.body ?? "").error.description).toBe(unexpectedErrorText);
+  await expectLoggedAndServing();
+});
+
+test("a failed assertion is not contained", async () => {
+  plant(new AssertionError("planted"));
+  await expect(world.talk(0, `CONNECT {"name":"${trigger}"}\r\n`)).rejects.toThrow("planted");
+});
+
+test("an exception while a stream stores a message is not contained by any guard", async () => {
+  const client = await world.client(0, "a");
+  await world.settled(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
+  const error = new TypeError("planted");
+  spyOn(Publishing.prototype, "publish").mockImplementation(() => {
+    throw error;
+  });
+  // The session decides about a traced message, so the stream is called from within the connection's guard.
+  client.publish("S", "x", "", "Nats-Trace-Dest: trace\r\n");
+  await expect(world.run(20)).rejects.toThrow("planted");
+  expect(() => containedError(error)).toThrow("planted");
+});

@@ -1,0 +1,40 @@
+// Runs the input fuzzers with one seed after another, and exits with 1 if any of them found something:
+// bun test/fuzz/readers/long.ts --minutes 10 [--seed 1] [--only jwt,links]
+
+import { inspect, parseArgs } from "node:util";
+import { fuzz, readers } from "./readers.ts";
+
+const text = { type: "string" } as const;
+const { values } = parseArgs({ options: { minutes: text, seed: text, only: text } });
+const chosen = readers.filter(({ name }) => values.only?.split(",").includes(name) ?? true);
+const end = performance.now() + Number(values.minutes ?? 10) * 60_000;
+const firstSeed = Number(values.seed ?? Date.now() % 1_000_000);
+const totals = chosen.map((reader) => ({ reader, seeds: 0, inputs: 0, millis: 0 }));
+let current = "";
+
+function report(failure: unknown): void {
+  process.exitCode = 1;
+  process.stdout.write(`FAILED ${current}: ${inspect(failure)}\n`);
+}
+
+process.on("unhandledRejection", report);
+process.stdout.write(`first seed: ${firstSeed}\n`);
+while (performance.now() < end) {
+  // Every reader gets the same share of the time.
+  const total = totals.reduce((least, one) => (one.millis < least.millis ? one : least));
+  const seed = firstSeed + total.seeds++;
+  const began = performance.now();
+  current = `${total.reader.name}, seed ${seed}`;
+  total.inputs += (await fuzz(total.reader, seed).catch(report)) ?? 0;
+  const millis = performance.now() - began;
+  total.millis += millis;
+  // A run that takes far longer than the others points to a reader that is not linear.
+  if (total.seeds > 5 && millis > 2000 + (10 * total.millis) / total.seeds) {
+    process.stdout.write(`slow: ${current} took ${Math.round(millis)} ms\n`);
+  }
+  Bun.gc(false);
+}
+for (const { reader, seeds, inputs } of totals) {
+  process.stdout.write(`${reader.name}: ${seeds} seeds, ${inputs} damaged inputs\n`);
+}
+process.exit();
