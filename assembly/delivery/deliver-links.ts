@@ -6,7 +6,7 @@ import { alloc, free } from "../memory/arena";
 import { removeSpent } from "../subject/interest";
 import { tellLinksNow } from "../subject/interest-feed";
 import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from "../subject/match";
-import { QueueName } from "../subject/queue-name";
+import { QueueName, queueBytes } from "../subject/queue-name";
 import { Extension } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
 import { SUB_FILTERS_DENIED, SUB_LINK, Subscription } from "../subject/subscription";
@@ -206,7 +206,29 @@ function deliverFar(items: usize, start: u32, count: u32): bool {
   return nearest != null && choose(nearest);
 }
 
+/** `_midge_`, the prefix of the server's own queue groups. */
+const OWN_GROUP: u64 = 0x5f656764696d5f;
+const SEVEN_BYTES: u64 = 0xffffffffffffff;
+
+/** The server's own groups only pick a server to act on a message. Picking this one saves a hop and keeps messages in order. */
+function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
+  const name = memberAt(items, start).queue;
+  if (name == null || name.length < 8 || (load<u64>(queueBytes(name)) & SEVEN_BYTES) != OWN_GROUP) {
+    return false;
+  }
+  for (let index = start; index < start + count; index++) {
+    const member = memberAt(items, index);
+    if (member.slot == null && offer(member)) {
+      return true;
+    }
+  }
+  return false;
+}
+
 function deliverToGroup(items: usize, start: u32, count: u32): bool {
+  if (deliverToOwnGroup(items, start, count)) {
+    return true;
+  }
   for (let choice: u32 = 1; choice <= LAST_CHOICE; choice++) {
     if (deliverToChoice(items, start, count, choice)) {
       return true;

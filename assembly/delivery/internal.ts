@@ -8,6 +8,7 @@ import { hitCount, matchCount } from "../subject/match";
 import { cachedSubjects } from "../subject/subject-table";
 import { maxFanoutSeen, averageFanout as meanFanout } from "./deliver";
 import { rowAt } from "./handoff";
+import { KIND_ROUTE } from "./hops";
 import { compose, message } from "./message";
 import {
   beginInternal,
@@ -42,7 +43,9 @@ export function publishInternal(
   payloadLength: u32,
   skipsShadows: u32,
 ): u32 {
-  beginInternal(account, origin == 0 ? null : slotAt(origin), cursor.nowMillis);
+  // A route is no publisher: a message that is republished here may be wanted on the server that it came from.
+  const isOwn = origin == 0 || slotAt(origin).kind == KIND_ROUTE;
+  beginInternal(account, isOwn ? null : slotAt(origin), cursor.nowMillis);
   message.skipsShadows = skipsShadows;
   message.subject = subject;
   message.subjectLength = subjectLength;

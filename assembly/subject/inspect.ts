@@ -16,7 +16,7 @@ import {
   tieShadow,
   writeSubject,
 } from "./interest";
-import { clusterBehind, SOURCE_SERVICE_IMPORT, SOURCE_UNSHARED } from "./interest-weight";
+import { clusterBehind, firstOf, SOURCE_SERVICE_IMPORT, SOURCE_UNSHARED } from "./interest-weight";
 import {
   anyInterest,
   clearCollector,
@@ -29,7 +29,7 @@ import {
 import { PatternSet } from "./permission";
 import { queueBytes } from "./queue-name";
 import { compileShow, freeExtension, newExtension } from "./shadow";
-import { allEntries, findEntry, Match, SubjectEntry, subjectHash } from "./subject-table";
+import { allEntries, Match, SubjectEntry } from "./subject-table";
 import {
   findSid,
   newSubscription,
@@ -247,9 +247,7 @@ export function hasListener(
   queue: usize,
   queueLength: u32,
 ): bool {
-  const hash = subjectHash(account, subject, subjectLength);
-  const entry = findEntry(account, subject, subjectLength, hash);
-  let record: usize = entry == null ? 0 : entry.first;
+  let record = firstOf(account, subject, subjectLength);
   while (record != 0) {
     const subscription = changetype<Subscription>(record);
     const name = subscription.queue;

@@ -41,6 +41,7 @@ export interface EngineDeps {
   readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
   /** One that is not known here. It may be there when this resolves; null: there is nobody to ask. */
   readonly fetchAccount?: ApiContext["fetchAccount"];
+  readonly flushLinksTo?: ApiContext["flushLinksTo"];
   /** The disk is full: JetStream stopped itself. */
   readonly onOutOfStorage: () => void;
   /** Whether the volume of the streams has no room, for whichever of them. */

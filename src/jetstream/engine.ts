@@ -430,6 +430,7 @@ export class Engine {
       account: (name) => this.account(name),
       fetchAccount: (name) => this.#deps.fetchAccount?.(name) ?? null,
       requester,
+      flushLinksTo: this.#deps.flushLinksTo,
     };
   }
 

@@ -31,6 +31,7 @@ const spreadShare = 0.2;
 /** A link that has been idle this long is probed. The accepting side waits longer, so normally only one side probes. */
 const diallerProbeMillis = 1000;
 const acceptorProbeMillis = 1250;
+const maxAwaitedPongs = 1024;
 /** Who speaks this, or later, tells what became of traced messages. */
 const tracingProtocol = 3;
 
@@ -79,7 +80,8 @@ export abstract class LinkSession implements Link {
   #nextPingMillis = 0;
   /** When the last probe was sent. */
   #probedMillis = 0;
-  #awaitsProbeReply = false;
+  /** One entry for each unanswered PING, in order: what its PONG triggers. Null marks a keepalive PING. */
+  readonly #awaitedPongs: ((() => void) | null)[] = [];
 
   constructor(deps: LinkDeps, connection: Connection, isDialled: boolean, timing: LinkTiming) {
     this.deps = deps;
@@ -289,12 +291,13 @@ export abstract class LinkSession implements Link {
 
   #onPong(): void {
     const { connection, deps } = this;
-    if (this.#awaitsProbeReply) {
+    connection.pingsOut = 0;
+    const onFlushed = this.#awaitedPongs.shift();
+    if (onFlushed) {
       // Probes do not measure the round trip: gateway order and compression level would change too often.
-      this.#awaitsProbeReply = false;
+      onFlushed();
       return;
     }
-    connection.pingsOut = 0;
     if (connection.pingedAtMillis > 0) {
       connection.roundTripMillis = deps.clock.monotonicMillis() - connection.pingedAtMillis;
     }
@@ -327,6 +330,17 @@ export abstract class LinkSession implements Link {
   ping(): void {
     this.connection.pingedAtMillis = this.deps.clock.monotonicMillis();
     this.connection.pingsOut += 1;
+    this.#awaitedPongs.push(null);
+    this.connection.write(pingLine);
+  }
+
+  /** Calls back when the peer has processed everything written so far; at once if too many PINGs are unanswered. */
+  flush(onFlushed: () => void): void {
+    if (this.#awaitedPongs.length >= maxAwaitedPongs) {
+      onFlushed();
+      return;
+    }
+    this.#awaitedPongs.push(onFlushed);
     this.connection.write(pingLine);
   }
 
@@ -336,11 +350,9 @@ export abstract class LinkSession implements Link {
 
   /** Makes the peer's system reset the connection if it no longer knows it. One probe in flight is enough: TCP resends it. */
   probe(): void {
-    const { connection } = this;
     this.#probedMillis = this.deps.clock.monotonicMillis();
-    if (!this.#awaitsProbeReply && connection.pingsOut === 0) {
-      this.#awaitsProbeReply = true;
-      connection.write(pingLine);
+    if (this.#awaitedPongs.length === 0) {
+      this.flush(() => undefined);
     }
   }
 

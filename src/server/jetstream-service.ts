@@ -80,6 +80,8 @@ export interface BesideStores {
   readonly hasStreams: (serverName: string) => boolean;
   /** It is in this cluster. */
   readonly isNear: (peer: PeerId) => boolean;
+  /** Calls back when the named server has answered a PING on each of its links. */
+  readonly flushLinksTo: (serverName: string, onFlushed: () => void) => void;
 }
 
 export interface JetStreamServiceDeps extends BesideStores {
@@ -282,6 +284,7 @@ export class JetStreamService {
           return Array.from(digest, (byte) => hashAlphabet[byte % hashAlphabet.length]).join("");
         },
         sha256: (bytes) => crypto.sha256(bytes),
+        flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
         openCluster: () => this.#clusterParts(),
         fetchAccount: this.#deps.fetchAccount,

@@ -40,8 +40,30 @@ export function storesBeside(server: Server): BesideStores {
       [...server.cluster.mesh.servers, ...server.gateways.mesh.outbound].some(
         ({ info }) => info.hasReplicas && info.serverName === serverName,
       ),
+    flushLinksTo: (serverName, onFlushed) => flushLinksTo(server, serverName, onFlushed),
     isNear: (peer) => [...server.cluster.mesh.servers].some(({ info }) => info.peer === peer),
   };
+}
+
+/** Covers the links on which that server is told of interest. If there are none, it calls back at once. */
+function flushLinksTo(server: Server, serverName: string, onFlushed: () => void): void {
+  const { cluster, gateways, leafnodes } = server;
+  const links = [
+    ...cluster.mesh.routes,
+    ...gateways.mesh.inbound,
+    ...leafnodes.leafnodes.joined,
+  ].filter(({ remoteName }) => remoteName === serverName);
+  let left = links.length + 1;
+  const countDown = (): void => {
+    left -= 1;
+    if (left === 0) {
+      onFlushed();
+    }
+  };
+  for (const link of links) {
+    link.flush(countDown);
+  }
+  countDown();
 }
 
 function isIn(reached: readonly string[], peer: string): boolean {

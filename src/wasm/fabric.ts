@@ -304,7 +304,7 @@ export interface MemoryStatistics {
 
 export interface PublishOptions {
   readonly account: AccountIndex;
-  /** The slot in whose name it is published (its own echo rule and 503 apply), or noSlot. */
+  /** The slot in whose name it is published (its own echo rule and 503 apply), or noSlot. A route counts as noSlot. */
   readonly origin: SlotIndex;
   readonly subject: string;
   /** "" is none. */
@@ -411,7 +411,7 @@ export interface Fabric {
   /** Who would receive this subject; queue members all listed. */
   match(account: AccountIndex, subject: string): readonly SubscriptionDetail[];
   hasInterest(account: AccountIndex, subject: string): boolean;
-  /** Whether somebody subscribed to this very subject, not by a pattern: in that queue group; with "", in none. */
+  /** Whether there is a subscription with exactly this subject or pattern, in that queue group ("" for none). */
   hasListener(account: AccountIndex, subject: string, queue: string): boolean;
   interestStatistics(): InterestStatistics;
   /** Whether changes of the account's interest are noted from now on. What is there already is not told. */

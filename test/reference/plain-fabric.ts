@@ -29,6 +29,7 @@ import {
   type SubscriptionPage,
   type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
+import { linkKind } from "../../src/wasm/links.ts";
 import type { OutboxMemory } from "../../src/wasm/outbox-memory.ts";
 import { PlainAnswers } from "./plain-answers.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
@@ -308,11 +309,9 @@ export class PlainFabric implements Fabric {
   }
 
   hasListener(account: AccountIndex, subject: string, queue: string): boolean {
-    const isPattern = checkedText(subject)
-      .split(".")
-      .some((token) => /^[*>]$/.test(token));
+    const wanted = checkedText(subject);
     const all = this.#state.interest.ofAccount(account);
-    return !isPattern && all.some((one) => one.subject === subject && one.queue === queue);
+    return all.some((one) => one.subject === wanted && one.queue === queue);
   }
 
   watchInterest(account: AccountIndex, isWatched: boolean): void {
@@ -334,7 +333,10 @@ export class PlainFabric implements Fabric {
   // --- messages from inside
 
   publish(options: PublishOptions): number {
-    const { account, origin, subject, reply, headers, body } = options;
+    const { account, subject, reply, headers, body } = options;
+    const isRoute =
+      options.origin !== noSlot && this.#state.slot(options.origin).link?.kind === linkKind.route;
+    const origin = isRoute ? noSlot : options.origin;
     return this.#deliver({ account, origin, subject, reply }, textOf(headers), textOf(body));
   }
 

@@ -77,13 +77,21 @@ export class LinkDelivery {
       if (queues === null || queues.includes(name)) {
         const members = matched.filter(({ queue }) => queue === name);
         receivers +=
-          [1, 2, 3].some((choice) => this.#deliverTo(members, choice)) || this.#deliverFar(members)
+          this.#deliverToOwnGroup(name, members) ||
+          [1, 2, 3].some((choice) => this.#deliverTo(members, choice)) ||
+          this.#deliverFar(members)
             ? 1
             : 0;
       }
     }
     const ofLinks = this.#chosen.filter(({ queue }) => queue !== "").length;
     return receivers - ofLinks + this.#send(full);
+  }
+
+  /** The server's own groups prefer the receiver inside this server. */
+  #deliverToOwnGroup(name: string, members: readonly PlainSubscription[]): boolean {
+    const isOwn = name.startsWith("_midge_") && name.length > "_midge_".length;
+    return isOwn && members.some((one) => one.slot === noSlot && this.#offer(one));
   }
 
   #link({ slot }: PlainSubscription): LinkOptions {

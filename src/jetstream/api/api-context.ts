@@ -58,6 +58,8 @@ export interface ApiContext {
   account(name: string): ApiAccount | null;
   /** One that another server knows may be there when this resolves; it never rejects. Null: there is nobody to ask. */
   readonly fetchAccount?: (name: string) => Promise<unknown> | null;
+  /** Calls back when the named server has processed everything that was sent to it before. May never call back. */
+  readonly flushLinksTo?: ((serverName: string, onFlushed: () => void) => void) | undefined;
   /** Who sent it, for the audit; null when that cannot be told. */
   requester(message: Pick<PassingMessage, "origin">, account: string): ClientInfo | null;
 }

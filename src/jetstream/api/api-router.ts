@@ -17,11 +17,13 @@ import { ApiCall, auditSubject } from "./api-call.ts";
 import type { ApiAccount, ApiContext } from "./api-context.ts";
 import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes.ts";
 import { consumerInfo } from "./consumers.ts";
+import { HeldReplies } from "./held-replies.ts";
 import type {
   ApiOperation,
   DispatchResult,
   Execution,
   ExecutionResult,
+  Reply,
   RequestDispatch,
   RoutedRequest,
 } from "./request-dispatch.ts";
@@ -95,6 +97,7 @@ export class ApiRouter {
   /** Requests beyond a turn's budget wait for the next, behind everybody's messages. */
   readonly #work: TurnWork;
   readonly #slow: SlowRequests;
+  readonly #held: HeldReplies;
   /** Null on a standalone server. */
   readonly #dispatch: RequestDispatch | null;
   /** Requests that wait for their account to be fetched. */
@@ -104,6 +107,7 @@ export class ApiRouter {
     this.#context = context;
     this.#dispatch = dispatch;
     this.#slow = new SlowRequests(context.clock, context.log);
+    this.#held = new HeldReplies(context);
     this.#work = context.work;
     for (const route of routes) {
       const [first = ""] = route.pattern.split(".");
@@ -230,7 +234,7 @@ export class ApiRouter {
     finish: (result: ExecutionResult) => void,
   ): void {
     if (result.kind === "reply") {
-      finish(result);
+      this.#reply(request, route, result, finish);
       return;
     }
     if (result.kind === "none" || (result.kind === "legacy" && route.scope !== "change")) {
@@ -250,6 +254,23 @@ export class ApiRouter {
         call.refuse(apiErrors.clusterNotAvail);
       }
     });
+  }
+
+  #reply(
+    { account: name, operation }: ApiRequest,
+    { type }: Route,
+    reply: Reply,
+    finish: (result: ExecutionResult) => void,
+  ): void {
+    const account = this.#context.account(name)?.accountClient;
+    const server = operation.client?.server;
+    const clientServer =
+      typeof server === "string" && server !== this.#context.serverName ? server : "";
+    if (account === undefined) {
+      finish(reply);
+    } else {
+      this.#held.hold({ type, json: reply.json, account, clientServer }, () => finish(reply));
+    }
   }
 
   // --- on the server that executes it

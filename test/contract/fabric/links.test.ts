@@ -185,6 +185,22 @@ describeFabrics("links", ({ create }) => {
     expect(other.received().split("RMSG").length - 1).toBe(400 - share);
   });
 
+  test("a message that is republished in the name of a route may go back over it", () => {
+    const from = link(route);
+    want(from, "a");
+    const parts = { subject: "a", reply: "", headers: bytes(""), body: bytes("x") };
+    here.fabric.publish({ account: here.account, origin: from.slot, ...parts });
+    expect(from.received()).toBe("RMSG A a 1\r\nx\r\n");
+  });
+
+  test("the server's own queue groups prefer the receiver inside this server", () => {
+    const other = link(route);
+    want(other, "a", "_midge_q", 100);
+    here.fabric.subscribeInternal(here.account, "a", "_midge_q", 7);
+    here.client().send("PUB a 1\r\nx\r\n".repeat(20));
+    expect(other.received()).toBe("");
+  });
+
   test("what comes from a route for a group goes to a member here, else back to a route", () => {
     const [from, other] = [link(route), link(route)];
     want(other, "a", "q", 100);

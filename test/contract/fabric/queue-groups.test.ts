@@ -137,7 +137,8 @@ describeFabrics("queue groups", (implementation) => {
     expect(listeners("a.b")).toEqual([false, false, false]);
     client.send("SUB a.* 1\r\nSUB > q 2\r\n");
     expect(listeners("a.b")).toEqual([false, false, false]);
-    expect(listeners("a.*")).toEqual([false, false, false]);
+    expect(listeners("a.*")).toEqual([true, false, false]);
+    expect(listeners(">")).toEqual([false, true, false]);
     client.send("SUB a.b q 3\r\n");
     expect(listeners("a.b")).toEqual([false, true, false]);
     client.send("SUB a.b 4\r\n");

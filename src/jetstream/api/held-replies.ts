@@ -1,0 +1,117 @@
+// Holds back an API reply until the subjects that it names can be reached from the client's server. In a cluster, replies
+// travel in the system account and interest in the client's account, over different connections. A reply can therefore
+// overtake the subscription of a new stream, consumer or restore, and the client's next request would get "no responders".
+
+import { Fields, parseJsonObject } from "../../base/decode.ts";
+import { reservedQueue } from "../../subjects/reserved.ts";
+import type { AccountClient } from "../account-client.ts";
+import { nextSubject } from "../consumer/receive/next-handler.ts";
+import type { ApiContext } from "./api-context.ts";
+
+/** The reply is sent anyway after this long, for example if link permissions keep the interest out. */
+const maxHoldMillis = 500;
+/** Further replies are sent at once. */
+const maxHeldReplies = 10_000;
+
+interface NamedSubject {
+  readonly subject: string;
+  /** "" for a plain subscription. */
+  readonly queue: string;
+}
+
+function plain(subject: string): NamedSubject {
+  return { subject, queue: "" };
+}
+
+function ofStream(reply: Fields): readonly NamedSubject[] {
+  const config = new Fields(reply.object("config") ?? {});
+  const direct = {
+    subject: `$JS.API.DIRECT.GET.${config.string("name", "")}.>`,
+    queue: reservedQueue,
+  };
+  const subjects = config.boolean("sealed", false) ? [] : config.strings("subjects").map(plain);
+  return config.boolean("allow_direct", false) ? [...subjects, direct] : subjects;
+}
+
+/** By the type of the reply: the subscriptions that the client relies on after a successful one. */
+const subjectsByType: Readonly<Record<string, (reply: Fields) => readonly NamedSubject[]>> = {
+  stream_create: ofStream,
+  stream_update: ofStream,
+  stream_restore: (reply) => [plain(reply.string("deliver_subject", ""))],
+  consumer_create: (reply) => [
+    plain(nextSubject(reply.string("stream_name", ""), reply.string("name", ""))),
+  ],
+};
+
+function namedSubjects(type: string, json: string): readonly NamedSubject[] {
+  const subjectsOf = subjectsByType[type];
+  const parsed = subjectsOf === undefined ? null : parseJsonObject(json);
+  return parsed?.ok && parsed.value["error"] === undefined
+    ? (subjectsOf?.(new Fields(parsed.value)) ?? [])
+    : [];
+}
+
+type HeldRepliesDeps = Pick<ApiContext, "timers" | "flushLinksTo">;
+
+export interface ReplyToHold {
+  /** The `type` of the API route. */
+  readonly type: string;
+  readonly json: string;
+  readonly account: AccountClient;
+  /** The server that the client is connected to, or "" if it is this one. */
+  readonly clientServer: string;
+}
+
+export class HeldReplies {
+  readonly #deps: HeldRepliesDeps;
+  #count = 0;
+
+  constructor(deps: HeldRepliesDeps) {
+    this.#deps = deps;
+  }
+
+  /** Calls `send` exactly once. */
+  hold({ type, json, account, clientServer }: ReplyToHold, send: () => void): void {
+    const { timers, flushLinksTo } = this.#deps;
+    const named = namedSubjects(type, json);
+    const isThere = ({ subject, queue }: NamedSubject): boolean =>
+      account.hasListener(subject, queue);
+    let awaited = named.filter((one) => !isThere(one));
+    const isReady = named.length === 0 || (awaited.length === 0 && clientServer === "");
+    if (isReady || this.#count >= maxHeldReplies) {
+      send();
+      return;
+    }
+    const resources = new DisposableStack();
+    const release = (): void => {
+      if (!resources.disposed) {
+        resources.dispose();
+        this.#count -= 1;
+        send();
+      }
+    };
+    // Interest is written to links at the end of a turn, so the rest happens in the next one.
+    const passOn = (): void => {
+      const proceed = (): void =>
+        clientServer === "" || flushLinksTo === undefined
+          ? release()
+          : flushLinksTo(clientServer, release);
+      resources.use(timers.after(0, proceed));
+    };
+    this.#count += 1;
+    resources.use(timers.after(maxHoldMillis, release));
+    if (awaited.length === 0) {
+      passOn();
+      return;
+    }
+    const onChange = (subject: string | null): void => {
+      if (awaited.some((one) => subject === null || one.subject === subject)) {
+        awaited = awaited.filter((one) => !isThere(one));
+        if (awaited.length === 0 && !resources.disposed) {
+          passOn();
+        }
+      }
+    };
+    resources.use(account.watchInterest(onChange));
+  }
+}
