@@ -5,7 +5,7 @@ import { failureOf } from "../base/server-error.ts";
 import { entryKind } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
-import type { MemberId } from "../raft/members.ts";
+import { allOf, type MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
@@ -132,6 +132,12 @@ export class Replicator {
   /** The replica of this group that is here, also one that did not go on yet. */
   replicaOf(name: string): MemberId | undefined {
     return this.#groups.get(name)?.id ?? this.#journal.found.get(name)?.member;
+  }
+
+  /** True if the journal lists this group with the local replica as its only member. */
+  isOnlyMember(name: string): boolean {
+    const log = this.#logOf(name);
+    return log !== undefined && allOf(log.members).join() === this.replicaOf(name);
   }
 
   /** What its log has given away: a state that has less is not intact. */

@@ -5,13 +5,12 @@ import { openFileStores } from "../jetstream/store/file-stores.ts";
 import { MemoryStores } from "../jetstream/store/memory-stores.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { Host } from "../ports/host.ts";
+import { keyName, readKeyFile, writeKeyCopy } from "../storage/crypto/key-file.ts";
 import { KeyedSealers } from "../storage/crypto/keyed-sealers.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
-import { readWhole, replaceFileNow } from "../storage/file/atomic-file.ts";
+import { replaceFileNow } from "../storage/file/atomic-file.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { makeStorage } from "../storage/make-storage.ts";
-
-const keyName = "key";
 
 export type StorageHost = Pick<
   Host,
@@ -35,23 +34,23 @@ export function openClusterStorage(host: Host): LogDeps {
   });
 }
 
-/** Of what servers decide together, with a key that lies beside it. Throws SealError when that has another one. */
+/**
+ * Encrypts the Raft journal and the other files in the cluster directory. Their readers re-encrypt whatever predates the key. Throws
+ * SealError if the directory was encrypted with another key.
+ */
 export function clusterSealer(
   { host, options, folder }: Omit<StoresDeps, "wake">,
   storage: LogDeps,
 ): Sealer | null {
-  const savedKey = readWhole(storage, `${folder}/${keyName}`);
-  if (savedKey === null && storage.disk.exists(folder)) {
-    if (options.key !== null) {
-      host.log.warn(
-        `JetStream: ${folder} was begun without a key, and is not encrypted: it can be removed while the server is stopped, and is fetched again from the others`,
-      );
-    }
-    return null;
-  }
   return sealersOf(host, options).sealerFor({
-    ...{ context: "cluster", compression: "none", savedKey },
-    saveKey: (key) => replaceFileNow(storage, folder, keyName, key),
+    context: "cluster",
+    compression: "none",
+    acceptsPlaintext: true,
+    savedKey: readKeyFile(storage, folder),
+    saveKey: (key) => {
+      replaceFileNow(storage, folder, keyName, key);
+      writeKeyCopy(storage, folder, key);
+    },
   });
 }
 

@@ -19,6 +19,7 @@ import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { CommitRefusal, CommitTarget, Committer } from "../stream/committer.ts";
 import type { Stream } from "../stream/stream.ts";
 import { entryKind } from "./entry-layout.ts";
+import { ErasedMessages, isErasure } from "./erased-messages.ts";
 import { LogCommitter, type ReplicatedLog } from "./log-committer.ts";
 import { lastSequenceIn } from "./log-coverage.ts";
 import { ReplicaReads } from "./replica-reads.ts";
@@ -58,6 +59,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #file: ReplacedFile | null;
   readonly #reads: ReplicaReads;
   readonly #repair: ReplicaRepair | null;
+  readonly #erased: ErasedMessages = new ErasedMessages();
   #applied = 0;
   /** What the messages have for good, and the last sequence that was given by then. */
   #stored = 0;
@@ -132,6 +134,7 @@ export class ReplicatedStream implements ReplicatedState {
       if (!isOurs && !this.replica.apply(place, bytes)) {
         return false;
       }
+      this.#noteErasure(place, bytes);
     }
     this.#applied = index;
     if (this.#isLeading) {
@@ -139,6 +142,14 @@ export class ReplicatedStream implements ReplicatedState {
     }
     this.#reads.applied(index);
     return this.stream.failure === null;
+  }
+
+  /** The entry that stored an erased message must not stay readable in the journal. */
+  #noteErasure(index: number, entry: Uint8Array): void {
+    if (isErasure(entry)) {
+      this.#erased.add(entry);
+      this.group?.purge(index);
+    }
   }
 
   lead(_term: number): void {
@@ -216,11 +227,15 @@ export class ReplicatedStream implements ReplicatedState {
 
   #content(): Uint8Array {
     const [index, stored, lastSequence] = [this.#applied, this.#stored, this.#storedSequence];
-    return progressOf({ index, stored, lastSequence, entries: this.replica.entries() });
+    const entries = [...this.#erased.entries, ...this.replica.entries()];
+    return progressOf({ index, stored, lastSequence, entries });
   }
 
   #recover(bytes: Uint8Array): void {
-    const { index, stored, lastSequence, entries } = readProgress(bytes);
+    const { index, stored, lastSequence, entries, erasures } = readProgress(bytes);
+    for (const erasure of erasures) {
+      this.#erased.add(erasure);
+    }
     this.replica.take(entries, index);
     if (this.stream.store.state.lastSequence < lastSequence) {
       // Its files lost what they had for good: all is told again, or comes from another replica.
@@ -239,7 +254,7 @@ export class ReplicatedStream implements ReplicatedState {
   // --- copies
 
   openCopy(): CopySource {
-    return new StreamCopy(this.stream, this.replica.consumerEntries());
+    return this.#erased.prependTo(new StreamCopy(this.stream, this.replica.consumerEntries()));
   }
 
   /** What comes is applied to what is there: as much of it as came does no harm. */
@@ -253,6 +268,7 @@ export class ReplicatedStream implements ReplicatedState {
         last.push(entry.slice());
         return true;
       }
+      this.#noteErasure(index, entry);
       return receiver.take(entry);
     };
     let isWhole = true;
@@ -291,20 +307,23 @@ export interface ReplicaProgress {
   readonly entries: readonly Uint8Array[];
 }
 
-export function readProgress(bytes: Uint8Array): ReplicaProgress {
+export function readProgress(
+  bytes: Uint8Array,
+): ReplicaProgress & { readonly erasures: readonly Uint8Array[] } {
   const reader = new VarintReader(bytes);
   const [index, stored] = [reader.number(), reader.number()];
   const entries: Uint8Array[] = [];
+  const erasures: Uint8Array[] = [];
   let lastSequence = 0;
   while (!reader.isAtEnd) {
     const entry = reader.range();
     if (entry[0] === sequenceMark) {
       lastSequence = new VarintReader(entry.subarray(1)).number();
     } else {
-      entries.push(entry);
+      (isErasure(entry) ? erasures : entries).push(entry);
     }
   }
-  return { index, stored, lastSequence, entries };
+  return { index, stored, lastSequence, entries, erasures };
 }
 
 /** What is written down of a replica. */

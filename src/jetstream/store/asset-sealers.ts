@@ -1,12 +1,11 @@
 // The sealer of each asset, made once, and its key, which lies beside what it opens. What keys are made of, their source
 // knows.
 
+import { keyName, readKeyFile, writeKeyCopy } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
-import { readWhole, replaceFileNow } from "../../storage/file/atomic-file.ts";
+import { replaceFileNow } from "../../storage/file/atomic-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import type { SmallFiles } from "../../storage/small-files.ts";
-
-export const keyName = "key";
 
 export class AssetSealers {
   readonly #deps: LogDeps;
@@ -19,11 +18,14 @@ export class AssetSealers {
     this.#source = source;
   }
 
-  /** Null is plain bytes. `isNew`: it has no description yet. Throws DiskError or SealError. */
+  /**
+   * Returns null for plaintext. `compression` is null for everything but message segments: only those record whether they are sealed.
+   * `isNew`: the asset has no stored configuration yet. Throws DiskError or SealError.
+   */
   of(
     folder: string,
     context: string,
-    compression: "none" | "s2",
+    compression: "none" | "s2" | null,
     isNew: () => boolean,
   ): Sealer | null {
     if (this.#source === null) {
@@ -32,8 +34,9 @@ export class AssetSealers {
     const deps = this.#deps;
     return this.#source.sealerFor({
       context,
-      compression,
-      savedKey: readWhole(deps, `${folder}/${keyName}`),
+      compression: compression ?? "none",
+      acceptsPlaintext: compression === null,
+      savedKey: readKeyFile(deps, folder),
       saveKey: (key) => {
         const path = `${folder}/${keyName}`;
         if (isNew()) {
@@ -43,6 +46,7 @@ export class AssetSealers {
           replaceFileNow(deps, folder, keyName, key);
           this.#small.renew(path, key);
         }
+        writeKeyCopy(deps, folder, key);
       },
     });
   }

@@ -210,6 +210,9 @@ export class FileStore implements MessageStore {
   remove(sequence: number, erases: boolean): boolean {
     if (this.#log.failure !== null || !this.#index.isPresent(sequence)) {
       this.integrity.removeLost(sequence, sequence);
+      if (erases && this.#log.failure === null) {
+        this.#eraseRemoved(sequence);
+      }
       return false;
     }
     try {
@@ -217,6 +220,15 @@ export class FileStore implements MessageStore {
     } catch (failure) {
       this.#failed.add(failure);
       return !this.#index.isPresent(sequence);
+    }
+  }
+
+  /** A crash may have come between the removal and the overwriting. A replica then applies the erasure again. */
+  #eraseRemoved(sequence: number): void {
+    try {
+      this.#log.eraseRemoved(sequence);
+    } catch (failure) {
+      this.#failed.add(failure);
     }
   }
 

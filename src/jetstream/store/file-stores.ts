@@ -10,6 +10,7 @@ import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { folderName, nameOfFolder } from "../../storage/asset-names.ts";
+import { keyName } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
 import { asideEnding, type OnReplaced, readWhole } from "../../storage/file/atomic-file.ts";
 import { beginAfter, endAfter } from "../../storage/file/clean-end.ts";
@@ -20,7 +21,7 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { makeStorage } from "../../storage/make-storage.ts";
 import type { SegmentLimits } from "../../storage/segment/segment-size.ts";
 import { SmallFiles } from "../../storage/small-files.ts";
-import { AssetSealers, keyName } from "./asset-sealers.ts";
+import { AssetSealers } from "./asset-sealers.ts";
 import { FileStore } from "./file-store.ts";
 import type { MessageStore } from "./message-store.ts";
 import { Scrubber } from "./scrubber.ts";
@@ -292,7 +293,11 @@ class FileStores implements Stores {
     });
   }
 
-  #sealerOf(folder: string, context: string, compression: "none" | "s2"): Sealer | null {
+  #sealerOf(
+    folder: string,
+    context: string,
+    compression: "none" | "s2" | null = null,
+  ): Sealer | null {
     const isNew = (): boolean => !this.#options.disk.exists(`${folder}/${descriptionName}`);
     return this.#sealers.of(folder, context, compression, isNew);
   }
@@ -311,7 +316,7 @@ class FileStores implements Stores {
 
   #youngJournal(folder: string, context: string): StateJournal {
     const path = `${folder}/${firstStateName}`;
-    const sealer = this.#sealerOf(folder, context, "none");
+    const sealer = this.#sealerOf(folder, context);
     return new YoungJournal(this.#journal(folder, stateName, context), {
       read: () =>
         this.#options.disk.exists(path) ? this.#contentIn(folder, firstStateName, context) : null,
@@ -326,7 +331,7 @@ class FileStores implements Stores {
       deps: this.#deps,
       folder,
       name,
-      sealer: this.#sealerOf(folder, context, "none"),
+      sealer: this.#sealerOf(folder, context),
       isRelaxed: this.#options.syncIntervalMillis > 0,
     });
   }
@@ -338,7 +343,7 @@ class FileStores implements Stores {
     content: Uint8Array,
     onDone: OnReplaced,
   ): void {
-    const sealer = this.#sealerOf(folder, context, "none");
+    const sealer = this.#sealerOf(folder, context);
     const sealed = sealer === null ? content : sealer.seal(content);
     this.#small.replace(`${folder}/${name}`, sealed, onDone);
   }
@@ -395,7 +400,7 @@ class FileStores implements Stores {
         );
         return null;
       }
-      const sealer: Sealer | null = this.#sealerOf(folder, context, "none");
+      const sealer: Sealer | null = this.#sealerOf(folder, context);
       return sealer === null ? content : sealer.open(content).slice();
     } catch (failure) {
       log.error(`JetStream: ${path}: ${messageOf(failure)}`);

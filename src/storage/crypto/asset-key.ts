@@ -11,7 +11,7 @@ const idBytes = 8;
 const saltBytes = 16;
 export const nonceBytes: number = 12;
 const keyBytes = 32;
-const tagBytes = 16;
+export const tagBytes: number = 16;
 const savedBytes = 2 + idBytes + saltBytes + nonceBytes + keyBytes + tagBytes;
 
 export const cipherNumbers: Readonly<Record<CipherName, number>> = {

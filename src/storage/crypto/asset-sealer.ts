@@ -7,7 +7,7 @@ import { concatBytes } from "../../base/bytes.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 import { decodeS2, S2Encoder, S2Error } from "../block/s2-block.ts";
-import { cipherNumbers, cipherOf, nonceBytes } from "./asset-key.ts";
+import { cipherNumbers, cipherOf, nonceBytes, tagBytes } from "./asset-key.ts";
 import { SealError, type Sealer } from "./sealing.ts";
 
 const compressedMark = 1;
@@ -34,6 +34,8 @@ export interface AssetSealerOptions {
   /** Null: what is written is not encrypted. */
   readonly encryption: { readonly cipher: CipherName; readonly key: Uint8Array } | null;
   readonly compresses: boolean;
+  /** See `SealRequest.acceptsPlaintext`. */
+  readonly acceptsPlaintext?: boolean;
 }
 
 export class AssetSealer implements Sealer {
@@ -62,10 +64,17 @@ export class AssetSealer implements Sealer {
   open(bytes: Uint8Array): Uint8Array {
     const marks = bytes[0] ?? -1;
     const cipher = cipherOf(marks >> 1);
+    if (this.#options.acceptsPlaintext) {
+      // A checksum has already ruled out damage, so bytes that fail authentication were never encrypted.
+      return (cipher === null ? null : this.#decrypted(cipher, bytes)) ?? bytes;
+    }
     if (marks > 1 && cipher === null) {
       throw damaged();
     }
     const content = cipher === null ? bytes.subarray(1) : this.#decrypted(cipher, bytes);
+    if (content === null) {
+      throw damaged();
+    }
     return (marks & compressedMark) === 0 ? content : decompressed(content);
   }
 
@@ -91,21 +100,18 @@ export class AssetSealer implements Sealer {
     return concatBytes([head, sealed]);
   }
 
-  #decrypted(cipher: CipherName, bytes: Uint8Array): Uint8Array {
+  /** Returns null if the bytes fail authentication. */
+  #decrypted(cipher: CipherName, bytes: Uint8Array): Uint8Array | null {
     const { encryption, ciphers } = this.#options;
     if (encryption === null) {
       throw new SealError("NO_KEY", "it is encrypted, and there is no key");
     }
-    if (bytes.length < headBytes) {
-      throw damaged();
+    if (bytes.length < headBytes + tagBytes) {
+      return null;
     }
     const session = this.#sessionOf(encryption.key, bytes.subarray(1, 1 + saltBytes));
     const sealed = bytes.subarray(headBytes);
-    const opened = ciphers.open(cipher, session.key, nonceOf(bytes), sealed);
-    if (opened === null) {
-      throw damaged();
-    }
-    return opened;
+    return ciphers.open(cipher, session.key, nonceOf(bytes), sealed);
   }
 
   #sessionOf(key: Uint8Array, salt: Uint8Array): Session {

@@ -37,7 +37,8 @@ export class KeyedSealers implements SealerSource {
       return null;
     }
     const encryption = key === null ? null : { cipher, key };
-    return new AssetSealer({ ciphers, random, encryption, compresses });
+    const { acceptsPlaintext = false } = request;
+    return new AssetSealer({ ciphers, random, encryption, compresses, acceptsPlaintext });
   }
 
   /** Null: it is not encrypted, and will not be. */

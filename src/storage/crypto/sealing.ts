@@ -9,7 +9,10 @@ export class SealError extends ServerError {}
 export interface Sealer {
   /** What goes to disk. The result is valid until the next call; the input is not kept. */
   seal(bytes: Uint8Array): Uint8Array;
-  /** What `seal` was given. Valid until the next call. Throws SealError for bytes that it did not seal. */
+  /**
+   * Returns what `seal` was given, valid until the next call. Throws SealError for bytes that it did not seal, unless it accepts
+   * plaintext: then it returns the argument itself.
+   */
   open(bytes: Uint8Array): Uint8Array;
 }
 
@@ -18,6 +21,8 @@ export interface SealRequest {
   /** Names the asset for ever: "account/stream" or "account/stream/consumer". */
   readonly context: string;
   readonly compression: "none" | "s2";
+  /** The data may predate the key, and nothing but failing to decrypt distinguishes it from sealed data. Excludes compression. */
+  readonly acceptsPlaintext?: boolean;
   /** What `saveKey` was given for this asset; null is a new one. */
   readonly savedKey: Uint8Array | null;
   /** Durable when it returns. Throws DiskError. */

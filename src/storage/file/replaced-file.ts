@@ -2,7 +2,13 @@
 // one, with what there is to say by then.
 
 import type { Sealer } from "../crypto/sealing.ts";
-import { type AtomicDisk, type OnReplaced, readWhole, replaceFile } from "./atomic-file.ts";
+import {
+  type AtomicDisk,
+  type OnReplaced,
+  readWhole,
+  replaceFile,
+  replaceFileNow,
+} from "./atomic-file.ts";
 
 export class ReplacedFile {
   readonly #deps: AtomicDisk;
@@ -28,10 +34,17 @@ export class ReplacedFile {
     this.#sealer = sealer;
   }
 
-  /** Null: there is none that can be read. Throws DiskError, or SealError when it has another key. */
+  /** Returns null if the file is missing or damaged. A file from before there was a key is encrypted now. Throws DiskError or SealError. */
   read(): Uint8Array | null {
     const bytes = readWhole(this.#deps, `${this.#folder}/${this.#name}`);
-    return bytes === null || this.#sealer === null ? bytes : this.#sealer.open(bytes).slice();
+    if (bytes === null || this.#sealer === null) {
+      return bytes;
+    }
+    const opened = this.#sealer.open(bytes);
+    if (opened === bytes && !this.#isWriting) {
+      replaceFileNow(this.#deps, this.#folder, this.#name, this.#sealer.seal(bytes));
+    }
+    return opened.slice();
   }
 
   /** What the content is now, or later, is durable when onDone is called. */

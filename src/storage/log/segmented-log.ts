@@ -238,6 +238,14 @@ export class SegmentedLog implements Committed, CompactedLog {
     this.#erasing.want(sequence, this.written);
   }
 
+  /** The same for a message that was removed earlier, if its record is still stored. Throws DiskError. */
+  eraseRemoved(sequence: number): void {
+    if ((this.list.blockOf(sequence)?.find(sequence) ?? -1) >= 0) {
+      this.#change();
+      this.erase(sequence);
+    }
+  }
+
   /** Writes a tombstone for lost messages that are now known to be removed. They are no longer counted in any segment. */
   removeLost(first: number, last: number): void {
     this.#change();

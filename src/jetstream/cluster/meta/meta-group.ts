@@ -14,6 +14,7 @@ import {
   type FoundGroup,
   type FoundingDuty,
   MetaFounding,
+  nothingFounded,
   type SavedFounding,
 } from "./founding.ts";
 import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
@@ -85,7 +86,7 @@ export class MetaGroup {
     this.#file = new ReplacedFile(storage, folder, fileName, () =>
       encodeFounding(this.#peer, this.#saved),
     );
-    this.#saved = savedFounding(deps, this.#file);
+    this.#saved = this.#unlessUnrecoverable(savedFounding(deps, this.#file));
     this.#founding = new MetaFounding({
       self: this.#peer,
       saved: this.#saved,
@@ -236,6 +237,23 @@ export class MetaGroup {
   }
 
   // --- founding
+
+  /** A group of one whose snapshot is damaged has no peer to fetch it from. It is founded again, and learns the streams from the disk. */
+  #unlessUnrecoverable(saved: SavedFounding): SavedFounding {
+    const { replicator, storage, folder, listener, sealer } = this.#deps;
+    const { group, voided } = saved;
+    if (!replicator.isOnlyMember(group) || !replicator.names.every(isMetaGroup)) {
+      return saved;
+    }
+    const { durableIndex } = new MetaReplica(storage, `${folder}/${group}`, listener, sealer);
+    if (durableIndex >= replicator.markedIndex(group)) {
+      return saved;
+    }
+    storage.log.error(
+      `JetStream cluster: the meta snapshot in ${folder}/${group} is damaged or missing; it is rebuilt from the streams on disk`,
+    );
+    return { ...nothingFounded, voided: [...voided, group] };
+  }
 
   /** As the process before left it. */
   #goOn({ group, begun, voided }: SavedFounding): void {

@@ -30,7 +30,7 @@ export function savedFounding(
   const read = readSavedFounding(file.read() ?? new Uint8Array(0));
   if (read !== null) {
     // A server that lost its replica of the meta group looks for a group as a new server does.
-    const isLost = read.saved.group !== "" && groups.length === 0 && !replicator.isSure;
+    const isLost = read.saved.group !== "" && groups.length === 0;
     return read.owner === replicator.peer && !isLost ? read.saved : nothingFounded;
   }
   if (storage.disk.exists(path)) {

@@ -1,0 +1,132 @@
+// The Raft journal holds a second copy of every replicated message. Erasing a message and configuring a key must cover that copy too.
+
+import { expect, test } from "bun:test";
+import type { Options } from "../../../src/config/options.ts";
+import { untilHealthy } from "./server-health.ts";
+import {
+  createStream,
+  expectMessages,
+  filesWith,
+  lead,
+  publish,
+  succeeded,
+} from "./stored-files.ts";
+import { StreamCluster } from "./stream-cluster.ts";
+
+const secret = "CARD-4111-1111";
+const servers = [0, 1, 2];
+
+const readable = (cluster: StreamCluster, text: string): readonly string[] =>
+  servers.flatMap((at) => filesWith(cluster, at, text).map((path) => `${at}: ${path}`));
+
+async function storeSecret(cluster: StreamCluster): Promise<void> {
+  await createStream(cluster, "S", { num_replicas: 3 });
+  await createStream(cluster, "IDLE", { num_replicas: 3 });
+  await lead(cluster, 0, "S");
+  await publish(cluster, 0, "IDLE", ["kept"]);
+  await publish(cluster, 0, "S", ["before", secret, "after"]);
+  await cluster.pause(1500);
+  expect(readable(cluster, secret).filter((path) => path.endsWith(".raft"))).toHaveLength(3);
+}
+
+const erase = (cluster: StreamCluster): Promise<string> =>
+  cluster.ask(0, "$JS.API.STREAM.MSG.DELETE.S", { seq: 2 }, succeeded);
+
+async function crashAll(cluster: StreamCluster): Promise<void> {
+  for (const at of servers) {
+    cluster.kill(at);
+  }
+  for (const at of servers) {
+    cluster.start(at);
+  }
+  await untilHealthy(cluster);
+}
+
+test("an erased message disappears from every file, and other groups keep their entries", async () => {
+  const cluster = new StreamCluster(91);
+  await cluster.play(async () => {
+    await storeSecret(cluster);
+    await erase(cluster);
+    await cluster.pause(6000);
+    expect(readable(cluster, secret)).toEqual([]);
+    await crashAll(cluster);
+    await expectMessages(cluster, 1, "IDLE", ["kept"]);
+    expect(servers.flatMap((at) => cluster.complaintsOf(at)).join()).not.toContain("Replication");
+  });
+});
+
+test.each([0, 1500, 3000])(
+  "an erasure is completed after all servers crash %d ms into it",
+  async (millis) => {
+    const cluster = new StreamCluster(92);
+    await cluster.play(async () => {
+      await storeSecret(cluster);
+      await erase(cluster);
+      await cluster.pause(millis);
+      await crashAll(cluster);
+      await cluster.pause(8000);
+      expect(readable(cluster, secret)).toEqual([]);
+    });
+  },
+);
+
+test("a replica that missed an erasure and catches up by snapshot erases the message too", async () => {
+  const cluster = new StreamCluster(93);
+  await cluster.play(async () => {
+    await storeSecret(cluster);
+    await cluster.stop(2);
+    await erase(cluster);
+    await cluster.pause(12_000);
+    await crashAll(cluster);
+    await cluster.pause(8000);
+    expect(readable(cluster, secret)).toEqual([]);
+  });
+});
+
+async function restartEach(
+  cluster: StreamCluster,
+  keys: Partial<Options["jetStream"]>,
+): Promise<void> {
+  for (const at of servers) {
+    await cluster.stop(at);
+    cluster.start(at, { jetStream: { ...cluster.options(at).jetStream, ...keys } });
+    await untilHealthy(cluster);
+  }
+  await cluster.pause(2000);
+}
+
+test("adding a key encrypts the cluster directory, and rotating it keeps everything readable", async () => {
+  const cluster = new StreamCluster(94);
+  await cluster.play(async () => {
+    await createStream(cluster, "S", { num_replicas: 3, description: "old-plaintext" });
+    await createStream(cluster, "SINGLE", {});
+    for (const stream of ["S", "SINGLE"]) {
+      const consumer = { stream_name: stream, config: { durable_name: "C" } };
+      await cluster.ask(0, `$JS.API.CONSUMER.CREATE.${stream}.C`, consumer, succeeded);
+      await publish(cluster, 0, stream, ["old-plaintext"]);
+      await cluster.client(0).request(`$JS.API.CONSUMER.MSG.NEXT.${stream}.C`, "1");
+    }
+    // Deleting a stream writes a meta snapshot.
+    await createStream(cluster, "GONE", { num_replicas: 3 });
+    await cluster.ask(0, "$JS.API.STREAM.DELETE.GONE", "", succeeded);
+    await cluster.pause(1000);
+
+    await restartEach(cluster, { key: "first key" });
+    await publish(cluster, 0, "S", [secret]);
+    await publish(cluster, 0, "SINGLE", [secret]);
+    await cluster.pause(1000);
+    expect(readable(cluster, secret)).toEqual([]);
+    expect(
+      readable(cluster, "old-plaintext").filter((path) => path.includes("jetstream-cluster")),
+    ).toEqual([]);
+
+    await restartEach(cluster, { key: "second key", previousKey: "first key" });
+    await restartEach(cluster, { key: "second key" });
+    await expectMessages(cluster, 2, "S", ["old-plaintext", secret]);
+    for (const stream of ["S", "SINGLE"]) {
+      const info = await cluster.ask(0, `$JS.API.CONSUMER.INFO.${stream}.C`, "", succeeded);
+      expect(JSON.parse(info)).toMatchObject({ delivered: { stream_seq: 1 }, num_pending: 1 });
+    }
+    expect(readable(cluster, secret)).toEqual([]);
+  });
+});
