@@ -45,3 +45,8 @@ export function guardedRead<T>(read: () => Result<T, string>): Result<T, string>
 export function isContainedError(refusal: string): boolean {
   return refusal.includes(`${unexpectedErrorText}: `);
 }
+
+/** A refusal as a client may see it: the details of a contained exception are only for the log. */
+export function withoutDetails(refusal: string): string {
+  return isContainedError(refusal) ? unexpectedErrorText : refusal;
+}

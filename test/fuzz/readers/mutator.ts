@@ -108,7 +108,7 @@ export class Mutator {
     const random = this.#random;
     const scalar = random.pick(random.isOne(2) ? numbers : strings);
     const size = random.pick([200, 990, 5000, 200_000]);
-    const unit = random.pick([" ", "a", "a.", "9", "{{", ":", "-", ",", "*."]);
+    const unit = random.pick([" ", "a", "a.", "9", "{{", ":", "-", ",", "*.", "{{wildcard(1)}}."]);
     const large = [
       () => "[".repeat(size) + "]".repeat(size),
       () => `${'{"a":'.repeat(size / 2)}1${"}".repeat(size / 2)}`,

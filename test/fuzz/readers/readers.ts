@@ -1,5 +1,6 @@
 // The table of input fuzzers, one for each kind of reader, and the function that runs one of them with a seed.
 
+import { backupWorkload } from "./backup-workload.ts";
 import { certificateWorkload, websocketWorkload } from "./handshake-workloads.ts";
 import { calloutWorkload, jwtWorkload } from "./jwt-workloads.ts";
 import {
@@ -37,6 +38,11 @@ export const readers: readonly Reader[] = [
     workload: calloutWorkload,
   },
   { name: "jetstream", paths: jetStreamPaths, workload: jetStreamWorkload },
+  {
+    name: "backups",
+    paths: ["src/jetstream/api/backup/", ...jetStreamPaths],
+    workload: backupWorkload,
+  },
   { name: "system", paths: ["src/system/", "src/monitor/"], workload: systemRequestWorkload },
   {
     name: "events",

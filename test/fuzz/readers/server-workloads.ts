@@ -15,7 +15,7 @@ accounts {
 const jetStream = "jetstream { store_dir: /store, max_mem: 64MB, max_file: 256MB }";
 const [firstGateway, leaf] = [3, 4];
 
-async function startStandalone(world: World): Promise<void> {
+export async function startStandalone(world: World): Promise<void> {
   world.start(`${accounts}\n${jetStream}`);
   await world.run(100);
 }

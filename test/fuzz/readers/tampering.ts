@@ -76,9 +76,25 @@ class OperationReader {
     if (rate === 0 || !random.isOne(rate)) {
       return whole;
     }
+    if (withPayload.has(verb) && random.isOne(8)) {
+      return `${this.#withOtherToken(words).join(" ")}${whole.slice(lineEnd)}`;
+    }
     return withPayload.has(verb)
       ? this.#message(words, whole.slice(lineEnd + 2, -2))
       : `${verb} ${mutator.mutate(line.slice(verb.length + 1))}\r\n`;
+  }
+
+  /** Replaces one token of the subject or reply subject, which carry names and numbers in the APIs. */
+  #withOtherToken(words: readonly string[]): readonly string[] {
+    const { random, mutator } = this.#tampering;
+    const at = random.pick([...words.keys()].filter((index) => words[index]?.includes(".")));
+    const tokens = words[at]?.split(".");
+    if (tokens === undefined) {
+      return words;
+    }
+    const token = Buffer.from(mutator.word().replace(/\s/g, "_") || "_").toString("latin1");
+    const changed = Math.max(random.below(tokens.length), random.below(tokens.length));
+    return words.with(at, tokens.with(changed, token).join("."));
   }
 
   #message(words: readonly string[], content: string): string {

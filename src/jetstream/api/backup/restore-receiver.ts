@@ -1,6 +1,7 @@
 // Receives a backup chunk by chunk, acknowledges each, and ends with the restored stream or with what was wrong. Nothing
 // is left of what does not end well.
 
+import { containedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { AccountClient } from "../../account-client.ts";
@@ -85,10 +86,8 @@ export class RestoreReceiver {
       action();
       return true;
     } catch (failure) {
-      if (!(failure instanceof BackupError)) {
-        throw failure;
-      }
-      this.#fail(failure.message, reply);
+      // The stream is not visible yet and is discarded, so any exception ends only this restore.
+      this.#fail(failure instanceof BackupError ? failure.message : containedError(failure), reply);
       return false;
     }
   }
@@ -98,7 +97,7 @@ export class RestoreReceiver {
     const { restore, accountClient, answerOf, onEnd } = this.#parts;
     restore.abandon();
     if (reply !== "") {
-      accountClient.publish(reply, answerOf(apiErrors.streamRestore(reason), null));
+      accountClient.publish(reply, answerOf(apiErrors.streamRestore(withoutDetails(reason)), null));
     }
     onEnd(reason, this.#bytes);
   }

@@ -1,6 +1,7 @@
 // Stores messages as a backup has them: with their sequences and times, and with what the stream must find again in their
 // headers. No rule of the stream is asked.
 
+import { subjectLengthMax } from "../../../storage/log/record.ts";
 import {
   emptyMessage,
   type MessageStore,
@@ -9,6 +10,8 @@ import {
 } from "../../store/message-store.ts";
 import { expiryOf, parseTtl } from "../../stream/publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "../../stream/publish/nats-headers.ts";
+import { maxHeaderBytes } from "../../stream/publish/rules/headers.ts";
+import { BackupError } from "./backup-error.ts";
 
 const nanosPerMicro = 1000n;
 
@@ -38,8 +41,11 @@ export class RestoredMessages {
     this.#nowMicros = nowMicros;
   }
 
-  /** Above the last one. What has expired meanwhile leaves only its number. */
+  /** Sequences must ascend. A message that has expired leaves only its sequence. Throws BackupError if it cannot be stored. */
   add(parts: MessageParts): void {
+    if (parts.subject.length > subjectLengthMax || parts.headerLength > maxHeaderBytes) {
+      throw new BackupError(`message sequence ${parts.sequence} has too long a subject or header`);
+    }
     const message = this.#message;
     const micros = parts.timeNanos / nanosPerMicro;
     message.sequence = parts.sequence;

@@ -1,5 +1,6 @@
 // Hears requests for messages, and hands them to the queue in which they wait.
 
+import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
@@ -45,7 +46,10 @@ export class NextHandler implements Subscriber {
     }
     const parsed = reader.read(bytes, bodyStart, bodyLength);
     if (!parsed.ok) {
-      sender.sendStatus(to, block(`400 Bad Request - ${parsed.refusal}`));
+      if (isContainedError(parsed.refusal)) {
+        this.#core.parts.log.error(`JetStream pull request: ${parsed.refusal}`);
+      }
+      sender.sendStatus(to, block(`400 Bad Request - ${withoutDetails(parsed.refusal)}`));
     } else if (pull.take(to, message.reply, parsed.value)) {
       this.#core.owner.onRequest();
     }

@@ -4,6 +4,7 @@
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
+import { subjectLengthMax } from "../../../storage/log/record.ts";
 import { messageCost } from "../../store/message-cost.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { StoredView } from "../stored-view.ts";
@@ -82,7 +83,12 @@ export class PublishRuns {
   #alikeBehind({ rows, row, isShown }: PassingMessage): number {
     const { maxMessageSize, retention } = this.#parts.stream.config;
     const most = maxMessageSize < 0 ? longestMessage : Math.min(maxMessageSize, longestMessage);
-    const count = rows.alikeBehind(row, most);
+    let count = rows.alikeBehind(row, most);
+    // The run ends before a subject that is too long to store, so that admission rejects that message.
+    const mayHaveOne = count > 0 && rows.contentBytes(row + 1, count) > subjectLengthMax;
+    for (let later = mayHaveOne ? count : 0; later > 0; later--) {
+      count = rows.subjectLength(row + later) > subjectLengthMax ? later - 1 : count;
+    }
     // What another subject is shown as, and whether somebody wants it, would have to be asked.
     const hasSubjectRules = isShown || retention === "interest";
     return hasSubjectRules && count > 0 ? rows.sameSubject(row, count + 1) - 1 : count;

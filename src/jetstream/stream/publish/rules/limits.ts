@@ -1,6 +1,7 @@
 // What does not fit: a message too large, or a stream that is full and discards what is new. Pure: of the message, the
 // configuration and the view.
 
+import { subjectLengthMax } from "../../../../storage/log/record.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import { messageCost } from "../../../store/message-cost.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";
@@ -16,6 +17,7 @@ export const maxFileRecordBytes: number = 32 * 1024 * 1024;
 export const largestJump: number = 2 ** 53 - 2 ** 32;
 
 const usedUp: ApiError = apiErrors.streamStoreFailed("no sequence is left");
+const subjectTooLong: ApiError = apiErrors.streamStoreFailed("subject too long");
 const tooLarge: ApiError = apiErrors.streamStoreFailed("message too large");
 const tooManyMessages: ApiError = apiErrors.streamStoreFailed("maximum messages exceeded");
 const tooManyBytes: ApiError = apiErrors.streamStoreFailed("maximum bytes exceeded");
@@ -40,6 +42,9 @@ export function sizeRefusal(draft: MessageDraft, config: StreamConfig): ApiError
   const most = config.maxMessageSize;
   if (most >= 0 && draft.headerLength + draft.bodyLength > most) {
     return apiErrors.streamMessageExceedsMaximum;
+  }
+  if (draft.subject.length > subjectLengthMax) {
+    return subjectTooLong;
   }
   return draft.headerLength > maxHeaderBytes ? apiErrors.streamHeaderExceedsMaximum : null;
 }

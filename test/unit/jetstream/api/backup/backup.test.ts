@@ -273,6 +273,11 @@ describe("an archive that a backup is not", () => {
       archive(plain, entry("s", 5, ""), entry("s", 5, "")),
       "message sequence 5 out of order",
     ],
+    [
+      "has too long a subject",
+      archive(plain, entry("s".repeat(70_000), 5, "")),
+      "too long a subject",
+    ],
     ["does not end", archive(plain, entry("s", 5, "")), "backup was truncated"],
     [
       "has a message above the payload",
