@@ -126,7 +126,7 @@ export class ClusterAdvisories implements Disposable {
       ...members,
     });
     for (const { name: consumer } of hosted.consumers()) {
-      this.consumerLed(group, account, stream, consumer);
+      this.#consumerLed(group, account, stream, consumer);
     }
     const { log, term } = group;
     if (log.marker.index === 0 && log.termAt(1) === term) {
@@ -137,8 +137,16 @@ export class ClusterAdvisories implements Disposable {
     }
   }
 
-  /** It is led with its stream. */
-  consumerLed(group: ReplicaGroup, account: string, stream: string, consumer: string): void {
+  consumerCreated(account: string, stream: string, consumer: string): void {
+    const { meta, replicator } = this.#deps;
+    const group = replicator.group(meta.state?.find(account, stream)?.stream.group ?? "");
+    if (group !== undefined) {
+      this.#consumerLed(group, account, stream, consumer);
+    }
+  }
+
+  /** A consumer's leader is its stream's leader. */
+  #consumerLed(group: ReplicaGroup, account: string, stream: string, consumer: string): void {
     const { serverName: leader, view, system, ofAccount } = this.#deps;
     const subject = `CONSUMER.LEADER_ELECTED.${stream}.${consumer}`;
     const isHeard = [system, ofAccount(account)].some((one) =>

@@ -1,5 +1,6 @@
-// Backups that are restored in a cluster. Whoever decides for all takes one in as a server alone does; when the stream is whole the
-// others hear of it, and it gets the place and the replicas that were asked for. Until then it is nobody's, so that a failure leaves nothing.
+// Restores backups in a cluster. The meta leader restores one replica as a standalone server would, reports the stream to the meta
+// group, and then updates it to the requested placement and replica count. A failure at any point leaves nothing behind.
+
 
 import { Fields, parseJsonObject } from "../base/decode.ts";
 import { goJson } from "../base/go-json.ts";
@@ -9,13 +10,12 @@ import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
 import { headerBlock } from "../protocol/headers.ts";
 import type { AccountAssets } from "./account/account-assets.ts";
-import type { OnRestore } from "./account/account-restores.ts";
 import type { AccountStream } from "./account/account-stream.ts";
 import type { AccountClient } from "./account-client.ts";
-import type { OnStream } from "./api/api-context.ts";
-import type { RestoredConsumer, StreamRestore } from "./api/backup/stream-restore.ts";
+import type { OnApiDone, OnStream } from "./api/api-context.ts";
+import type { StreamRestore } from "./api/backup/stream-restore.ts";
+import type { OnChange } from "./api/stream-catalog.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
-import type { MessageStore } from "./store/message-store.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
 import { streamConfigJson } from "./stream/config/stream-config-json.ts";
 import type { NearClusters } from "./stream-placement.ts";
@@ -60,7 +60,12 @@ export class ClusterRestores {
   }
 
   /** `config` is validated, and no other stream has its name. */
-  begin(name: string, config: StreamConfig, near: NearClusters, onReady: OnRestore): void {
+  begin(
+    name: string,
+    config: StreamConfig,
+    near: NearClusters,
+    onReady: OnChange<StreamRestore>,
+  ): void {
     const account = this.#deps.account(name);
     const cluster = this.#deps.clusterFor(config, near);
     if (!cluster.ok || account === null) {
@@ -86,142 +91,63 @@ export class ClusterRestores {
 
   #restore(
     account: AccountAssets,
-    config: StreamConfig,
+    wanted: StreamConfig,
     cluster: string,
-    onReady: OnRestore,
+    onReady: OnChange<StreamRestore>,
   ): void {
-    const key = `${account.name} ${config.name}`;
-    account.restoreReplica(config, (result) => {
+    const release = (): boolean => this.#names.delete(`${account.name} ${wanted.name}`);
+    const complete = (hosted: AccountStream, onDone: OnStream): void => {
+      // The first update moves it to the chosen cluster, where it stays after the second one.
+      const placed = {
+        ...wanted,
+        placement: { preferred: "", tags: [], ...wanted.placement, cluster },
+      };
+      this.#deps.adopt(account, hosted);
+      this.#update(account.name, [placed, wanted], triesMost, (error) => {
+        release();
+        onDone(error, error === null ? account.stream(wanted.name) : null);
+      });
+    };
+    const onBegun: OnChange<StreamRestore> = (result) => {
       if (result.kind !== "done") {
-        this.#names.delete(key);
-        onReady(result);
-        return;
+        release();
       }
-      const onEnd = (): void => {
-        this.#names.delete(key);
-      };
-      const { timers, systemClient, serverName, adopt } = this.#deps;
-      const deps = {
-        timers,
-        systemClient,
-        serverName,
-        adopt,
-        account,
-        wanted: config,
-        cluster,
-        onEnd,
-      };
-      onReady({ kind: "done", value: new ClusterRestore(result.value, deps) });
-    });
-  }
-}
-
-interface ClusterRestoreDeps
-  extends Pick<ClusterRestoresDeps, "timers" | "systemClient" | "serverName" | "adopt"> {
-  readonly account: AccountAssets;
-  readonly wanted: StreamConfig;
-  /** Where it is to be, also if its configuration does not say so. */
-  readonly cluster: string;
-  readonly onEnd: () => void;
-}
-
-class ClusterRestore implements StreamRestore {
-  readonly #restore: StreamRestore;
-  readonly #deps: ClusterRestoreDeps;
-
-  constructor(restore: StreamRestore, deps: ClusterRestoreDeps) {
-    this.#restore = restore;
-    this.#deps = deps;
+      onReady(result);
+    };
+    const onEnd = (isRestored: boolean): boolean => isRestored || release();
+    account.restoreStream(wanted, onBegun, { tierReplicas: wanted.replicas, onEnd, complete });
   }
 
-  get config(): StreamConfig {
-    return this.#restore.config;
-  }
-
-  get store(): MessageStore {
-    return this.#restore.store;
-  }
-
-  get maxPayload(): number {
-    return this.#restore.maxPayload;
-  }
-
-  get createdNanos(): bigint | null {
-    return this.#restore.createdNanos;
-  }
-
-  set createdNanos(nanos: bigint | null) {
-    this.#restore.createdNanos = nanos;
-  }
-
-  addConsumer(consumer: RestoredConsumer): void {
-    this.#restore.addConsumer(consumer);
-  }
-
-  refusal(): ApiError | null {
-    return this.#restore.refusal();
-  }
-
-  sha256(bytes: Uint8Array): Uint8Array {
-    return this.#restore.sha256(bytes);
-  }
-
-  abandon(): void {
-    this.#restore.abandon();
-    this.#deps.onEnd();
-  }
-
-  finish(onDone: OnStream): void {
-    const { account, wanted, adopt, onEnd } = this.#deps;
-    this.#restore.finish((failure) => {
-      const hosted = account.stream(wanted.name);
-      if (failure === null && hosted !== null) {
-        adopt(account, hosted);
-        this.#settle(this.#placed, triesMost, onDone);
+  /** Goes through the API, because the meta leader may have changed. Deletes the stream if an update fails. */
+  #update(
+    account: string,
+    configs: readonly StreamConfig[],
+    triesLeft: number,
+    onDone: OnApiDone,
+  ): void {
+    const [config, ...rest] = configs;
+    if (config === undefined) {
+      onDone(null);
+      return;
+    }
+    this.#ask(account, `UPDATE.${config.name}`, goJson(streamConfigJson(config)), (error) => {
+      if (error === null) {
+        this.#update(account, rest, triesMost, onDone);
+      } else if (triesLeft > 0 && error.errCode === apiErrors.streamNotFound.errCode) {
+        this.#deps.timers.after(againMillis, () =>
+          this.#update(account, configs, triesLeft - 1, onDone),
+        );
       } else {
-        onEnd();
-        onDone(failure ?? apiErrors.streamNotFound, null);
+        this.#ask(account, `DELETE.${config.name}`, "", () => onDone(error));
       }
     });
   }
 
-  get #placed(): StreamConfig {
-    const { wanted, cluster } = this.#deps;
-    const { placement } = wanted;
-    return { ...wanted, placement: { preferred: "", tags: [], ...placement, cluster } };
-  }
-
-  /** Whoever decides by now gives it its place; then it becomes what was asked for, and stays there. */
-  #settle(config: StreamConfig, triesLeft: number, onDone: OnStream): void {
-    const { account, wanted, timers, onEnd } = this.#deps;
-    const body = goJson(streamConfigJson(config));
-    this.#ask("UPDATE", body, (failure) => {
-      const hosted = account.stream(wanted.name);
-      if (failure === null && config !== wanted) {
-        this.#settle(wanted, triesMost, onDone);
-      } else if (failure === null) {
-        onEnd();
-        onDone(null, hosted);
-      } else if (triesLeft > 0 && failure.errCode === apiErrors.streamNotFound.errCode) {
-        timers.after(againMillis, () => this.#settle(config, triesLeft - 1, onDone));
-      } else {
-        this.#ask("DELETE", "", () => {
-          onEnd();
-          onDone(failure, null);
-        });
-      }
-    });
-  }
-
-  #ask(verb: string, body: string, onDone: (failure: ApiError | null) => void): void {
-    const { account, wanted, systemClient, serverName } = this.#deps;
-    // As a server asks for a client of its own.
-    const asker = headerBlock([
-      [requestInfoHeader, goJson({ acc: account.name, server: serverName })],
-    ]);
-    const subject = `$JS.API.STREAM.${verb}.${wanted.name}`;
+  #ask(account: string, subject: string, body: string, onDone: OnApiDone): void {
+    const { systemClient, serverName } = this.#deps;
+    const asker = headerBlock([[requestInfoHeader, goJson({ acc: account, server: serverName })]]);
     const take = (reply: PassingMessage | null): void => onDone(failureIn(reply));
-    systemClient.request(subject, body, answerMillis, take, asker);
+    systemClient.request(`$JS.API.STREAM.${subject}`, body, answerMillis, take, asker);
   }
 }
 

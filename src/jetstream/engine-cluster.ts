@@ -1,24 +1,26 @@
 // Assembles the JetStream parts of a clustered server: the meta group, the local replicas, the stream catalog and request dispatch.
 
 import type { AccountAssets } from "./account/account-assets.ts";
-import { sameStreamConfig } from "./account/account-checks.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
 import type { AccountStream } from "./account/account-stream.ts";
 import type { AccountClient } from "./account-client.ts";
+import { Advisories } from "./advisories.ts";
 import type { ApiContext } from "./api/api-context.ts";
-import type { ClusterStatus } from "./api/cluster-status.ts";
 import type { ApiOperation, Execute } from "./api/request-dispatch.ts";
 import { MetaCatalog } from "./catalog/meta-catalog.ts";
 import { ClusterService } from "./cluster/cluster-service.ts";
+import { ClusterAdministration } from "./cluster-administration.ts";
+import { ClusterAdvisories } from "./cluster-advisories.ts";
 import { ClusterDispatch } from "./cluster-dispatch.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
-import { ClusterRequests } from "./cluster-requests.ts";
 import { ClusterRestores } from "./cluster-restores.ts";
 import { type KnownStream, StreamIndex } from "./cluster-streams.ts";
-import { follow, laterHost, ReplicaHosting } from "./replica-hosting.ts";
+import { ClusterUsage } from "./cluster-usage.ts";
+import { ClusterView } from "./cluster-view.ts";
+import { LeadershipTransfer } from "./leadership-transfer.ts";
+import { LocalReplicas } from "./local-replicas.ts";
 import { ReplicaMarks } from "./replica-marks.ts";
 import { RequestRouting } from "./request-routing.ts";
-import { SoleReplicas } from "./sole-replicas.ts";
 import type { FoundStream } from "./store/stores.ts";
 import { StreamPlacement } from "./stream-placement.ts";
 
@@ -41,17 +43,19 @@ export interface EngineClusterDeps extends ClusterParts {
 }
 
 export class EngineCluster {
+  readonly status: ClusterView;
   readonly catalog: MetaCatalog;
   readonly dispatch: ClusterDispatch;
   readonly #deps: EngineClusterDeps;
   readonly #service: ClusterService;
-  readonly #placement: StreamPlacement;
-  readonly #requests: ClusterRequests;
   readonly #marks: ReplicaMarks;
-  readonly #soles: SoleReplicas;
-  #ticker: Disposable | null = null;
+  readonly #replicas: LocalReplicas;
+  readonly #transfer: LeadershipTransfer;
+  readonly #advisories: ClusterAdvisories;
+  readonly #administration: ClusterAdministration;
+  /** Disposed of when the server begins to stop. */
+  readonly #timed: DisposableStack = new DisposableStack();
   #onReady: (() => void) | null = null;
-  readonly #hosting: ReplicaHosting;
   readonly #known: StreamIndex = new StreamIndex();
   #isLookDue = false;
   #missing = "";
@@ -60,9 +64,22 @@ export class EngineCluster {
   constructor(deps: EngineClusterDeps) {
     const { storage, folder, sealer, frames, messages, others, accountDeps, wantTurnEnd } = deps;
     this.#deps = deps;
+    this.#marks = new ReplicaMarks(accountDeps.stores);
+    this.#transfer = new LeadershipTransfer(storage.clock, storage.timers);
+    this.#replicas = new LocalReplicas({
+      ...deps,
+      marks: this.#marks,
+      service: () => this.#service,
+      onLead: () => this.#lookSoon(),
+      onChanged: () => {
+        this.#service.lookSoon();
+        this.#lookSoon();
+      },
+    });
     this.#service = new ClusterService({
       ...{ storage, folder, sealer, frames, messages, others, wantTurnEnd },
-      ...{ mayDecide: deps.mayDecide, host: laterHost(() => this.#hosting) },
+      mayDecide: deps.mayDecide,
+      host: this.#replicas,
       facts: () => ({
         ...{ name: deps.serverName, cluster: deps.clusterName(), tags: deps.tags() },
         fileBytes: accountDeps.settings.maxStore,
@@ -71,44 +88,58 @@ export class EngineCluster {
       onLeading: () => storage.timers.endOfTurn(() => this.#onChanged()),
       onChanged: () => this.#onChanged(),
       onDismissed: () => {
-        this.#requests.advisories.removed();
+        this.#advisories.removed();
         deps.onDismissed();
       },
     });
     const { meta, replicator } = this.#service;
-    const { clusterName, placementRules: rules } = deps;
-    this.#placement = new StreamPlacement({ storage, meta, replicator, clusterName, rules });
-    this.#marks = new ReplicaMarks(accountDeps.stores);
-    this.#soles = new SoleReplicas({
-      ...{ accountDeps, meta, replicator, marks: this.#marks, account: deps.account },
-      asideFolder: `${folder}/aside`,
-      consumersOf: (id) => this.#hosting.consumersOf(id),
-      onChanged: () => this.#lookAgain(),
-    });
-    this.#hosting = new ReplicaHosting({
-      ...{ storage, folder, sealer, accountDeps, account: deps.account },
-      ...{ meta, soles: this.#soles, marks: this.#marks },
-      replicaOf: (group) => replicator.replicaOf(group),
-      putBack: (group) => replicator.putBack(group),
-      onLead: () => this.#lookSoon(),
-    });
+    const streams = (): ReadonlyMap<string, KnownStream> => this.#known.in(meta.state);
     const isSoleHere = (account: string, stream: string): boolean =>
-      this.#soles.serving(account, stream) !== null;
-    this.#requests = new ClusterRequests({
-      ...{ ...deps, service: this.#service, placement: this.#placement, isSoleHere },
-      advisoriesOf: (name) => deps.account(name)?.advisories ?? null,
-      streams: () => this.#streams,
-      handOver: (replica, to) => this.#hosting.handOver(replica, to),
-      replicas: () => this.#hosting.all,
-    });
-    const routing = new RequestRouting({
+      this.#replicas.unreplicated(account, stream) !== null;
+    const shared = {
+      ...deps,
+      ...accountDeps,
       meta,
       replicator,
-      linked: deps.linked,
-      isUnreplicatedHere: isSoleHere,
-    });
+      streams,
+      isSoleHere,
+      rules: deps.placementRules,
+    };
+    const placement = new StreamPlacement(shared);
+    this.status = new ClusterView(shared);
+    this.#administration = this.#timed.use(
+      new ClusterAdministration({
+        ...shared,
+        placement,
+        handOver: (id, to) => {
+          const replica = this.#replicas.withGroup(id);
+          return replica !== null && this.#transfer.begin(replica, to);
+        },
+        onRescued: (quorum) => this.#advisories.rescued(quorum),
+      }),
+    );
+    this.#advisories = this.#timed.use(this.#makeAdvisories());
+    const routing = new RequestRouting({ ...shared, isUnreplicatedHere: isSoleHere });
     this.dispatch = this.#makeDispatch(routing);
-    this.catalog = this.#makeCatalog(routing);
+    this.catalog = this.#makeCatalog(routing, placement);
+  }
+
+  #makeAdvisories(): ClusterAdvisories {
+    const { accountDeps, systemClient, account } = this.#deps;
+    const { clock, timers, log, newId } = accountDeps;
+    const domain = (): string => accountDeps.settings.domain;
+    return new ClusterAdvisories({
+      ...this.#deps,
+      meta: this.#service.meta,
+      replicator: this.#service.replicator,
+      log,
+      timers,
+      domain,
+      view: this.status,
+      system: new Advisories({ accountClient: systemClient, clock, domain: domain(), newId }),
+      ofAccount: (name) => account(name)?.advisories ?? null,
+      replicas: () => this.#replicas.replicated(),
+    });
   }
 
   #makeDispatch(routing: RequestRouting): ClusterDispatch {
@@ -129,49 +160,36 @@ export class EngineCluster {
     });
   }
 
-  #makeCatalog(routing: RequestRouting): MetaCatalog {
-    const { storage, systemClient, serverName, context, account, others } = this.#deps;
-    const { meta } = this.#service;
+  #makeCatalog(routing: RequestRouting, placement: StreamPlacement): MetaCatalog {
+    const { meta, replicator } = this.#service;
+    const shared = { ...this.#deps, timers: this.#deps.storage.timers, meta };
+    const isLedHere = (account: string, stream: string): boolean =>
+      this.status.leads(account, stream);
     return new MetaCatalog({
-      context,
-      account,
-      meta,
-      streams: () => this.#streams,
-      local: {
-        unreplicated: (name, stream) => this.#soles.serving(name, stream)?.hosted ?? null,
-        configured: (known) => this.#configured(known),
-        eraseUnassigned: (name, stream, onDone) => {
-          const sole = this.#soles.serving(name, stream);
-          if (sole !== null) {
-            this.#hosting.erase(sole.id, onDone);
-          }
-          return sole !== null;
-        },
-      },
-      placement: this.#placement,
+      ...shared,
+      streams: () => this.#known.in(meta.state),
+      local: this.#replicas,
+      placement,
       restores: new ClusterRestores({
-        timers: storage.timers,
-        systemClient,
-        serverName,
-        account,
-        clusterFor: (config, near) => this.#placement.clusterFor(config, near),
-        isFree: (name, stream) => this.#soles.isFree(name, stream),
+        ...shared,
+        clusterFor: (config, near) => placement.clusterFor(config, near),
+        isFree: (name, stream) => this.#replicas.isFree(name, stream),
         adopt: (assets, hosted) => this.adopt(assets, hosted),
       }),
-      requests: this.#requests,
+      admin: this.#administration,
+      view: this.status,
+      usage: this.#timed.use(new ClusterUsage({ ...shared, self: replicator.peer, isLedHere })),
+      advisories: this.#advisories,
       routing,
       dispatch: this.dispatch,
-      isGathering: () => others()?.some((peer) => meta.state?.servers.has(peer) !== true) === true,
+      isGathering: () =>
+        shared.others()?.some((peer) => meta.state?.servers.has(peer) !== true) === true,
     });
-  }
-
-  get status(): ClusterStatus {
-    return this.#requests.view;
   }
 
   /** Streams that are not served for a reason of the cluster. */
   get failures(): readonly AssetFailure[] {
-    return this.#soles.failures;
+    return this.#replicas.failures;
   }
 
   /** Gives those that run without a log, to be recovered and adopted. */
@@ -180,15 +198,19 @@ export class EngineCluster {
   }
 
   leave(account: AccountAssets): void {
-    this.#hosting.leave(account);
+    this.#replicas.haltAll(account);
   }
 
   handOverOf(account: string): void {
-    this.#hosting.handOverOf(account);
+    for (const replica of this.#replicas.replicated()) {
+      if (replica.hosted.access.account === account) {
+        this.#transfer.beginUnlessRecent(replica);
+      }
+    }
   }
 
   adopt(account: AccountAssets, hosted: AccountStream): void {
-    this.#soles.adopt(account, hosted);
+    this.#replicas.adopt(account, hosted);
   }
 
   /** `onReady` is called when clients may come. */
@@ -197,16 +219,25 @@ export class EngineCluster {
     this.#onReady = onReady;
     this.dispatch.start();
     this.#service.start();
-    this.#ticker = timers.every(tendMillis, () => {
-      this.#hosting.tend();
-      this.#tellMissing();
-    });
+    this.#timed.use(timers.every(tendMillis, () => this.#tend()));
     const isAlone = this.#deps.others()?.length === 0 && !this.#service.meta.isOfOthers;
     if (isAlone) {
       timers.after(readyMillis, () => this.#becomeReady());
     } else {
       this.#becomeReady();
     }
+  }
+
+  #tend(): void {
+    this.#replicas.tend();
+    for (const replica of this.#replicas.replicated()) {
+      const { replicated, hosted } = replica;
+      if (replicated.isLeading && this.#deps.account(hosted.access.account)?.isEnabled === false) {
+        this.#transfer.begin(replica);
+      }
+    }
+    this.#tellMissing();
+    this.#lookSoon();
   }
 
   /** A cluster is founded by all of it, once: else two halves would be two clusters. */
@@ -228,10 +259,9 @@ export class EngineCluster {
 
   /** Others lead from now on, as far as they can, and nothing more is written here when it resolves. */
   async stop(): Promise<void> {
-    this.#ticker?.[Symbol.dispose]();
-    this.#requests[Symbol.dispose]();
-    await this.#hosting.handOverAll(this.#service.meta.group);
-    for (const { replicated } of this.#hosting.all) {
+    this.#timed.dispose();
+    await this.#transfer.all(this.#replicas.replicated(), this.#service.meta.group);
+    for (const { replicated } of this.#replicas.replicated()) {
       replicated.stopLeading();
     }
     this.#deps.frames[Symbol.dispose]();
@@ -241,19 +271,14 @@ export class EngineCluster {
   }
 
   turnEnded(): void {
-    this.#service.replicator.endTurn(() => this.#hosting.turnEnded());
+    this.#service.replicator.endTurn(() => this.#replicas.turnEnded());
   }
 
   // --- what the meta group has
 
-  get #streams(): ReadonlyMap<string, KnownStream> {
-    return this.#known.in(this.#service.meta.state);
-  }
-
   #onChanged(): void {
-    this.#hosting?.note(this.#known.changed(this.#service.meta.state));
-    this.#hosting?.endErased(this.#service.replicator.peer);
-    this.#requests?.administration.changed();
+    this.#replicas.assignmentsChanged(this.#known.changed(this.#service.meta.state));
+    this.#administration.changed();
     this.#lookSoon();
   }
 
@@ -268,41 +293,14 @@ export class EngineCluster {
     }
   }
 
-  /** Something that orders may wait for is done. */
-  #lookAgain(): void {
-    this.#service.lookSoon();
-    this.#lookSoon();
-  }
-
   #look(): void {
-    const news = this.#hosting.takeNews();
-    this.#requests.advisories.look(news);
     const { meta, replicator } = this.#service;
-    if (this.#soles.isAnyOpen) {
-      this.#soles.tend();
-    }
+    this.#advisories.look(this.#replicas.followAssignments());
+    this.#replicas.reconcile();
     if (meta.isLeading && meta.state?.servers.has(replicator.peer)) {
       this.#becomeReady();
     }
-    for (const replica of news) {
-      const { account, name } = replica.hosted.access;
-      follow(replica, this.#streams.get(`${account} ${name}`) ?? null);
-    }
     this.catalog.metaChanged();
     this.dispatch.retryNow();
-  }
-
-  /** The stream, if this server leads it and has begun to apply the configuration that the meta group has. */
-  #configured({ placed, config }: KnownStream): AccountStream | null {
-    const { account, name, group, description } = placed.stream;
-    const sole = this.#soles.serving(account, name);
-    if (sole !== null) {
-      return sole.description === description ? sole.hosted : null;
-    }
-    const id = this.#service.replicator.group(group)?.id;
-    const replica = id === undefined ? undefined : this.#hosting.get(id);
-    return replica?.replicated.isLeading && sameStreamConfig(replica.hosted.access.config, config)
-      ? replica.hosted
-      : null;
   }
 }

@@ -1,5 +1,5 @@
-// The streams of one account: made, changed and removed by request, within the account's limits, each subject by one
-// stream at most. What is promised is on disk before it is answered.
+// One account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates and
+// carries out requests for streams, one after the other for each name; in a cluster the meta leader does that.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { AccountClient } from "../account-client.ts";
@@ -17,12 +17,11 @@ import type {
   OnStream,
 } from "../api/api-context.ts";
 import { ApiCounts } from "../api/api-counts.ts";
+import type { StreamRestore } from "../api/backup/stream-restore.ts";
+import type { OnChange } from "../api/stream-catalog.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
-import type { StopReason } from "../consumer/receive/pull-receiver.ts";
-import type { MessageStore } from "../store/message-store.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
-import { encodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import { AccountResources, noAccountLimits } from "../tenancy.ts";
 import type { Tenant } from "../tenant.ts";
 import {
@@ -33,16 +32,11 @@ import {
   validateUpdate,
 } from "./account-checks.ts";
 import type { AccountDeps } from "./account-deps.ts";
-import { OfflineStream } from "./account-offline.ts";
-import { AccountRestores, type OnRestore } from "./account-restores.ts";
+import { AccountRestore, type RestoreOptions } from "./account-restore.ts";
 import { openStore, reasonOf } from "./account-stores.ts";
-import { AccountStream } from "./account-stream.ts";
+import type { AccountStream } from "./account-stream.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
-import { makeStream, type ReplicaParts } from "./make-stream.ts";
-import { TakenSubjects } from "./taken-subjects.ts";
-
-/** Null is done, else why not. */
-type OnText = (failure: string | null) => void;
+import { StreamHost } from "./stream-host.ts";
 
 export class AccountAssets implements ApiAccount {
   readonly name: string;
@@ -51,13 +45,10 @@ export class AccountAssets implements ApiAccount {
   readonly counts: ApiCounts = new ApiCounts();
   readonly resources: AccountResources;
   readonly advisories: Advisories;
+  readonly host: StreamHost;
   readonly #deps: AccountDeps;
-  readonly #streams: Map<string, AccountStream> = new Map();
-  readonly #subjects: TakenSubjects = new TakenSubjects();
   readonly #changes: KeyedQueue = new KeyedQueue();
-  /** New configurations that are being written. */
-  readonly #updates: Set<StreamConfig> = new Set();
-  readonly #restores: AccountRestores;
+  readonly #restores: Set<AccountRestore> = new Set();
   #isEnabled: boolean;
   #isClosed = false;
 
@@ -73,42 +64,34 @@ export class AccountAssets implements ApiAccount {
     const { domain } = accountDeps.settings;
     const newId = (): string => accountDeps.newId();
     this.advisories = new Advisories({ accountClient, clock, domain, newId });
-    this.#restores = new AccountRestores(name, accountDeps, this.resources, this.advisories);
+    this.host = new StreamHost(this, accountDeps);
   }
 
   get isEnabled(): boolean {
     return this.#isEnabled;
   }
 
-  get isIdle(): boolean {
-    return this.#changes.isIdle;
-  }
-
   stream(name: string): AccountStream | null {
-    return this.#streams.get(name) ?? null;
+    return this.host.streams.get(name) ?? null;
   }
 
   streams(): Iterable<AccountStream> {
-    return this.#streams.values();
+    return this.host.streams.values();
   }
 
   streamOn(subject: string): AccountStream | null {
-    return this.#subjects.ownerOf(subject);
-  }
-
-  get streamCount(): number {
-    return this.#streams.size;
+    return this.host.subjects.ownerOf(subject);
   }
 
   // --- what it takes
 
   usage(): AccountUsage {
-    const counts = this.#streams.values().map(({ consumerCount }) => consumerCount);
+    const counts = this.host.streams.values().map(({ consumerCount }) => consumerCount);
     return {
       ...this.bytesUsed(),
       reservedMemory: this.#reserved("memory"),
       reservedStorage: this.#reserved("file"),
-      streams: this.#streams.size,
+      streams: this.host.streams.size,
       consumers: counts.reduce((sum, count) => sum + count, 0),
     };
   }
@@ -120,7 +103,7 @@ export class AccountAssets implements ApiAccount {
 
   #reserved(storage: Storage): number {
     let bytes = 0;
-    for (const { access } of this.#streams.values()) {
+    for (const { access } of this.host.streams.values()) {
       const { config } = access;
       if (config.storage === storage) {
         bytes += Math.max(config.maxBytes, 0);
@@ -132,199 +115,119 @@ export class AccountAssets implements ApiAccount {
   // --- streams by request
 
   createStream(wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
-    this.#changes.run(wanted.name, (leave) => {
-      this.#create(wanted, isPedantic, (failure, stream) => {
-        leave();
-        onDone(failure, stream);
-      });
+    this.#changes.runThen(wanted.name, onDone, (done) => {
+      const checked = this.#checkedNew(wanted, isPedantic);
+      const existing = this.stream(wanted.name);
+      if (!checked.ok || existing !== null) {
+        checked.ok ? done(null, existing) : done(checked.refusal, null);
+        return;
+      }
+      this.host.create(
+        { config: checked.value, createdNanos: this.#deps.clock.wallNanos() },
+        (hosted) => {
+          if (hosted !== null) {
+            this.advisories.stream(wanted.name, "create");
+          }
+          // The reason is only logged, because it names files.
+          done(
+            hosted === null ? apiErrors.streamCreate("error creating store for stream") : null,
+            hosted,
+          );
+        },
+      );
     });
   }
 
   updateStream(wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
-    const { name } = wanted;
-    this.#changes.run(name, (leave) => {
-      this.#update(name, wanted, isPedantic, (failure, updated) => {
-        leave();
-        onDone(failure, updated);
-      });
-    });
-  }
-
-  restoreStream(wanted: StreamConfig, onReady: OnRestore): void {
-    this.#restore(wanted.name, () => this.#checkedNew(wanted, false), 1, onReady);
-  }
-
-  /** Restores the first replica of a stream that the meta leader has validated. */
-  restoreReplica(config: StreamConfig, onReady: OnRestore): void {
-    const first = (): Result<StreamConfig, ApiError> =>
-      accepted({ ...config, replicas: 1, placement: null });
-    this.#restore(config.name, first, config.replicas, onReady);
-  }
-
-  #restore(
-    name: string,
-    validate: () => Result<StreamConfig, ApiError>,
-    tierReplicas: number,
-    onReady: OnRestore,
-  ): void {
-    this.#changes.run(name, (leave) => {
-      const checked = this.#streams.has(name)
-        ? refused(apiErrors.streamNameExistRestoreFailed)
-        : validate();
-      if (!checked.ok) {
-        leave();
-        onReady({ kind: "refused", error: checked.refusal });
+    this.#changes.runThen(wanted.name, onDone, (done) => {
+      const hosted = this.stream(wanted.name);
+      if (hosted?.offlineReason !== "") {
+        done(
+          hosted === null
+            ? apiErrors.streamNotFound
+            : apiErrors.streamOfflineReason(hosted.offlineReason),
+          null,
+        );
         return;
       }
-      const config = checked.value;
-      const hooks = {
-        isFree: () => !this.#isClosed && !this.#subjects.collides(config.subjects),
-        host: (createdNanos: bigint, store: MessageStore) => this.host(config, createdNanos, store),
-        describe: (hosted: AccountStream, onDone: OnText) => this.#describe(hosted, config, onDone),
-        drop: (hosted: AccountStream, onDone: () => void) => this.#drop(hosted, onDone),
-        tierReplicas,
-        onEnd: leave,
-      };
-      this.#restores.begin(config, hooks, onReady);
+      const former = hosted.access.config;
+      const consumerError = changesConsumerLimits(former, wanted)
+        ? consumerLimitError(hosted.hosted.all, wanted.consumerLimits)
+        : null;
+      const checked = validateUpdate(
+        this.validationScope,
+        former,
+        wanted,
+        isPedantic,
+        consumerError,
+      );
+      if (checked.ok) {
+        this.host.reconfigure(hosted, checked.value, (error) =>
+          done(error, error === null ? hosted : null),
+        );
+      } else {
+        done(checked.refusal, null);
+      }
     });
   }
 
   deleteStream(name: string, onDone: OnApiDone): void {
-    this.#changes.run(name, (leave) => {
-      this.#delete(name, (failure) => {
+    this.#changes.runThen(name, onDone, (done) => {
+      const hosted = this.stream(name);
+      if (hosted === null) {
+        done(apiErrors.streamNotFound);
+        return;
+      }
+      this.host.erase(hosted, (failure) => {
+        if (failure === null) {
+          this.advisories.stream(name, "delete");
+        }
+        done(failure === null ? null : apiErrors.streamDelete(failure));
+      });
+    });
+  }
+
+  /** With `inCluster`, the meta leader has validated the configuration, and this server restores the first replica. */
+  restoreStream(
+    wanted: StreamConfig,
+    onReady: OnChange<StreamRestore>,
+    inCluster?: RestoreOptions,
+  ): void {
+    this.#changes.run(wanted.name, (leave) => {
+      const refuse = (error: ApiError): void => {
         leave();
-        onDone(failure);
-      });
-    });
-  }
-
-  #create(wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
-    const former = this.#streams.get(wanted.name);
-    const checked = this.#checkedNew(wanted, isPedantic);
-    if (!checked.ok) {
-      onDone(checked.refusal, null);
-      return;
-    }
-    const config = checked.value;
-    if (former !== undefined) {
-      onDone(null, former);
-      return;
-    }
-    let hosted: AccountStream;
-    try {
-      const { stores, clock } = this.#deps;
-      hosted = this.host(config, clock.wallNanos(), openStore(stores, this.name, config, true));
-    } catch (failure) {
-      onDone(this.#storeFault(config.name, reasonOf(failure)), null);
-      return;
-    }
-    // It listens at once, for publishers that try again until it does; what it takes waits for its description.
-    hosted.start();
-    this.#describe(hosted, config, (failure) => {
-      if (failure !== null) {
-        this.#drop(hosted, () => undefined);
-        onDone(this.#storeFault(config.name, failure), null);
+        onReady({ kind: "refused", error });
+      };
+      if (this.stream(wanted.name) !== null) {
+        refuse(apiErrors.streamNameExistRestoreFailed);
         return;
       }
-      this.advisories.stream(config.name, "create");
-      onDone(null, hosted);
-    });
-  }
-
-  #update(name: string, wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
-    const hosted = this.#streams.get(name);
-    const stream = hosted?.stream ?? null;
-    if (hosted === undefined) {
-      onDone(apiErrors.streamNotFound, null);
-      return;
-    }
-    if (stream === null || hosted.offlineReason !== "") {
-      onDone(apiErrors.streamOfflineReason(hosted.offlineReason), null);
-      return;
-    }
-    const former = stream.config;
-    const consumerError = changesConsumerLimits(former, wanted)
-      ? consumerLimitError(hosted.hosted.all, wanted.consumerLimits)
-      : null;
-    const checked = validateUpdate(this.validationScope, former, wanted, isPedantic, consumerError);
-    if (!checked.ok) {
-      onDone(checked.refusal, null);
-      return;
-    }
-    this.reconfigure(hosted, checked.value, (failure) =>
-      onDone(failure, failure === null ? hosted : null),
-    );
-  }
-
-  /** What was checked. Done when it is written down, and limits are kept. */
-  reconfigure(hosted: AccountStream, config: StreamConfig, onDone: OnApiDone): void {
-    const { config: former } = hosted.access;
-    // Both hold until the new one is durable: nobody else may have what either needs.
-    this.#subjects.take(hosted, [...new Set([...former.subjects, ...config.subjects])]);
-    hosted.budget.reserve(Math.max(former.maxBytes, config.maxBytes));
-    this.#updates.add(config);
-    this.#describe(hosted, config, (failure) => {
-      this.#updates.delete(config);
-      if (failure !== null) {
-        this.#claim(hosted, former);
-        onDone(apiErrors.streamUpdate(failure));
+      const checked = inCluster
+        ? accepted({ ...wanted, replicas: 1, placement: null })
+        : this.#checkedNew(wanted, false);
+      if (!checked.ok) {
+        refuse(checked.refusal);
         return;
       }
-      hosted.configure(config);
-      hosted.whenConfigured((error) => {
-        this.advisories.stream(hosted.name, "modify");
-        onDone(error);
-      });
-    });
-  }
-
-  /** The reason is for the log: it names files. */
-  #storeFault(name: string, reason: string): ApiError {
-    this.#deps.log.warn(`Stream create failed for '${this.name} > ${name}': ${reason}`);
-    return apiErrors.streamCreate("error creating store for stream");
-  }
-
-  #delete(name: string, onDone: OnApiDone): void {
-    const hosted = this.#streams.get(name);
-    if (hosted === undefined) {
-      onDone(apiErrors.streamNotFound);
-      return;
-    }
-    this.#drop(hosted, (failure) => {
-      if (failure === null) {
-        this.advisories.stream(name, "delete");
+      let restore: AccountRestore;
+      try {
+        const store = openStore(this.#deps.stores, this.name, checked.value);
+        restore = new AccountRestore(this, this.#deps, checked.value, store, {
+          tierReplicas: 1,
+          ...inCluster,
+          onEnd: (isRestored) => {
+            this.#restores.delete(restore);
+            leave();
+            inCluster?.onEnd(isRestored);
+          },
+        });
+      } catch (failure) {
+        refuse(apiErrors.streamStoreFailed(reasonOf(failure)));
+        return;
       }
-      onDone(failure);
+      this.#restores.add(restore);
+      onReady({ kind: "done", value: restore });
     });
-  }
-
-  /** It is not there any more from now on; its files go when it has let them go. */
-  #drop(hosted: AccountStream, onDone: OnApiDone): void {
-    this.release(hosted).then(
-      () => {
-        const place = { account: this.name, stream: hosted.name };
-        this.#deps.stores.removeStream(place, (failure) =>
-          onDone(failure === null ? null : apiErrors.streamDelete(failure)),
-        );
-      },
-      (failure: unknown) => onDone(apiErrors.streamDelete(reasonOf(failure))),
-    );
-  }
-
-  /** It is not there any more from now on. Nothing uses its files when it resolves. */
-  async release(hosted: AccountStream): Promise<void> {
-    this.forget(hosted);
-    hosted.stream?.abandon();
-    await hosted.hosted.removeAll();
-    await hosted.stream?.close();
-    hosted.budget[Symbol.dispose]();
-  }
-
-  /** The same, but all of it is to be found again in its files. */
-  async detach(hosted: AccountStream, reason: StopReason): Promise<void> {
-    this.forget(hosted);
-    await hosted.close(reason);
-    hosted.budget[Symbol.dispose]();
   }
 
   // --- consumers by request
@@ -336,7 +239,7 @@ export class AccountAssets implements ApiAccount {
     isPedantic: boolean,
     onDone: OnConsumer,
   ): void {
-    const hosted = this.#streams.get(stream.access.name);
+    const hosted = this.host.streams.get(stream.access.name);
     if (hosted === undefined) {
       onDone(apiErrors.streamNotFound, null);
     } else if (hosted.offlineReason !== "") {
@@ -352,7 +255,7 @@ export class AccountAssets implements ApiAccount {
     config: ConsumerConfig,
     onDone: OnApiDone,
   ): void {
-    const hosted = this.#streams.get(stream.access.name);
+    const hosted = this.host.streams.get(stream.access.name);
     if (hosted === undefined) {
       onDone(apiErrors.streamNotFound);
     } else {
@@ -361,64 +264,12 @@ export class AccountAssets implements ApiAccount {
   }
 
   deleteConsumer(stream: ApiStream, consumer: ApiConsumer, onDone: OnApiDone): void {
-    const hosted = this.#streams.get(stream.access.name);
+    const hosted = this.host.streams.get(stream.access.name);
     if (hosted === undefined) {
       onDone(apiErrors.streamNotFound);
     } else {
       hosted.hosted.remove(consumer.name, "asked", onDone);
     }
-  }
-
-  // --- hosting
-
-  /** Opens its store and puts it among the account's streams; it takes nothing before start(). */
-  host(
-    config: StreamConfig,
-    createdNanos: bigint,
-    store: MessageStore = openStore(this.#deps.stores, this.name, config),
-    replica: ReplicaParts | null = null,
-  ): AccountStream {
-    const budget = this.resources.budgetFor(config.storage);
-    // What a stream tells of later are changes to this.
-    budget.changed(store.state.messages, store.state.bytes);
-    const onConfigured = (current: StreamConfig): void => this.#claim(hosted, current);
-    const stream = makeStream(this, this.#deps, {
-      config,
-      createdNanos,
-      store,
-      budget,
-      replica,
-      onConfigured,
-    });
-    const parts = this.#partsOf(config.name);
-    const hosted: AccountStream = new AccountStream(
-      stream,
-      stream,
-      budget,
-      parts,
-      "",
-      replica?.consumers,
-    );
-    this.#streams.set(config.name, hosted);
-    this.#claim(hosted, config);
-    return hosted;
-  }
-
-  /** One that cannot be served, and why. Its subjects are free, as nobody hears them. */
-  hostOffline(config: StreamConfig, createdNanos: bigint, reason: string): AccountStream {
-    const place = { account: this.name, stream: config.name };
-    const empty = this.#deps.stores.openMessages(place, {
-      storage: "memory",
-      compression: "none",
-      firstSequence: 1,
-      isAsync: false,
-    });
-    const access = new OfflineStream(this.accountClient, config, createdNanos, empty);
-    const budget = this.resources.budgetFor("memory");
-    const parts = this.#partsOf(config.name);
-    const hosted = new AccountStream(access, null, budget, parts, reason);
-    this.#streams.set(config.name, hosted);
-    return hosted;
   }
 
   // --- life
@@ -440,9 +291,9 @@ export class AccountAssets implements ApiAccount {
   }
 
   async #closeStreams(isMeant: (hosted: AccountStream) => boolean): Promise<void> {
-    const all = [...this.#streams.values()].filter(isMeant);
-    const closing = all.map((hosted) => this.detach(hosted, "shutdown"));
-    await Promise.all([this.#restores.close(), ...closing]);
+    const all = [...this.host.streams.values()].filter(isMeant);
+    const closing = all.map((hosted) => this.host.close(hosted, "shutdown"));
+    await Promise.all([...[...this.#restores].map((restore) => restore.close()), ...closing]);
   }
 
   // --- checks
@@ -460,48 +311,8 @@ export class AccountAssets implements ApiAccount {
       isClustered: false,
       duplicateWindowLimitNanos: this.#deps.settings.duplicateWindowNanos,
       configOf: (stream) => this.stream(stream)?.access.config ?? null,
-      configs: () => [
-        ...this.#streams.values().map(({ access }) => access.config),
-        ...this.#updates,
-      ],
-      overlaps: ({ name, subjects }) => this.#subjects.collides(subjects, this.stream(name)),
+      configs: () => this.host.configs,
+      overlaps: ({ name, subjects }) => this.host.subjects.collides(subjects, this.stream(name)),
     };
-  }
-
-  // --- lists
-
-  #partsOf(stream: string): ConstructorParameters<typeof AccountStream>[3] {
-    return {
-      accountDeps: this.#deps,
-      place: { account: this.name, stream },
-      advisories: this.advisories,
-      resources: this.resources,
-    };
-  }
-
-  /** Gives the stream the subjects and the reservation of this configuration. */
-  #claim(hosted: AccountStream, config: StreamConfig): void {
-    if (this.#streams.get(config.name) === hosted) {
-      this.#subjects.take(hosted, config.subjects);
-      hosted.budget.reserve(config.maxBytes);
-      hosted.budget.replicas = hosted.isReplicated ? config.replicas : 1;
-    }
-  }
-
-  /** It has not its name any more. */
-  forget(hosted: AccountStream): void {
-    this.#streams.delete(hosted.name);
-    this.#subjects.take(hosted, []);
-  }
-
-  #describe(hosted: AccountStream, config: StreamConfig, onDone: OnText): void {
-    if (config.storage === "memory") {
-      onDone(null);
-      return;
-    }
-    const { createdNanos } = hosted.access;
-    const place = { account: this.name, stream: config.name };
-    const description = encodeStreamDescription({ config, createdNanos });
-    this.#deps.stores.describeStream(place, description, onDone);
   }
 }

@@ -88,11 +88,6 @@ export class AccountConsumers {
     return this.#byName.size - this.#hidden;
   }
 
-  /** Also one that is offline. */
-  get hasAny(): boolean {
-    return this.#byName.size > 0;
-  }
-
   get all(): Iterable<ApiConsumer> {
     return this.#byName.values();
   }
@@ -111,42 +106,27 @@ export class AccountConsumers {
     onDone: OnConsumer,
   ): void {
     const name = nameOf(wanted) === "" ? this.#unusedName() : nameOf(wanted);
-    this.#changes.run(name, (leave) => {
-      this.#create(name, wanted, action, isPedantic, (failure, consumer) => {
-        leave();
-        onDone(failure, consumer);
-      });
-    });
+    this.#changes.runThen(name, onDone, (done) =>
+      this.#create(name, wanted, action, isPedantic, done),
+    );
   }
 
   /** Takes the configuration as it is. */
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void {
-    this.#changes.run(name, (leave) => {
+    this.#changes.runThen(name, onDone, (done) => {
       const consumer = this.#running.get(name);
-      if (consumer === undefined) {
-        leave();
-        onDone(apiErrors.consumerNotFound);
-        return;
-      }
-      this.#change(consumer, config, (failure) => {
-        leave();
-        onDone(failure);
-      });
+      consumer === undefined
+        ? done(apiErrors.consumerNotFound)
+        : this.#change(consumer, config, done);
     });
   }
 
   remove(name: string, reason: DeleteReason, onDone: OnApiDone): void {
-    this.#changes.run(name, (leave) => {
+    this.#changes.runThen(name, onDone, (done) => {
       const consumer = this.#byName.get(name);
-      if (consumer === undefined) {
-        leave();
-        onDone(apiErrors.consumerNotFound);
-        return;
-      }
-      this.#remove(consumer, reason, (failure) => {
-        leave();
-        onDone(failure);
-      });
+      consumer === undefined
+        ? done(apiErrors.consumerNotFound)
+        : this.#remove(consumer, reason, done);
     });
   }
 

@@ -43,12 +43,12 @@ export function recoverStream(
     log.warn(`  Detected unsupported stream ${where}: ${read.reason}`);
     return hostOffline(assets, read.description, read.reason, found);
   }
-  const { config, createdNanos } = read.description;
+  const { config } = read.description;
   const began = clock.monotonicMillis();
   log.notice(`  Starting restore for stream ${where}`);
   let hosted: AccountStream;
   try {
-    hosted = assets.host(config, createdNanos);
+    hosted = assets.host.open(read.description);
   } catch (failure) {
     const reason = `recovery failed: ${messageOf(failure)}`;
     log.warn(`  Error recreating stream ${JSON.stringify(config.name)}: ${messageOf(failure)}`);
@@ -82,7 +82,7 @@ function hostOffline(
   reason: string,
   found: FoundStream,
 ): AccountStream {
-  const hosted = assets.hostOffline(description.config, description.createdNanos, reason);
+  const hosted = assets.host.openOffline(description, reason);
   for (const consumer of found.consumers) {
     const { description: itself } = readConsumer(consumer);
     const { name, config, createdNanos } = itself;

@@ -1,40 +1,24 @@
-// A stream of an account while it is filled from a backup. Its name is taken; it is not served, and not described on disk,
-// before all of it is durable.
+// A stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all of its
+// messages are durable.
 
 import type { OnStream } from "../api/api-context.ts";
 import type { RestoredConsumer, StreamRestore } from "../api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
-import { type AccountResources, resourcesExceeded } from "../tenancy.ts";
+import { resourcesExceeded } from "../tenancy.ts";
+import type { AccountDeps } from "./account-deps.ts";
 import { reasonOf } from "./account-stores.ts";
 import type { AccountStream } from "./account-stream.ts";
+import type { HostAccount, StreamHost } from "./stream-host.ts";
 
-/** What the account does for it. */
-export interface RestoreHooks {
-  /** Whether no other stream has taken its subjects meanwhile. */
-  readonly isFree: () => boolean;
-  /** Puts it among the account's streams. Throws when it cannot. */
-  readonly host: (createdNanos: bigint, store: MessageStore) => AccountStream;
-  /** Makes it lasting. */
-  readonly describe: (hosted: AccountStream, onDone: (failure: string | null) => void) => void;
-  /** Takes it from the account's streams again, with all it has on disk. */
-  readonly drop: (hosted: AccountStream, onDone: () => void) => void;
-}
-
-export interface AccountRestoreDeps extends RestoreHooks {
-  readonly config: StreamConfig;
+export interface RestoreOptions {
   /** Selects the tier whose limits apply: a cluster restores one replica first and adds the others afterwards. */
   readonly tierReplicas: number;
-  readonly store: MessageStore;
-  readonly resources: AccountResources;
-  readonly maxPayload: number;
-  readonly nowNanos: bigint;
-  readonly sha256: (bytes: Uint8Array) => Uint8Array;
-  /** Closes the store that no stream was made of, which is done when it resolves, and removes its files. */
-  readonly discard: (onDone: () => void) => Promise<void>;
-  /** It is hosted, or nothing is left of it. Once. */
-  readonly onEnd: (hosted: AccountStream | null) => void;
+  /** Called once, when the stream runs or nothing is left of it. */
+  readonly onEnd: (isRestored: boolean) => void;
+  /** What remains to be done with the running stream before the client gets its reply. */
+  readonly complete?: (hosted: AccountStream, onDone: OnStream) => void;
 }
 
 export class AccountRestore implements StreamRestore {
@@ -42,17 +26,29 @@ export class AccountRestore implements StreamRestore {
   readonly store: MessageStore;
   readonly maxPayload: number;
   createdNanos: bigint | null = null;
-  readonly #deps: AccountRestoreDeps;
+  readonly #account: HostAccount & { readonly host: StreamHost };
+  readonly #deps: AccountDeps;
+  readonly #options: RestoreOptions;
+  readonly #startNanos: bigint;
   readonly #consumers: RestoredConsumer[] = [];
   /** Resolves when its store is closed; null: it is not abandoned. */
   #abandoned: Promise<void> | null = null;
   #isHosted = false;
 
-  constructor(deps: AccountRestoreDeps) {
-    this.config = deps.config;
-    this.store = deps.store;
-    this.maxPayload = deps.maxPayload;
+  constructor(
+    account: HostAccount & { readonly host: StreamHost },
+    deps: AccountDeps,
+    config: StreamConfig,
+    store: MessageStore,
+    options: RestoreOptions,
+  ) {
+    this.config = config;
+    this.store = store;
+    this.maxPayload = deps.settings.stream.maxPayload;
+    this.#account = account;
     this.#deps = deps;
+    this.#options = options;
+    this.#startNanos = deps.clock.wallNanos();
   }
 
   addConsumer(consumer: RestoredConsumer): void {
@@ -60,14 +56,15 @@ export class AccountRestore implements StreamRestore {
   }
 
   refusal(): ApiError | null {
-    const { resources, config, store } = this.#deps;
+    const { config, store } = this;
+    const { resources } = this.#account;
     if (this.#abandoned !== null) {
       return apiErrors.streamNotFound;
     }
     const { storage } = config;
     const { server } = resources;
     const { bytes } = store.state;
-    const max = resources.maxOf(storage, this.#deps.tierReplicas);
+    const max = resources.maxOf(storage, this.#options.tierReplicas);
     const isTooMuch =
       (max >= 0 && resources.used[storage] + bytes > max) ||
       server.used[storage] + bytes > server.max[storage];
@@ -92,27 +89,38 @@ export class AccountRestore implements StreamRestore {
         onDone(apiErrors.streamNotFound, null);
         return;
       }
-      if (!this.#deps.isFree()) {
+      if (this.#account.host.subjects.collides(this.config.subjects)) {
         this.abandon();
         onDone(apiErrors.streamSubjectOverlap, null);
         return;
       }
+      const description = {
+        config: this.config,
+        createdNanos: this.createdNanos ?? this.#startNanos,
+      };
       let hosted: AccountStream;
       try {
-        hosted = this.#deps.host(this.createdNanos ?? this.#deps.nowNanos, this.store);
+        hosted = this.#account.host.open(description, this.store);
       } catch (thrown) {
         this.abandon();
         onDone(apiErrors.streamStoreFailed(reasonOf(thrown)), null);
         return;
       }
       this.#isHosted = true;
-      this.#describe(hosted, onDone);
+      this.#account.host.persist(description, (reason) =>
+        reason === null
+          ? this.#restoreConsumers(hosted, onDone)
+          : this.#fail(hosted, apiErrors.streamStoreFailed(reason), onDone),
+      );
     });
   }
 
   abandon(): void {
     if (!this.#isHosted) {
-      this.#abandoned ??= this.#deps.discard(() => this.#deps.onEnd(null));
+      const place = { account: this.#account.name, stream: this.config.name };
+      const remove = (): void =>
+        this.#deps.stores.removeStream(place, () => this.#options.onEnd(false));
+      this.#abandoned ??= this.store.close().then(remove, remove);
     }
   }
 
@@ -123,7 +131,7 @@ export class AccountRestore implements StreamRestore {
   }
 
   #whenDurable(onDone: (failure: string | null) => void): void {
-    const { store } = this.#deps;
+    const { store } = this;
     const ticket = store.written;
     const check = (): void => {
       if (store.durable >= ticket || store.failure !== null) {
@@ -137,23 +145,19 @@ export class AccountRestore implements StreamRestore {
     check();
   }
 
-  #describe(hosted: AccountStream, onDone: OnStream): void {
-    this.#deps.describe(hosted, (failure) => {
-      if (failure === null) {
-        this.#restoreConsumers(hosted, onDone);
-      } else {
-        this.#fail(hosted, apiErrors.streamStoreFailed(failure), onDone);
-      }
-    });
-  }
-
   #restoreConsumers(hosted: AccountStream, onDone: OnStream): void {
     const consumer = this.#consumers.shift();
     if (consumer === undefined) {
       hosted.stream?.reconcile();
+      if (this.store.state.lastSequence === 0) {
+        // This sets its first sequence to 1.
+        hosted.stream?.purgeNow({ filter: "", sequence: 0, keep: 0 });
+      }
       hosted.start();
-      this.#deps.onEnd(hosted);
-      onDone(null, hosted);
+      const { onEnd, complete } = this.#options;
+      this.#account.advisories.stream(hosted.name, "create");
+      onEnd(true);
+      complete === undefined ? onDone(null, hosted) : complete(hosted, onDone);
       return;
     }
     hosted.hosted.restore(consumer, (failure) => {
@@ -166,7 +170,7 @@ export class AccountRestore implements StreamRestore {
   }
 
   #fail(hosted: AccountStream, failure: ApiError, onDone: OnStream): void {
-    this.#deps.drop(hosted, () => this.#deps.onEnd(null));
+    this.#account.host.erase(hosted, () => this.#options.onEnd(false));
     onDone(failure, null);
   }
 }

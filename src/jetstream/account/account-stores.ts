@@ -1,4 +1,4 @@
-// Opens the messages of a stream as its configuration asks, and discards them again when no stream came of it.
+// Opens the message store of a stream as its configuration specifies.
 
 import type { MessageStore } from "../store/message-store.ts";
 import type { Stores } from "../store/stores.ts";
@@ -21,18 +21,6 @@ export function openStore(
       isNew,
     },
   );
-}
-
-/** Closes it, which is done when it resolves, and removes what it has on disk. */
-export function discardStore(
-  stores: Stores,
-  account: string,
-  config: StreamConfig,
-  store: MessageStore,
-  onDone: () => void,
-): Promise<void> {
-  const remove = (): void => stores.removeStream({ account, stream: config.name }, onDone);
-  return store.close().then(remove, remove);
 }
 
 /** Why something that was thrown was thrown. */

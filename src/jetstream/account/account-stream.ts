@@ -19,8 +19,8 @@ export class AccountStream implements ApiStream {
   /** Taken in the account's index of subjects. */
   takenSubjects: readonly string[] = [];
   #offlineReason: string;
-  /** Callbacks that wait for the update in progress; null if there is none. */
-  #configuring: (() => void)[] | null = null;
+  /** The update in progress, and the callbacks that wait for it. */
+  #update: { readonly config: StreamConfig; readonly waiting: (() => void)[] } | null = null;
   readonly #deps: ConsumersDeps;
   readonly #consumers: AccountConsumers;
   /** Of a stream with replicas. */
@@ -100,14 +100,19 @@ export class AccountStream implements ApiStream {
     }
   }
 
+  /** Includes an update that is proposed and not yet applied. */
+  get latestConfig(): StreamConfig {
+    return this.#update?.config ?? this.access.config;
+  }
+
   /** Applies a validated configuration, on the stream's leader. */
   configure(config: StreamConfig): void {
-    const waiting = this.#configuring?.splice(0) ?? [];
-    this.#configuring = waiting;
+    const update = { config, waiting: this.#update?.waiting ?? [] };
+    this.#update = update;
     this.stream?.update(config, () => {
-      if (this.#configuring === waiting) {
-        this.#configuring = null;
-        for (const proceed of waiting) {
+      if (this.#update === update) {
+        this.#update = null;
+        for (const proceed of update.waiting) {
           proceed();
         }
       }
@@ -116,17 +121,17 @@ export class AccountStream implements ApiStream {
 
   /** An update that an earlier leadership began was committed or dropped with it. */
   forgetUpdate(): void {
-    this.#configuring = null;
+    this.#update = null;
   }
 
   /** Waits until the last configuration is applied, and the removals that it caused are durable. */
   whenConfigured(onDone: OnApiDone): void {
     const proceed = (): void =>
       this.stream === null ? onDone(null) : this.stream.whenDurable(onDone);
-    if (this.#configuring === null) {
+    if (this.#update === null) {
       proceed();
     } else {
-      this.#configuring.push(proceed);
+      this.#update.waiting.push(proceed);
     }
   }
 

@@ -55,7 +55,7 @@ export function hostReplica(
   });
   const replicated = new ReplicatedStream({
     makeStream: (makeCommitter) => {
-      made.hosted = assets.host(config, createdNanos, store, { makeCommitter, consumers, files });
+      made.hosted = assets.host.open(description, store, { makeCommitter, consumers, files });
       assert(made.hosted.stream !== null, "it is online");
       return made.hosted.stream;
     },

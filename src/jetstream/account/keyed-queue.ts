@@ -16,8 +16,19 @@ export class KeyedQueue {
     this.#begin(name, change);
   }
 
-  get isIdle(): boolean {
-    return this.#changes.size === 0;
+  /** As `run`, for a change whose result goes to `onDone`. */
+  runThen<Result extends unknown[]>(
+    name: string,
+    onDone: (...result: Result) => void,
+    change: (done: (...result: Result) => void) => void,
+  ): void {
+    this.run(name, (leave) =>
+      change((...result) => {
+        // The result is reported first, while the asset is still as this change left it.
+        onDone(...result);
+        leave();
+      }),
+    );
   }
 
   #begin(name: string, change: (done: () => void) => void): void {

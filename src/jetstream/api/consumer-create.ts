@@ -61,6 +61,10 @@ function create(call: ApiCall, named: Named): void {
   if (stream === null) {
     return;
   }
+  if (call.context.catalog.awaitsConsumerLimits(stream)) {
+    call.decline();
+    return;
+  }
   const name = named.form === "unnamed" ? request.config.name : named.consumer;
   const config = forSourcing(call, stream, { ...request.config, name });
   const isFollower = config.direct || config.sourcing;

@@ -66,6 +66,8 @@ export interface StreamCatalog {
     onPage: (page: StreamPage) => void,
   ): void;
   usage(account: ApiAccount): AccountUsage;
+  /** An update with new consumer limits has passed its check but is not applied yet, so consumers must not change. */
+  awaitsConsumerLimits(stream: ApiStream): boolean;
   /** A consumer was created (`change` is 1) or deleted (-1) by request. */
   consumersChanged(stream: ApiStream, change: number, consumer: string): void;
   /** The `cluster` block of a stream's info. */

@@ -85,6 +85,15 @@ export function identityOf({ context }: ApiCall, stream: ApiStream): string {
   return streamIdentity(stream.access.createdNanos, (name) => context.hashOf(name));
 }
 
+/** As in nats-server, it is 0 until the first message, purge or restore, unless the configuration sets it. */
+export function firstSequenceOf({
+  store: { state },
+  config,
+  wasPurged,
+}: ApiStream["access"]): number {
+  return state.lastSequence > 0 || config.firstSequence > 0 || wasPurged ? state.firstSequence : 0;
+}
+
 /** Also what a backup says of the stream. */
 export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "form"> = {}): object {
   const { store } = stream.access;
@@ -92,8 +101,7 @@ export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "fo
   return {
     messages: state.messages,
     bytes: state.bytes,
-    // A stream that never had a message has no first one.
-    first_seq: state.lastSequence === 0 ? 0 : state.firstSequence,
+    first_seq: firstSequenceOf(stream.access),
     first_ts: timeOf(state.firstTimeMicros, state.firstRestNanos),
     last_seq: state.lastSequence,
     last_ts: timeOf(state.lastTimeMicros, state.lastRestNanos),

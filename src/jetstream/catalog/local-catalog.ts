@@ -114,6 +114,10 @@ export class LocalCatalog implements StreamCatalog {
     return account.usage();
   }
 
+  awaitsConsumerLimits(): boolean {
+    return false;
+  }
+
   consumersChanged(): void {
     // No other server has to be notified.
   }

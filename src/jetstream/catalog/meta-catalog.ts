@@ -17,11 +17,11 @@ import {
   validateCreate,
   validateUpdate,
 } from "../account/account-checks.ts";
-import type { AccountStream } from "../account/account-stream.ts";
 import { KeyedQueue } from "../account/keyed-queue.ts";
 import type { AccountUsage, ApiAccount, ApiContext, ApiStream } from "../api/api-context.ts";
 import type { StreamRestore } from "../api/backup/stream-restore.ts";
 import type { ClusterAdmin } from "../api/cluster-admin.ts";
+import type { ClusterStatus } from "../api/cluster-status.ts";
 import { requestInfo } from "../api/info-request.ts";
 import type {
   CatalogOperation,
@@ -43,9 +43,11 @@ import { streamInfoJson } from "../api/stream-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { hiddenMetadata } from "../asset-level.ts";
 import type { MetaGroup } from "../cluster/meta/meta-group.ts";
-import type { ClusterRequests } from "../cluster-requests.ts";
+import type { ClusterAdvisories } from "../cluster-advisories.ts";
 import type { ClusterRestores } from "../cluster-restores.ts";
 import { alternatesOf, type KnownStream, knownStream } from "../cluster-streams.ts";
+import type { ClusterUsage } from "../cluster-usage.ts";
+import type { LocalReplicas } from "../local-replicas.ts";
 import type { RequestRouting } from "../request-routing.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { StreamPlacement } from "../stream-placement.ts";
@@ -57,16 +59,8 @@ const maxHoldMillis = 2000;
 /** How long a create waits for servers that are connected and about to join the meta group. */
 const gatherMillis = 4000;
 const gatherRetryMillis = 50;
-
-/** The streams on this server. */
-export interface LocalStreams {
-  /** The stream, if it runs here without a Raft group. */
-  unreplicated(account: string, stream: string): AccountStream | null;
-  /** The stream, if this server leads it and it runs with this configuration. */
-  configured(known: KnownStream): AccountStream | null;
-  /** Deletes a stream that the meta group does not know. False if there is none. */
-  eraseUnassigned(account: string, stream: string, onDone: () => void): boolean;
-}
+/** How long consumers cannot be created while an update with new consumer limits is on its way. */
+const consumerHoldMillis = 1000;
 
 export interface MetaCatalogDeps {
   readonly context: () => ApiContext;
@@ -74,10 +68,13 @@ export interface MetaCatalogDeps {
   readonly meta: MetaGroup;
   /** By account and name, with a space between. */
   readonly streams: () => ReadonlyMap<string, KnownStream>;
-  readonly local: LocalStreams;
+  readonly local: LocalReplicas;
   readonly placement: StreamPlacement;
   readonly restores: ClusterRestores;
-  readonly requests: ClusterRequests;
+  readonly admin: ClusterAdmin;
+  readonly view: ClusterStatus;
+  readonly usage: ClusterUsage;
+  readonly advisories: ClusterAdvisories;
   readonly routing: RequestRouting;
   readonly dispatch: RequestDispatch;
   /** Whether some connected servers have not joined the meta group yet. */
@@ -91,6 +88,9 @@ export class MetaCatalog implements StreamCatalog {
   readonly #deps: MetaCatalogDeps;
   readonly #queue: KeyedQueue = new KeyedQueue();
   readonly #waits: MetaWaits;
+  /** Streams led here whose consumers were checked against new limits, with the configuration that they had then. */
+  readonly #checked: WeakMap<ApiStream, { config: StreamConfig; untilMillis: number }> =
+    new WeakMap();
 
   constructor(deps: MetaCatalogDeps) {
     this.#deps = deps;
@@ -98,7 +98,7 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   get admin(): ClusterAdmin {
-    return this.#deps.requests.administration;
+    return this.#deps.admin;
   }
 
   /** The meta group applied entries, or changed its leader. */
@@ -345,7 +345,12 @@ export class MetaCatalog implements StreamCatalog {
     } else if (operation.kind === "checkConsumers") {
       const { inactiveNanos, maxAckPending } = operation;
       const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
-      reply({ error: consumerLimitError(hosted.hosted.all, limits) ?? undefined });
+      const error = consumerLimitError(hosted.hosted.all, limits) ?? undefined;
+      if (error === undefined) {
+        const untilMillis = this.#deps.context().clock.monotonicMillis() + consumerHoldMillis;
+        this.#checked.set(hosted, { config: hosted.access.config, untilMillis });
+      }
+      reply({ error });
     } else {
       hosted.whenConfigured((error) => {
         if (!execution.isCurrent()) {
@@ -358,6 +363,14 @@ export class MetaCatalog implements StreamCatalog {
         }
       });
     }
+  }
+
+  awaitsConsumerLimits(stream: ApiStream): boolean {
+    const checked = this.#checked.get(stream);
+    return (
+      checked?.config === stream.access.config &&
+      this.#deps.context().clock.monotonicMillis() < checked.untilMillis
+    );
   }
 
   // --- reads
@@ -415,19 +428,23 @@ export class MetaCatalog implements StreamCatalog {
     const assets = this.#deps.account(account.name);
     return assets === null
       ? account.usage()
-      : this.#deps.requests.usage.of(assets, this.configs(account.name));
+      : this.#deps.usage.of(assets, this.configs(account.name));
   }
 
   consumersChanged({ access }: ApiStream, change: number, consumer: string): void {
-    this.#deps.requests.consumersChanged(access, change, consumer);
+    const { account, name, config } = access;
+    this.#deps.usage.consumersChanged(account, config.replicas, change);
+    if (change > 0) {
+      this.#deps.advisories.consumerCreated(account, name, consumer);
+    }
   }
 
   clusterInfo(account: string, stream: string): object | undefined {
-    return this.#deps.requests.view.shown(account, stream);
+    return this.#deps.view.shown(account, stream);
   }
 
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
-    return this.#deps.requests.view.shownOfConsumer(account, stream, replicas);
+    return this.#deps.view.shownOfConsumer(account, stream, replicas);
   }
 
   alternates(account: string, stream: string): readonly StreamAlternate[] {

@@ -54,6 +54,10 @@ export class Apply {
     this.#chooseSchedules();
   }
 
+  get wasPurged(): boolean {
+    return this.#deps.removal.wasPurged;
+  }
+
   /** Gives how many messages a removal or purge took away. */
   apply(entry: StreamEntry): number {
     const removed = this.#do(entry);

@@ -14,6 +14,8 @@ import type { ScheduleFeature } from "./stream-features.ts";
 export const toldOneByOne = 16;
 
 export class Removal {
+  /** All subjects were purged since the stream was opened. */
+  wasPurged = false;
   schedules: ScheduleFeature | null = null;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
@@ -37,6 +39,7 @@ export class Removal {
   /** All on these subjects below the sequence; "" is all. Gives how many messages went. */
   purge(filter: string, below: number, isFew: boolean, isEviction = false): number {
     this.#isPurging = !isEviction;
+    this.wasPurged ||= isAll(filter);
     const removed = isAll(filter)
       ? this.#purgeAll(below, isFew)
       : this.#purgeFiltered(filter, below, isFew);

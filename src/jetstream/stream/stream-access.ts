@@ -17,6 +17,8 @@ export interface PurgeRequest {
 }
 
 export interface StreamAccess {
+  /** All subjects were purged since the stream was opened. */
+  readonly wasPurged?: boolean;
   readonly account: string;
   readonly name: string;
   readonly config: StreamConfig;

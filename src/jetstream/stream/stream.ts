@@ -244,6 +244,10 @@ export class Stream implements StreamCore, PublishedStream {
     return this.store.failure;
   }
 
+  get wasPurged(): boolean {
+    return this.#apply.wasPurged;
+  }
+
   get listenerCount(): number {
     return this.#groups.listenerCount;
   }

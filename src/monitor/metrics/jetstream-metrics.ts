@@ -1,5 +1,6 @@
 // Metrics of JetStream: the server's share, accounts, streams with their origins, consumers, replicas, and how long syncs take.
 
+import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
 import { readableText } from "../../base/byte-text.ts";
 import type {
   ApiAccount,
@@ -250,11 +251,7 @@ function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<s
     of(
       "first_seq",
       "Sequence of the first message",
-      ({
-        access: {
-          store: { state },
-        },
-      }) => (state.lastSequence === 0 ? 0 : state.firstSequence),
+      ({ access }) => firstSequenceOf(access),
     ),
     of("last_seq", "Sequence of the last message", ({ access }) => access.store.state.lastSequence),
     of("consumer_count", "Consumers", ({ consumerCount }) => consumerCount),

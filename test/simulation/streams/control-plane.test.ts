@@ -272,3 +272,55 @@ for (const [subject, body] of removals) {
     },
   );
 }
+
+for (const storage of ["file", "memory"]) {
+  scenario(
+    `a ${storage} stream that is scaled down keeps the limits of its last update`,
+    async (cluster, requests) => {
+      const stream = { name: "D", subjects: ["d"], storage, num_replicas: 3, max_msgs: 2 };
+      await requests.ask("STREAM.CREATE.D", stream);
+      await requests.ask("STREAM.UPDATE.D", { ...stream, max_msgs: 10 });
+      for (const text of ["a", "b", "c", "d", "e"]) {
+        await cluster.ask(0, "d", text, succeeded);
+      }
+      await requests.ask("STREAM.UPDATE.D", { ...stream, max_msgs: 10, num_replicas: 1 });
+      await cluster.pause(6000);
+      const before = await requests.ask("STREAM.INFO.D");
+      expect(before.state?.messages).toBe(5);
+      await cluster.pause(3000);
+      expect((await requests.ask("STREAM.INFO.D")).cluster).toEqual(before.cluster);
+    },
+  );
+}
+
+scenario(
+  "a consumer and an update whose limits forbid it do not both succeed",
+  async (cluster, requests) => {
+    cluster.delayAll(5);
+    for (const lagMillis of [1, 8, 15, 22, 29]) {
+      const name = `L${lagMillis}`;
+      const stream = { name, num_replicas: 3 };
+      await requests.ask(`STREAM.CREATE.${name}`, stream);
+      const update = requests.send(0, `STREAM.UPDATE.${name}`, {
+        ...stream,
+        consumer_limits: { max_ack_pending: 10 },
+      });
+      await cluster.pause(lagMillis);
+      const config = { durable_name: "C", ack_policy: "explicit", max_ack_pending: 100 };
+      const create = requests.send(1, `CONSUMER.CREATE.${name}.C`, { stream_name: name, config });
+      await cluster.pause(500);
+      expect(codesOf([update, create]).map((code) => code === 0)).toEqual([true, false]);
+    }
+  },
+);
+
+scenario(
+  "a stream without messages shows first_seq 1 after a purge",
+  async (_cluster, requests) => {
+    expect(await requests.ask("STREAM.INFO.S")).toMatchObject({ state: { first_seq: 0 } });
+    await requests.ask("STREAM.PURGE.S");
+    expect(await requests.ask("STREAM.INFO.S")).toMatchObject({
+      state: { first_seq: 1, last_seq: 0 },
+    });
+  },
+);

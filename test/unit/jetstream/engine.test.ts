@@ -42,14 +42,14 @@ describe("streams of an account", () => {
   test("a description that cannot be written leaves no stream, and the name free", async () => {
     const rig = new EngineRig().start();
     rig.stores.refusal = "the disk says no";
-    expect(rig.create({}).failure).toMatchObject({
+    const creation = rig.create({});
+    await settled(rig);
+    expect(creation.failure).toMatchObject({
       errCode: 10049,
       description: "error creating store for stream",
     });
     expect(rig.account().stream("S")).toBeNull();
-    await Promise.resolve();
     rig.stores.refusal = null;
-    await settled(rig);
     expect(rig.create({}).failure).toBeNull();
   });
 
