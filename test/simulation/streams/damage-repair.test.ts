@@ -1,7 +1,17 @@
 // Damages the message files of one replica in various ways, and checks that every replica ends up with exactly the acknowledged
 // messages, without a client reading them in between.
 
-import { expect, test } from "bun:test";
+import { afterEach, expect, mock, spyOn, test } from "bun:test";
+import { VarintWriter } from "../../../src/base/varint-writer.ts";
+import { readEntry } from "../../../src/jetstream/cluster/entry-reader.ts";
+import { EntryWriter } from "../../../src/jetstream/cluster/entry-writer.ts";
+import {
+  copyMark,
+  eachEntry,
+  recordKind,
+  StreamCopy,
+} from "../../../src/jetstream/cluster/stream-copy.ts";
+import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import type { Received } from "../host/simulated-client.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";
 import { agreedReplica } from "./replica-comparison.ts";
@@ -14,6 +24,8 @@ const all = Array.from({ length: count }, (_, at) => at + 1);
 const kept = all.filter((sequence) => !removed.includes(sequence));
 const done = ({ body }: Received): string | null => (body.includes('"error"') ? null : body);
 const bodyOf = (sequence: number): string => `<message ${sequence}>`.padEnd(90_000, "x");
+
+afterEach(() => mock.restore());
 
 async function create(cluster: StreamCluster, replicas = 3): Promise<void> {
   const stream = { name: "S", subjects: ["s.*"], num_replicas: replicas };
@@ -243,6 +255,67 @@ test("damage in an unreplicated stream is reported, and the server stays healthy
     expect([status, warnings[0].error]).toEqual([
       "ok",
       "JetStream stream '$G > S' has lost 1 messages to damaged files",
+    ]);
+  });
+});
+
+/** Rewrites snapshots as the previous release sends them when it has lost message 17 and all messages below 13. */
+function sendLegacySnapshots(): void {
+  const { next } = StreamCopy.prototype;
+  spyOn(StreamCopy.prototype, "next").mockImplementation(function (this: StreamCopy) {
+    const piece = next.call(this);
+    const legacy = new VarintWriter();
+    const add = (bytes: Uint8Array): void => legacy.range(bytes, 0, bytes.length);
+    eachEntry(piece ?? new Uint8Array(0), (bytes) => {
+      const entry = readEntry(bytes);
+      const isLost = entry?.kind === "append" && (entry.sequence < 13 || entry.sequence === 17);
+      const isGapOfHead = bytes[1] === recordKind.gap && (bytes[2] ?? 0) < 13;
+      const isOmitted = bytes[0] === copyMark && (bytes[1] === recordKind.lost || isGapOfHead);
+      if (entry?.kind === "purge") {
+        add(new EntryWriter(0n).write({ ...entry, below: 13 }));
+      } else if (!isLost && !isOmitted) {
+        add(bytes);
+      }
+      return true;
+    });
+    return piece && legacy.bytes.slice();
+  });
+}
+
+test("messages that a snapshot of the previous release omits are kept or fetched", async () => {
+  sendLegacySnapshots();
+  // Without the comparison of replicas, which would also repair this.
+  const cluster = new StreamCluster(56, [0, 1, 2], { scrubRate: 0 });
+  await cluster.play(async () => {
+    await create(cluster);
+    await publish(cluster, all.slice(0, 4));
+    await cluster.pause(1000);
+    cluster.kill(2);
+    await publish(cluster, all.slice(4));
+    await remove(cluster);
+    cluster.start(2);
+    await expectRepaired(cluster);
+    expect(StreamCopy.prototype.next).toHaveBeenCalled();
+  });
+});
+
+test("a message with a valid checksum but different contents is replaced", async () => {
+  const { append } = FileStore.prototype;
+  let appends = 0;
+  spyOn(FileStore.prototype, "append").mockImplementation(function (this: FileStore, message) {
+    const isWrong = message.sequence === 7 && ++appends === 2;
+    append.call(this, isWrong ? { ...message, bodyStart: message.bodyStart - 1 } : message);
+  });
+  const cluster = new StreamCluster(57);
+  await cluster.play(async () => {
+    await create(cluster);
+    await publish(cluster, all);
+    await remove(cluster);
+    await cluster.pause(30_000);
+    await expectRepaired(cluster);
+    const complaints = [0, 1, 2].flatMap((at) => cluster.complaintsOf(at));
+    expect(complaints.filter((line) => line.includes("replica comparison"))).toEqual([
+      expect.stringContaining("1 messages differ from those of all other replicas"),
     ]);
   });
 });
