@@ -1,7 +1,6 @@
 // Restores backups in a cluster. The meta leader restores one replica as a standalone server would, reports the stream to the meta
 // group, and then updates it to the requested placement and replica count. A failure at any point leaves nothing behind.
 
-
 import { Fields, parseJsonObject } from "../base/decode.ts";
 import { goJson } from "../base/go-json.ts";
 import type { Result } from "../base/result.ts";

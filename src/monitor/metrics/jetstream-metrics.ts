@@ -1,6 +1,5 @@
 // Metrics of JetStream: the server's share, accounts, streams with their origins, consumers, replicas, and how long syncs take.
 
-import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
 import { readableText } from "../../base/byte-text.ts";
 import type {
   ApiAccount,
@@ -8,6 +7,7 @@ import type {
   ApiStream,
   SourceStatus,
 } from "../../jetstream/api/api-context.ts";
+import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
 import type { ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
 import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
@@ -248,11 +248,7 @@ function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<s
   const columns: readonly Column<StreamRow>[] = [
     of("total_messages", "Messages stored", ({ access }) => access.store.state.messages),
     of("total_bytes", "Bytes stored", ({ access }) => access.store.state.bytes),
-    of(
-      "first_seq",
-      "Sequence of the first message",
-      ({ access }) => firstSequenceOf(access),
-    ),
+    of("first_seq", "Sequence of the first message", ({ access }) => firstSequenceOf(access)),
     of("last_seq", "Sequence of the last message", ({ access }) => access.store.state.lastSequence),
     of("consumer_count", "Consumers", ({ consumerCount }) => consumerCount),
     of("subject_count", "Subjects with messages", ({ access }) => access.store.state.subjects),
