@@ -9,6 +9,7 @@ import type { ApiContext } from "./api/api-context.ts";
 import type { ApiOperation, Execute } from "./api/request-dispatch.ts";
 import { MetaCatalog } from "./catalog/meta-catalog.ts";
 import { ClusterService } from "./cluster/cluster-service.ts";
+import { StoredReplicas } from "./cluster/stored-replicas.ts";
 import { ClusterAdministration } from "./cluster-administration.ts";
 import { ClusterAdvisories } from "./cluster-advisories.ts";
 import { ClusterDispatch } from "./cluster-dispatch.ts";
@@ -49,6 +50,7 @@ export class EngineCluster {
   readonly #deps: EngineClusterDeps;
   readonly #service: ClusterService;
   readonly #marks: ReplicaMarks;
+  readonly #stored: StoredReplicas;
   readonly #replicas: LocalReplicas;
   readonly #transfer: LeadershipTransfer;
   readonly #advisories: ClusterAdvisories;
@@ -93,6 +95,15 @@ export class EngineCluster {
       },
     });
     const { meta, replicator } = this.#service;
+    const { stores } = accountDeps;
+    this.#stored = new StoredReplicas({
+      storage,
+      folder,
+      stores,
+      meta,
+      replicator,
+      marks: this.#marks,
+    });
     const streams = (): ReadonlyMap<string, KnownStream> => this.#known.in(meta.state);
     const isSoleHere = (account: string, stream: string): boolean =>
       this.#replicas.unreplicated(account, stream) !== null;
@@ -194,7 +205,7 @@ export class EngineCluster {
 
   /** Gives those that run without a log, to be recovered and adopted. */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
-    return this.#marks.found(found);
+    return this.#marks.found(this.#stored.repair(found));
   }
 
   leave(account: AccountAssets): void {
@@ -230,6 +241,7 @@ export class EngineCluster {
 
   #tend(): void {
     this.#replicas.tend();
+    this.#stored.sweep();
     for (const replica of this.#replicas.replicated()) {
       const { replicated, hosted } = replica;
       if (replicated.isLeading && this.#deps.account(hosted.access.account)?.isEnabled === false) {
