@@ -13,9 +13,15 @@ import {
   subjectText,
   timeNanos,
 } from "../json-kinds.ts";
+import {
+  attemptRead,
+  type ReadResult,
+  readLast,
+  readMessage,
+  readNext,
+} from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import { isSurelyLast, nextSure, readSure } from "../store/sure-reads.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
 
@@ -62,11 +68,10 @@ export function getMessage(call: ApiCall): void {
     return;
   }
   const view = new MessageView();
-  const { store } = stream.access;
-  const { failedReads } = store;
-  if (find(stream.access, wanted, view)) {
+  const result = find(stream.access, wanted, view);
+  if (result === "found") {
     call.answerUncounted({ message: messageJson(view, wanted.no_hdr) });
-  } else if (store.failedReads !== failedReads) {
+  } else if (result === "unavailable") {
     call.refuse(apiErrors.streamGeneral(unreadableNow));
   } else {
     call.refuse(apiErrors.noMessageFound);
@@ -131,21 +136,23 @@ function isConsistent(wanted: GetRequest): boolean {
 }
 
 /** Only what is durable is shown. */
-function find(access: StreamAccess, wanted: GetRequest, view: MessageView): boolean {
+function find(access: StreamAccess, wanted: GetRequest, view: MessageView): ReadResult {
   const { store, visibleSequence } = access;
+  const { start_time: time, next_by_subj: filter } = wanted;
   const from =
-    wanted.start_time === null
+    time === null
       ? wanted.seq
-      : store.sequenceAt(Number(wanted.start_time / nanosPerMicro));
-  if (wanted.next_by_subj === "" && from === 0) {
-    const isAny = store.previous(new SubjectFilter([wanted.last_by_subj]), visibleSequence, view);
-    return isSurelyLast(store, isAny ? view.sequence : 0) && isAny;
+      : attemptRead(store, () => store.sequenceAt(Number(time / nanosPerMicro)));
+  if (from === "unavailable") {
+    return from;
   }
-  const isFound =
-    wanted.next_by_subj === ""
-      ? from <= visibleSequence && readSure(store, from, view)
-      : nextSure(store, new SubjectFilter([wanted.next_by_subj]), Math.max(from, 1), view);
-  return isFound && view.sequence <= visibleSequence;
+  if (filter !== "") {
+    return readNext(store, new SubjectFilter([filter]), Math.max(from, 1), view, visibleSequence);
+  }
+  if (from === 0) {
+    return readLast(store, new SubjectFilter([wanted.last_by_subj]), visibleSequence, view);
+  }
+  return from <= visibleSequence ? readMessage(store, from, view) : "absent";
 }
 
 function messageJson(view: MessageView, isWithoutHeaders: boolean): object {

@@ -5,6 +5,7 @@
 import { VarintReader } from "../../base/varint-reader.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
 import type { CopySource } from "../../replication/replicated-state.ts";
+import { attemptRead } from "../store/message-reads.ts";
 import { messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -31,6 +32,9 @@ export class StreamCopy implements CopySource {
   #tail: readonly Uint8Array[];
   readonly #last: number;
   #next: number;
+  readonly #readNext = (): boolean =>
+    this.#stream.store.next(SubjectFilter.all, this.#next, this.#view) &&
+    this.#view.sequence <= this.#last;
 
   /** `consumers`: entries that make them what they are. */
   constructor(stream: Stream, consumers: readonly Uint8Array[]) {
@@ -91,9 +95,9 @@ export class StreamCopy implements CopySource {
   #addMessage(): void {
     const { store } = this.#stream;
     const view = this.#view;
-    const { failedReads } = store;
-    const isFound = store.next(SubjectFilter.all, this.#next, view) && view.sequence <= this.#last;
-    if (store.failedReads !== failedReads || store.failure !== null) {
+    // Lost messages do not hold the snapshot up: it lists them.
+    const isFound = attemptRead(store, this.#readNext);
+    if (isFound === "unavailable" || store.failure !== null) {
       this.isBroken = true;
       this.close();
       return;

@@ -3,8 +3,14 @@
 
 import { ServerError } from "../../base/server-error.ts";
 import { unreadableNow } from "../api-error.ts";
+import {
+  attemptRead,
+  isAwaited,
+  type ReadResult,
+  readMessage,
+  readNext,
+} from "../store/message-reads.ts";
 import type { MessageView } from "../store/message-view.ts";
-import { isSurelyGone } from "../store/sure-reads.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
@@ -49,9 +55,14 @@ export class Cursor {
    * ServerError when that cannot be read now.
    */
   begin(config: ConsumerConfig, view: MessageView): number {
-    const { store } = this.#stream;
-    const { firstSequence, lastSequence } = store.state;
-    const { failedReads } = store;
+    if (attemptRead(this.#stream.store, () => this.#moveToStart(config, view)) === "unavailable") {
+      throw new ServerError("read", unreadableNow);
+    }
+    return this.#next;
+  }
+
+  #moveToStart(config: ConsumerConfig, view: MessageView): void {
+    const { firstSequence, lastSequence } = this.#stream.store.state;
     let start = this.#chosen(config, view);
     if (config.optStartSequence === 0n && start > lastSequence) {
       start = lastSequence + 1;
@@ -65,10 +76,6 @@ export class Cursor {
     if (listsLasts) {
       this.#next = Math.max(start, this.#lasts?.[0] ?? this.#stream.visibleSequence);
     }
-    if (store.failedReads !== failedReads) {
-      throw new ServerError("read", unreadableNow);
-    }
-    return this.#next;
   }
 
   /** Goes on from there. The stream must be listened to. */
@@ -80,10 +87,13 @@ export class Cursor {
 
   /** Counts anew, after much has changed. */
   recount(): void {
+    this.#isUncounted = attemptRead(this.#stream.store, () => this.#count()) === "unavailable";
+  }
+
+  #count(): void {
     const stream = this.#stream;
     const { store } = stream;
-    const { failedReads } = store;
-    if (store.awaits?.(this.#next, store.state.firstSequence) !== true) {
+    if (!isAwaited(store, this.#next, store.state.firstSequence)) {
       this.#next = Math.max(this.#next, store.state.firstSequence);
     }
     this.#lasts = null;
@@ -97,7 +107,6 @@ export class Cursor {
     const rest = store.count(this.#listener.filter, from, false);
     this.#basis = rest + this.#lastsLeft - stream.storedFor(this.#listener);
     this.#isAhead = this.#next > store.state.lastSequence + 1;
-    this.#isUncounted = store.failedReads !== failedReads;
   }
 
   /** The stream has come to where the consumer waits for it, or may be read again. */
@@ -120,43 +129,29 @@ export class Cursor {
       : this.pendingOf(this.#stream.storedFor(this.#listener));
   }
 
-  /** Fills the view with the next message that is visible; false when there is none yet, or it cannot be read now. */
-  read(view: MessageView): boolean {
+  /** Fills the view with the next visible message. */
+  read(view: MessageView): ReadResult {
     const stream = this.#stream;
-    const { failedReads } = stream.store;
     if (this.#isAhead || this.#isUncounted) {
       this.#catchUp();
     }
-    if (this.#lasts !== null && this.#readListed(view)) {
-      return true;
+    if (this.#isUncounted) {
+      return "unavailable";
     }
-    if (stream.store.failedReads !== failedReads) {
-      return false;
-    }
+    const listed = this.#lasts === null ? "absent" : this.#readListed(view);
     const visible = stream.visibleSequence;
-    if (this.#next > visible) {
-      return false;
+    if (listed !== "absent" || this.#next > visible) {
+      return listed;
     }
     const from = stream.earliestFor(this.#listener, this.#next);
-    const isFound =
-      from <= visible &&
-      stream.store.next(this.#listener.filter, from, view) &&
-      view.sequence <= visible;
-    // What is damaged on the way there may be wanted, too.
-    if (stream.store.awaits?.(this.#next, isFound ? view.sequence : visible + 1) === true) {
-      return false;
+    const result = readNext(stream.store, this.#listener.filter, this.#next, view, visible, from);
+    if (result === "absent") {
+      this.#next = visible + 1;
+      if (visible === stream.store.state.lastSequence) {
+        this.#basis = -stream.storedFor(this.#listener);
+      }
     }
-    if (isFound) {
-      return true;
-    }
-    if (stream.store.failedReads !== failedReads) {
-      return false;
-    }
-    this.#next = visible + 1;
-    if (visible === stream.store.state.lastSequence) {
-      this.#basis = -stream.storedFor(this.#listener);
-    }
-    return false;
+    return result;
   }
 
   /** The message that was read is delivered. */
@@ -224,16 +219,13 @@ export class Cursor {
     this.#lastsLeft = found.length;
   }
 
-  #readListed(view: MessageView): boolean {
+  #readListed(view: MessageView): ReadResult {
     const lasts = this.#lasts;
     while (lasts !== null && this.#lastsAt < lasts.length) {
       const sequence = lasts[this.#lastsAt] ?? 0;
-      const { store } = this.#stream;
-      if (sequence > 0 && store.read(sequence, view)) {
-        return true;
-      }
-      if (sequence > 0 && !isSurelyGone(store, sequence)) {
-        return false;
+      const result = sequence > 0 ? readMessage(this.#stream.store, sequence, view) : "absent";
+      if (result !== "absent") {
+        return result;
       }
       this.#lastsAt++;
       if (sequence > 0) {
@@ -244,7 +236,7 @@ export class Cursor {
     this.#lasts = null;
     this.#next = Math.max(this.#next, this.#resume + 1);
     this.#resume = 0;
-    return false;
+    return "absent";
   }
 }
 

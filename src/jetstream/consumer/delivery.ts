@@ -4,8 +4,8 @@
 
 import type { AccountClient } from "../account-client.ts";
 import { RetryTimer } from "../retry-timer.ts";
+import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
-import { isSurelyGone } from "../store/sure-reads.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import type { Receiver } from "./receive/receiver.ts";
 
@@ -33,6 +33,7 @@ export class Delivery {
   readonly #receiver: Receiver;
   readonly #accountClient: AccountClient;
   #onWritable: (() => void) | null = null;
+  #onRepaired: (() => void) | null = null;
   #isRunning = false;
   #isPumping = false;
   /** A receiver is too full. */
@@ -74,7 +75,7 @@ export class Delivery {
     const ended = this.#run();
     this.#isPumping = false;
     if (ended === outcome.cannotBeRead) {
-      this.#retry.again(() => this.pump());
+      this.#waitUntilReadable();
     } else {
       this.#retry.succeeded();
     }
@@ -83,6 +84,15 @@ export class Delivery {
     }
     const waitsForMessages = ended === outcome.nothingLeft || ended === outcome.nobodyTakesIt;
     this.#setAwake(waitsForMessages && this.#receiver.isReady);
+  }
+
+  #waitUntilReadable(): void {
+    this.#retry.again(() => this.pump());
+    this.#onRepaired ??= (): void => {
+      this.#retry[Symbol.dispose]();
+      this.pump();
+    };
+    this.#core.parts.stream.store.integrity?.whenRepaired(this.#onRepaired);
   }
 
   /** Gives the outcome of the last step, or of 0 and above when the turn is over. */
@@ -136,10 +146,11 @@ export class Delivery {
     if (index !== -1) {
       const { store } = core.parts.stream;
       const sequence = ledger.pending.sequence(index);
-      if (!store.read(sequence, view)) {
-        if (!isSurelyGone(store, sequence)) {
-          return outcome.cannotBeRead;
-        }
+      const result = readMessage(store, sequence, view);
+      if (result === "unavailable") {
+        return outcome.cannotBeRead;
+      }
+      if (result === "absent") {
         core.terminateDeleted(index);
         return outcome.again;
       }
@@ -148,10 +159,9 @@ export class Delivery {
       if (core.isFull) {
         return outcome.tooManyUnacknowledged;
       }
-      const { store } = core.parts.stream;
-      const { failedReads } = store;
-      if (!cursor.read(view)) {
-        return store.failedReads === failedReads ? outcome.nothingLeft : outcome.cannotBeRead;
+      const result = cursor.read(view);
+      if (result !== "found") {
+        return result === "absent" ? outcome.nothingLeft : outcome.cannotBeRead;
       }
     }
     const size = this.#send(deliveries, cursor.pendingOf(stored) - (index === -1 ? 1 : 0), now);

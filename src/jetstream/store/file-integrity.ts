@@ -62,6 +62,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   readonly #lost: LostList;
   /** Segments that are damaged or hold restored records, and have not been rewritten yet. */
   readonly #unrepaired: Set<Segment> = new Set();
+  readonly #waiting: Set<() => void> = new Set();
   #restoredBytes = 0;
   /** Messages lost since the last log line. */
   #unreported = 0;
@@ -160,6 +161,12 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       next >= 0 && next < below && this.#parts.deps.clock.monotonicMillis() < this.#waitUntilMillis;
     this.#deps.failed.count += isAwaited ? 1 : 0;
     return isAwaited;
+  }
+
+  whenRepaired(onRepaired: () => void): void {
+    if (this.awaited.size > 0) {
+      this.#waiting.add(onRepaired);
+    }
   }
 
   peek(sequence: number, into: MessageView): boolean {
@@ -385,6 +392,11 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       return;
     }
     this.#mendSegments();
+    const waiting = [...this.#waiting];
+    this.#waiting.clear();
+    for (const onRepaired of waiting) {
+      onRepaired();
+    }
     if (this.#index.miscounted.size > 0 && this.awaited.size === 0) {
       const outcome = recountStep(this.#index, this.#deps.store, this, cost);
       if (outcome !== "done") {

@@ -264,10 +264,6 @@ export class FileStore implements MessageStore {
 
   // --- reading
 
-  awaits(from: number, below: number): boolean {
-    return this.integrity.awaits(from, below);
-  }
-
   read(sequence: number, into: MessageView): boolean {
     try {
       if (this.#index.isPresent(sequence) && this.readPresent(sequence, into)) {

@@ -143,15 +143,11 @@ export interface MessageStore {
 
   // --- reading. A view is filled and true given, or false and the view is spoilt.
   /**
-   * Goes up with each call that could not read what is there, since the disk failed. The call then gives what it gives when
-   * nothing is there; a removal takes nothing away. Who must tell the two apart looks before and after, and may try again.
+   * Counts the calls that could not read existing data because the disk failed. Such a call returns the same as when nothing is there,
+   * and a removal removes nothing. Readers use message-reads.ts, which tells the two apart. Code that changes the stream compares the
+   * count before and after its work, and retries.
    */
   readonly failedReads: number;
-  /**
-   * Whether a message from `from` on and before `below` is lost, and may yet come back from another replica. Then a read that passed these
-   * says nothing, and counts as one that failed.
-   */
-  awaits?(from: number, below: number): boolean;
   /** Whether there is such a message, by the index alone. */
   isPresent(sequence: number): boolean;
   read(sequence: number, into: MessageView): boolean;

@@ -28,6 +28,10 @@ export interface StoreIntegrity {
   /** Damage was found since the store was opened, so tombstones may be missing too. */
   readonly hasSeenDamage: boolean;
 
+  /** Whether readers have to wait for a lost message in this range. If so, the store counts it as a failed read. */
+  awaits(from: number, below: number): boolean;
+  /** Calls back once, when awaited messages may have been restored, removed or given up. Does nothing if none are awaited. */
+  whenRepaired(onRepaired: () => void): void;
   /** The first present message from this sequence on; Infinity when there is none. */
   nextPresent(from: number): number;
   /** The first sequence from this one on that is lost, removed or not used yet. */

@@ -3,6 +3,7 @@
 
 import type { Timers } from "../../ports/timers.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
+import { readMessage } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import type { OnCommitted } from "./committer.ts";
@@ -28,14 +29,15 @@ export function removeRequested(
   onDone: OnStreamDone,
 ): boolean {
   const { store, timers } = target;
-  const { failedReads, failure } = store;
+  const { failure } = store;
   // What is not there is not proposed: done again later, it would take a message that came since.
-  const isThere = failure === null && store.read(sequence, new MessageView());
+  const result = failure === null ? readMessage(store, sequence, new MessageView()) : "absent";
+  const isThere = result === "found";
   if (isThere) {
     target.propose({ kind: "remove", sequence, erases, isAcknowledged: false });
   }
   const isFound = failure !== null || isThere;
-  const isUnread = !isFound && store.failedReads !== failedReads;
+  const isUnread = result === "unavailable";
   if (isUnread) {
     timers.endOfTurn(() => onDone(apiErrors.streamMsgDeleteFailed(unreadableNow)));
   } else if (isFound) {

@@ -2,10 +2,10 @@
 
 import { hasWildcard } from "../../subjects/subject.ts";
 import { messageCost } from "../store/message-cost.ts";
+import { isAwaited } from "../store/message-reads.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
-import { isSurelyLast } from "../store/sure-reads.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { DuplicateWindow } from "./publish/duplicate-window.ts";
 import { GoneIds } from "./publish/gone-ids.ts";
@@ -96,10 +96,10 @@ export class StoredView implements RetentionView {
     return this.#inWindow(this.duplicates.findHashed(hash)) > 0;
   }
 
-  /** Where that is not sure it counts as a read that failed. */
+  /** If a later message is lost and awaited, the result is uncertain, and the store counts a failed read. */
   lastSequenceOf(subject: string): number {
     const last = this.#lastFoundOf(subject);
-    isSurelyLast(this.#store, last);
+    isAwaited(this.#store, last + 1);
     return last;
   }
 

@@ -7,9 +7,9 @@ import { goJson } from "../../../base/go-json.ts";
 import { ServerError } from "../../../base/server-error.ts";
 import { S2StreamWriter } from "../../../storage/block/s2-stream.ts";
 import { unreadableNow } from "../../api-error.ts";
+import { readNext } from "../../store/message-reads.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
-import { nextSure } from "../../store/sure-reads.ts";
 import type { ApiConsumer, ApiStream } from "../api-context.ts";
 import { type ArchiveHead, archiveHead, archiveMagic } from "./archive.ts";
 import { ByteQueue } from "./byte-queue.ts";
@@ -88,12 +88,11 @@ export class BackupWriter {
   #writeMessage(): boolean {
     const view = this.#view;
     const { store } = this.#stream.access;
-    const { failedReads } = store;
-    const isFound = nextSure(store, SubjectFilter.all, this.#next, view);
-    if (store.failedReads !== failedReads) {
+    const result = readNext(store, SubjectFilter.all, this.#next, view, this.#lastSequence);
+    if (result === "unavailable") {
       throw new ServerError("read", unreadableNow);
     }
-    if (!isFound || view.sequence > this.#lastSequence) {
+    if (result === "absent") {
       return false;
     }
     this.#next = view.sequence + 1;

@@ -1,10 +1,10 @@
 // Direct gets of many messages: from a place on, or the last of many subjects. A batch that its reader cannot take in
 // one go waits for it and goes on.
 
+import { attemptRead, isAwaited, readMessage, readNext } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
-import { isSurelyLast, nextSure, readSure } from "../../store/sure-reads.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
 import type { FactsPurpose, MessageFacts } from "./message-facts.ts";
 import { sequenceAtNanos } from "./sequence-at.ts";
@@ -24,16 +24,16 @@ export interface DirectAnswers {
   sendMessage(to: Uint8Array, message: MessageView, headers: Uint8Array, isHeld: boolean): void;
 }
 
-/** Why there is no message. Not 503 when the disk failed: clients take that for nobody being there. */
-export function missing(store: MessageStore, failedReadsBefore: number): string {
-  return store.failedReads === failedReadsBefore
-    ? "404 Message Not Found"
-    : "500 Message Can Not Be Read Now";
-}
+/** Not 503 for a message that cannot be read now: clients take that status to mean that there are no responders. */
+export const missingStatus = {
+  absent: "404 Message Not Found",
+  unavailable: "500 Message Can Not Be Read Now",
+} as const;
 
-/** The sequence a request starts at; 0 is not given. */
-export function startOf(store: MessageStore, request: DirectGetRequest): number {
-  return request.start_time === null ? request.seq : sequenceAtNanos(store, request.start_time);
+/** The sequence a request starts at; 0 if it names none. */
+export function startOf(store: MessageStore, request: DirectGetRequest): number | "unavailable" {
+  const { start_time: time, seq } = request;
+  return time === null ? seq : attemptRead(store, () => sequenceAtNanos(store, time));
 }
 
 export function beginFacts(facts: MessageFacts, message: MessageView, purpose: FactsPurpose): void {
@@ -95,29 +95,34 @@ export class BatchRead {
   #left: number;
   #next: number;
   #pending: number;
-  /** Of the store, before anything was read. */
-  readonly #failedReads: number;
+  #isUnavailable: boolean;
   #hasSent = false;
 
   constructor(answers: DirectAnswers, to: Uint8Array, request: DirectGetRequest) {
     this.#sender = new BatchSender(answers, to, request);
     this.#store = answers.store;
-    this.#failedReads = this.#store.failedReads;
     this.#filter =
       request.next_by_subj === "" ? SubjectFilter.all : new SubjectFilter([request.next_by_subj]);
     this.#left = request.batch;
-    this.#next = Math.max(1, startOf(this.#store, request));
-    this.#pending = this.#store.count(this.#filter, this.#next, false);
+    const start = startOf(this.#store, request);
+    this.#next = start === "unavailable" ? 1 : Math.max(1, start);
+    const pending = attemptRead(this.#store, () =>
+      this.#store.count(this.#filter, this.#next, false),
+    );
+    this.#pending = pending === "unavailable" ? 0 : pending;
+    this.#isUnavailable = start === "unavailable" || pending === "unavailable";
     this.#lastAtStart = this.#store.state.lastSequence;
   }
 
   run(): void {
     const message = this.#message;
-    while (this.#left > 0) {
+    while (this.#left > 0 && !this.#isUnavailable) {
       if (this.#hasSent && this.#sender.answers.mustWait(() => this.run())) {
         return;
       }
-      if (!nextSure(this.#store, this.#filter, this.#next, message)) {
+      const result = readNext(this.#store, this.#filter, this.#next, message);
+      if (result !== "found") {
+        this.#isUnavailable = result === "unavailable";
         break;
       }
       this.#hasSent = true;
@@ -132,8 +137,8 @@ export class BatchRead {
   }
 
   #end(): void {
-    if (!this.#hasSent || this.#store.failedReads !== this.#failedReads) {
-      this.#sender.status(missing(this.#store, this.#failedReads));
+    if (!this.#hasSent || this.#isUnavailable) {
+      this.#sender.status(this.#isUnavailable ? missingStatus.unavailable : missingStatus.absent);
       return;
     }
     const pending =
@@ -153,8 +158,6 @@ export class LastOfManyRead {
   readonly #request: DirectGetRequest;
   readonly #message: MessageView = new MessageView();
   #sequences: readonly number[] = [];
-  /** Of the store, before anything was read. */
-  readonly #failedReads: number;
   #upTo = 0;
   #at = 0;
   #pending = 0;
@@ -163,15 +166,16 @@ export class LastOfManyRead {
   constructor(answers: DirectAnswers, to: Uint8Array, request: DirectGetRequest) {
     this.#sender = new BatchSender(answers, to, request);
     this.#store = answers.store;
-    this.#failedReads = this.#store.failedReads;
     this.#request = request;
   }
 
   run(): void {
-    this.#upTo = this.#ceiling();
-    const found = this.#upTo > 0 ? lastSequences(this.#store, this.#request, this.#upTo) : [];
-    if (!isSurelyLast(this.#store, 0) || this.#isUnread) {
-      this.#sender.status(missing(this.#store, this.#failedReads));
+    const found = attemptRead(this.#store, () => {
+      this.#upTo = this.#ceiling();
+      return this.#upTo > 0 ? lastSequences(this.#store, this.#request, this.#upTo) : [];
+    });
+    if (found === "unavailable" || isAwaited(this.#store, 0)) {
+      this.#sender.status(missingStatus.unavailable);
     } else if (found === null) {
       this.#sender.status("413 Too Many Results");
     } else if (found.length === 0) {
@@ -204,7 +208,12 @@ export class LastOfManyRead {
         return;
       }
       this.#pending -= 1;
-      if (sequence < seq || !readSure(this.#store, sequence, message)) {
+      const result = sequence < seq ? "absent" : readMessage(this.#store, sequence, message);
+      if (result === "unavailable") {
+        this.#sender.status(missingStatus.unavailable);
+        return;
+      }
+      if (result === "absent") {
         continue;
       }
       this.#sent += 1;
@@ -214,15 +223,9 @@ export class LastOfManyRead {
     }
     const { lastSequence } = this.#sender;
     this.#sender.status(
-      this.#isUnread
-        ? missing(this.#store, this.#failedReads)
-        : `204 EOB\r\nNats-Num-Pending: ${this.#pending}\r\nNats-Last-Sequence: ${lastSequence}` +
-            `\r\nNats-UpTo-Sequence: ${this.#upTo}`,
+      `204 EOB\r\nNats-Num-Pending: ${this.#pending}\r\nNats-Last-Sequence: ${lastSequence}` +
+        `\r\nNats-UpTo-Sequence: ${this.#upTo}`,
     );
-  }
-
-  get #isUnread(): boolean {
-    return this.#store.failedReads !== this.#failedReads;
   }
 }
 

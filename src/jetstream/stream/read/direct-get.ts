@@ -9,10 +9,16 @@ import { reservedQueue } from "../../../subjects/reserved.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
 import type { AccountClient } from "../../account-client.ts";
 import { apiLevel } from "../../engine-settings.ts";
+import {
+  type ReadResult,
+  readLast,
+  readLastOf,
+  readMessage,
+  readNext,
+} from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
-import { isSurelyLast, nextSure, readSure } from "../../store/sure-reads.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
 import type { StreamSettings } from "../stream-parts.ts";
@@ -21,7 +27,7 @@ import {
   beginFacts,
   type DirectAnswers,
   LastOfManyRead,
-  missing,
+  missingStatus,
   startOf,
 } from "./direct-batch.ts";
 import {
@@ -217,46 +223,44 @@ export class DirectGet implements DirectAnswers {
       return;
     }
     const message = this.#message;
-    const { failedReads } = this.store;
-    if (!this.#find(request, message)) {
-      this.#refuse(passing, missing(this.store, failedReads));
-    } else {
+    const result = this.#find(request, message);
+    if (result === "found") {
       this.#sendFound(passing, message, !request.no_hdr);
+    } else {
+      this.#refuse(passing, missingStatus[result]);
     }
   }
 
-  #find(request: DirectGetRequest, message: MessageView): boolean {
+  #find(request: DirectGetRequest, message: MessageView): ReadResult {
     const { store } = this.#deps;
     if (request.last_by_subj !== "") {
       return this.#readLast(request.last_by_subj, message);
     }
     const from = startOf(store, request);
-    if (request.next_by_subj !== "") {
-      return nextSure(store, new SubjectFilter([request.next_by_subj]), from, message);
+    if (from === "unavailable") {
+      return from;
     }
-    return from > 0 && readSure(store, from, message);
+    if (request.next_by_subj !== "") {
+      return readNext(store, new SubjectFilter([request.next_by_subj]), from, message);
+    }
+    return from > 0 ? readMessage(store, from, message) : "absent";
   }
 
   #sendLast(passing: DirectRequest, subject: string): void {
     const message = this.#message;
-    const { failedReads } = this.store;
-    if (this.#readLast(subject, message)) {
+    const result = this.#readLast(subject, message);
+    if (result === "found") {
       this.#sendFound(passing, message, true);
     } else {
-      this.#refuse(passing, missing(this.store, failedReads));
+      this.#refuse(passing, missingStatus[result]);
     }
   }
 
-  #readLast(subject: string, message: MessageView): boolean {
+  #readLast(subject: string, message: MessageView): ReadResult {
     const { store } = this.#deps;
-    let isFound: boolean;
-    if (hasWildcard(subject)) {
-      isFound = store.previous(new SubjectFilter([subject]), store.state.lastSequence, message);
-    } else {
-      const last = store.subjectTotals(subject)?.last ?? 0;
-      isFound = last > 0 && store.read(last, message);
-    }
-    return isSurelyLast(store, isFound ? message.sequence : 0) && isFound;
+    return hasWildcard(subject)
+      ? readLast(store, new SubjectFilter([subject]), store.state.lastSequence, message)
+      : readLastOf(store, subject, message);
   }
 
   #sendFound(passing: DirectRequest, message: MessageView, hasFacts: boolean): void {
