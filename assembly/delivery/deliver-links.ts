@@ -209,11 +209,21 @@ function deliverFar(items: usize, start: u32, count: u32): bool {
 /** `_midge_`, the prefix of the server's own queue groups. */
 const OWN_GROUP: u64 = 0x5f656764696d5f;
 const SEVEN_BYTES: u64 = 0xffffffffffffff;
+/** `_sys_`, the queue group of direct gets. */
+const RESERVED_GROUP: u64 = 0x5f7379735f;
+const FIVE_BYTES: u64 = 0xffffffffff;
+
+function isOwnGroup(name: QueueName): bool {
+  const bytes = load<u64>(queueBytes(name));
+  return name.length == 5
+    ? (bytes & FIVE_BYTES) == RESERVED_GROUP
+    : name.length >= 8 && (bytes & SEVEN_BYTES) == OWN_GROUP;
+}
 
 /** The server's own groups only pick a server to act on a message. Picking this one saves a hop and keeps messages in order. */
 function deliverToOwnGroup(items: usize, start: u32, count: u32): bool {
   const name = memberAt(items, start).queue;
-  if (name == null || name.length < 8 || (load<u64>(queueBytes(name)) & SEVEN_BYTES) != OWN_GROUP) {
+  if (name == null || !isOwnGroup(name)) {
     return false;
   }
   for (let index = start; index < start + count; index++) {

@@ -103,6 +103,10 @@ export class InternalClient implements SubscriptionHome, Disposable {
     return this.#delivery.fabric.openAnswers(this.account, this.#delivery.wantFlush);
   }
 
+  get linkReads(): number {
+    return this.#delivery.router.linkReads.countFor(this.account);
+  }
+
   hasInterest(subject: string): boolean {
     return this.#delivery.fabric.hasInterest(this.account, subject);
   }

@@ -3,10 +3,12 @@
 import { assert } from "../base/assert.ts";
 import { markFatal } from "../base/input-guard.ts";
 import type { Fabric } from "../wasm/fabric.ts";
+import { LinkReads } from "./link-reads.ts";
 import { PassingMessage } from "./message.ts";
 import type { Subscriber } from "./subscriber.ts";
 
 export class Router {
+  readonly linkReads: LinkReads = new LinkReads();
   readonly #fabric: Fabric;
   readonly #message: PassingMessage;
   /** By receiver number; 0 is never given. */

@@ -8,6 +8,8 @@ import type { Subscriber } from "../broker/subscriber.ts";
 
 export interface AccountClient {
   readonly account: string;
+  /** Rises whenever another server may have sent something in this account. */
+  readonly linkReads: number;
   /** The cold way. Gives the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**

@@ -15,6 +15,10 @@ export class BrokerAccountClient implements AccountClient {
     this.#client = client;
   }
 
+  get linkReads(): number {
+    return this.#client.linkReads;
+  }
+
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number {
     return this.#client.publish(subject, body, options);
   }

@@ -15,6 +15,7 @@ const noAnswers: Answers = {
 };
 
 export class NullAccountClient implements AccountClient {
+  readonly linkReads: number = 0;
   readonly account = "";
 
   publish(): number {

@@ -10,7 +10,23 @@ import { readMessage, writeMessage } from "../raft/message-layout.ts";
 
 const frameVersion = 1;
 
-const itemKind = { beat: 1, message: 2, askPiece: 3, piece: 4, question: 5, answer: 6 } as const;
+const itemKind = {
+  beat: 1,
+  message: 2,
+  askPiece: 3,
+  piece: 4,
+  question: 5,
+  answer: 6,
+  askReadIndex: 7,
+  readIndex: 8,
+} as const;
+
+/**
+ * A server ignores the rest of a frame after an unknown item, so newer items go only to peers of a sufficient level. Heartbeats
+ * carry the level as an entry for a group without a name, which servers of level 0 skip.
+ */
+export const protocolLevel = 1;
+export const readIndexLevel = 1;
 
 /** From one replica of a group to another. */
 export interface Address {
@@ -29,6 +45,7 @@ export interface NotLeading {
 export interface Beat {
   readonly kind: "beat";
   readonly incarnation: number;
+  readonly level: number;
   /** Groups that it led, and whose leader it does not know. */
   readonly notLeading: readonly NotLeading[];
 }
@@ -72,7 +89,18 @@ interface Answer extends Address {
 
 export type Talk = Question | Answer;
 
-export type FrameItem = Beat | RaftItem | AskPiece | Piece | Talk;
+/** A follower's request for a read index, or the leader's response. */
+export interface ReadIndexItem extends Address {
+  readonly kind: "askReadIndex" | "readIndex";
+  /** Chosen by the follower. */
+  readonly id: number;
+  /** The sender's term. */
+  readonly term: number;
+  /** 0 in a request. */
+  readonly index: number;
+}
+
+export type FrameItem = Beat | RaftItem | AskPiece | Piece | Talk | ReadIndexItem;
 
 export class FrameWriter {
   readonly #writer: VarintWriter = new VarintWriter();
@@ -120,6 +148,12 @@ export class FrameWriter {
       writer.range(item.bytes, 0, item.bytes.length);
       return;
     }
+    if ("id" in item) {
+      writer.number(item.id);
+      writer.number(item.term);
+      writer.number(item.index);
+      return;
+    }
     writer.number(item.copy);
     writer.number(item.piece);
     if (item.kind === "piece") {
@@ -132,11 +166,11 @@ export class FrameWriter {
     }
   }
 
-  #beat({ incarnation, notLeading }: Beat): void {
+  #beat({ incarnation, level, notLeading }: Beat): void {
     const writer = this.#writer;
     writer.number(incarnation);
-    writer.number(notLeading.length);
-    for (const { group, from, term } of notLeading) {
+    writer.number(notLeading.length + 1);
+    for (const { group, from, term } of [{ group: "", from: "", term: level }, ...notLeading]) {
       writer.text(group);
       writer.text(from);
       writer.number(term);
@@ -187,6 +221,15 @@ function readItem(reader: VarintReader): FrameItem | null {
       return { kind: "question", ...address, bytes: reader.range() };
     case itemKind.answer:
       return { kind: "answer", ...address, bytes: reader.range() };
+    case itemKind.askReadIndex:
+    case itemKind.readIndex:
+      return {
+        kind: kind === itemKind.readIndex ? "readIndex" : "askReadIndex",
+        ...address,
+        id: reader.number(),
+        term: reader.number(),
+        index: reader.number(),
+      };
     default:
       return null;
   }
@@ -199,5 +242,6 @@ function readBeat(reader: VarintReader): Beat {
     const group = reader.text();
     notLeading.push({ group, from: reader.text() as MemberId, term: reader.number() });
   }
-  return { kind: "beat", incarnation, notLeading };
+  const level = notLeading[0]?.group === "" ? (notLeading.shift()?.term ?? 0) : 0;
+  return { kind: "beat", incarnation, level, notLeading };
 }

@@ -1,6 +1,6 @@
 // Who of the other servers is alive. It is found out once for each server, by beats, and not by each of its groups.
 
-import { type FrameItem, FrameWriter, type NotLeading } from "./frame.ts";
+import { type Beat, type FrameItem, FrameWriter, type NotLeading, protocolLevel } from "./frame.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import type { PeerId } from "./replica-id.ts";
 
@@ -18,6 +18,7 @@ const sleptMillis = 700;
 interface Peer {
   readonly frame: FrameWriter;
   incarnation: number;
+  level: number | null;
   heardMillis: number;
   isSilent: boolean;
 }
@@ -55,7 +56,7 @@ export class Peers {
     if (!this.#peers.has(id)) {
       const heardMillis = this.#tickMillis;
       const frame = new FrameWriter();
-      this.#peers.set(id, { frame, incarnation: 0, heardMillis, isSilent: false });
+      this.#peers.set(id, { frame, incarnation: 0, level: null, heardMillis, isSilent: false });
     }
   }
 
@@ -123,7 +124,12 @@ export class Peers {
           peer.frame.clear(frameBytesMost);
         }
         const notLeading = this.#owner.notLeadingAt(id);
-        peer.frame.add({ kind: "beat", incarnation: this.#incarnation, notLeading });
+        peer.frame.add({
+          kind: "beat",
+          incarnation: this.#incarnation,
+          level: protocolLevel,
+          notLeading,
+        });
       }
     }
   }
@@ -141,8 +147,13 @@ export class Peers {
     }
   }
 
-  /** Another process than before does not know what that one was about. */
-  incarnation(id: PeerId, incarnation: number): void {
+  /** The protocol level of a peer, or null before its first heartbeat. */
+  levelOf(id: PeerId): number | null {
+    return this.#peers.get(id)?.level ?? null;
+  }
+
+  /** A new incarnation means that the peer has restarted, possibly with another version. */
+  takeBeat(id: PeerId, { incarnation, level }: Beat): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || peer.incarnation === incarnation) {
       return;
@@ -151,6 +162,7 @@ export class Peers {
       this.#owner.silent(id);
     }
     peer.incarnation = incarnation;
+    peer.level = level;
     this.#owner.heard(id);
   }
 

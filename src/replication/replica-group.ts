@@ -11,6 +11,7 @@ import { allOf, type MemberId, type Members, nobody } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import { RaftNode } from "../raft/raft-node.ts";
 import type { FrameItem, Talk } from "./frame.ts";
+import { ReadIndex } from "./read-index.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
 /** Entries that are kept for members which are a little behind, when the state has them. */
@@ -35,6 +36,8 @@ export interface GroupOwner {
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
   copy(group: ReplicaGroup, from: MemberId): void;
   post(to: MemberId, item: FrameItem): void;
+  /** The protocol level of this member's server, or null before its first heartbeat. */
+  levelOf(id: MemberId): number | null;
 }
 
 interface Held {
@@ -47,6 +50,7 @@ export class ReplicaGroup {
   readonly name: string;
   readonly id: MemberId;
   readonly state: ReplicatedState;
+  readonly readIndex: ReadIndex;
   /** When its present leadership began; null: it does not lead. */
   ledSinceNanos: bigint | null = null;
   readonly #owner: GroupOwner;
@@ -84,6 +88,7 @@ export class ReplicaGroup {
     this.id = id;
     this.state = state;
     this.#owner = owner;
+    this.readIndex = new ReadIndex(this, owner);
     this.#stateIndex = isIntact ? saved.log.marker.index : 0;
     this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex);
   }
@@ -503,7 +508,7 @@ export class ReplicaGroup {
       const fresh = entries.filter(isFresh);
       this.#stateIndex = index;
       if (!this.state.apply(fresh, index)) {
-        this.tell((node) => node.halt("its state cannot read an entry"));
+        this.tell((node) => node.halt(this.state.failure ?? "a committed entry cannot be decoded"));
       }
     }
   }

@@ -44,6 +44,8 @@ export interface ReplicatedState {
    * already, which must change nothing. False: one of them cannot be read here, and the replica must not go on.
    */
   apply(entries: readonly CommittedEntry[], index: number): boolean;
+  /** Why `apply` returned false, if the cause was the state's own storage and not the entry. */
+  readonly failure?: string | null;
   /** All that was committed is applied: proposals are taken from now on. */
   lead(term: number): void;
   /** Somebody else leads, or nobody. What was proposed and not applied by now may come, or not. */

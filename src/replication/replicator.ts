@@ -315,6 +315,10 @@ export class Replicator {
     return this.#needs.notLeadingAmong(this.#atPeer.get(peer));
   }
 
+  levelOf(id: MemberId): number | null {
+    return this.#peers.levelOf(peerOf(id));
+  }
+
   silenceOf(peer: PeerId): Silence {
     return this.#peers.silenceOf(peer);
   }
@@ -371,7 +375,7 @@ export class Replicator {
     this.#peers.hear(from);
     for (const item of readFrame(bytes)) {
       if (item.kind === "beat") {
-        this.#peers.incarnation(from, item.incarnation);
+        this.#peers.takeBeat(from, item);
         for (const { group, from: id, term } of item.notLeading) {
           this.#groups.get(group)?.tell((node) => node.notLeading(id, term));
         }
@@ -387,6 +391,8 @@ export class Replicator {
         this.#copies.give(group, item);
       } else if (item.kind === "piece") {
         this.#copies.take(group, item);
+      } else if ("id" in item) {
+        group.readIndex.receive(item);
       } else {
         group.hear(item);
       }

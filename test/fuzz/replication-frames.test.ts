@@ -25,6 +25,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
     {
       kind: "beat",
       incarnation: random.below(3),
+      level: random.below(3),
       notLeading: [{ group: "one", from: other, term }],
     },
     { kind: "message", ...address, message: { kind: "takeCopy", term, marker } },
@@ -34,6 +35,8 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
       ...address,
       message: { kind: "askVote", term, lastIndex: term, lastTerm: term, isWanted: true },
     },
+    { kind: "askReadIndex", ...address, id: copy, term, index: 0 },
+    { kind: "readIndex", ...address, id: copy, term, index: piece },
     { kind: "askPiece", ...address, copy, piece },
     {
       kind: "piece",

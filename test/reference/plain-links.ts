@@ -90,7 +90,8 @@ export class LinkDelivery {
 
   /** The server's own groups prefer the receiver inside this server. */
   #deliverToOwnGroup(name: string, members: readonly PlainSubscription[]): boolean {
-    const isOwn = name.startsWith("_midge_") && name.length > "_midge_".length;
+    const isOwn =
+      name === "_sys_" || (name.startsWith("_midge_") && name.length > "_midge_".length);
     return isOwn && members.some((one) => one.slot === noSlot && this.#offer(one));
   }
 

@@ -244,6 +244,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     let next = first;
     let goesOn = true;
     let rowsToPart = firstPartRows;
+    router.linkReads.note(this.#session);
     while (goesOn) {
       const rows = fabric.rows.count;
       // Another decoder than the fabric says so when what it published is routed already.

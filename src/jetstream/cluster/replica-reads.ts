@@ -1,87 +1,211 @@
-// Direct gets that a replica answers while the stream is led elsewhere. What it has been told of before a request came it applies first:
-// so whoever writes and then reads through one server does not read what was there before.
+// Decides when a replica may answer direct gets. It never misses a write that was acknowledged through this server, and its answers
+// are at most `maxStaleMillis` old. Both follow from a read index (replication/read-index.ts), which the replica requests if
+// another server has sent anything in the account since the last one, or if that one is getting old. Otherwise reads are local.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import type { ReadGate } from "../stream/read/direct-get.ts";
 import type { Stream } from "../stream/stream.ts";
 
-/** A stream that is written to without a pause is never quite there. */
-const nearMost = 1000;
-/** Behind that a request is answered with what there is: nobody may lead. */
-const waitMillis = 250;
-/** More than so many are answered at once. */
-const waitingMost = 10_000;
+/** Stream metadata. With the value "true", replicas answer from what they have, with or without a leader. */
+const allowStaleKey = "midge.direct_get.allow_stale";
+const maxStaleMillis = 3000;
+/** A read index of this age is renewed in the background, so that steady readers never wait for it. */
+const renewMillis = 1000;
+/** Long enough for an election. A read that waited so long is refused. */
+const maxWaitMillis = 3000;
+/** Where stale reads are allowed, a read waits this long for the entries that the replica has already received. */
+const maxStaleWaitMillis = 250;
+const retryMillis = 100;
+const maxWaitingReads = 10_000;
 
-interface Waiting {
-  readonly index: number;
-  readonly run: () => void;
+interface WaitingRead {
+  /** The index that must be applied first. Infinite until a read index covers this read. */
+  index: number;
+  readonly deadlineMillis: number;
+  readonly onDone: (mayAnswer: boolean) => void;
 }
 
-export class ReplicaReads {
+/** When a read index was requested. */
+interface Moment {
+  readonly millis: number;
+  readonly linkReads: number;
+}
+
+export class ReplicaReads implements ReadGate {
   readonly #stream: Stream;
   #group: ReplicaGroup | null = null;
   #isServing = false;
-  #waiting: Waiting[] = [];
+  /** A read timed out. The replica leaves direct gets to the others until it has caught up with a read index. */
+  #isSuspended = false;
+  #leaderSeenMillis = 0;
+  #requested: Moment | null = null;
+  #confirmed: (Moment & { readonly index: number }) | null = null;
+  #waiting: WaitingRead[] = [];
   #timer: Disposable | null = null;
 
   constructor(stream: Stream) {
     this.#stream = stream;
-    stream.direct.gate = {
-      isBehind: () => this.#isBehind,
-      whenReady: (run) => this.#hold(run),
-    };
+    stream.direct.gate = this;
   }
 
-  /** Looked at now and then while somebody else leads: it answers from when it was near once. */
+  /** Called every second on a follower. Subscribes to direct gets while the replica is fit to answer them. */
   tend(group: ReplicaGroup | null): void {
     this.#group = group;
-    const isKnown = group !== null && group.leader.length > 0 && group.isWhole;
-    this.#isServing ||= isKnown && group.applied + nearMost >= group.committed;
-    const { direct, config, features } = this.#stream;
-    direct.serveOwn(this.#isServing && config.allowDirect);
-    direct.serveOrigin(this.#isServing ? (features.origins?.answersFor() ?? "") : "");
+    const now = this.#now;
+    if (group?.isServed) {
+      this.#leaderSeenMillis = now;
+      this.#isServing ||= group.isWhole && group.isUpToDate;
+    }
+    if (this.#isSuspended) {
+      this.#isSuspended = !this.#hasAppliedRecentIndex(now);
+      this.#requestIndex();
+    }
+    const isCutOff = this.#isSuspended || now - this.#leaderSeenMillis >= maxStaleMillis;
+    this.#subscribe(this.#isServing && (this.#allowsStale || !isCutOff));
   }
 
-  /** The stream runs here, and says itself for whom it answers. */
-  led(): void {
+  /** The replica leads from now on, and the stream manages the subscriptions itself. */
+  lead(group: ReplicaGroup | null): void {
+    this.#group = group;
+    this.#isServing = true;
+    this.#isSuspended = false;
     this.#stream.direct.serveOrigin("");
   }
 
-  /** What is here becomes another state, or is kept up no more. */
+  stopLeading(): void {
+    this.#leaderSeenMillis = this.#now;
+  }
+
+  /** The replica is halted, or a snapshot is about to replace its contents. */
   stop(): void {
     this.#isServing = false;
+    this.#confirmed = null;
+    this.#requested = null;
     this.#stream.direct.end();
-    this.#release(Number.POSITIVE_INFINITY);
+    this.#release(() => true, this.#allowsStale);
   }
 
   applied(index: number): void {
     if (this.#waiting.length > 0) {
-      this.#release(index);
+      this.#release((read) => read.index <= index, true);
     }
   }
 
-  get #isBehind(): boolean {
+  mustWait(): boolean {
     const group = this.#group;
-    const isLed = group === null || group.isLeading;
-    return !isLed && group.applied < group.log.lastIndex && this.#waiting.length < waitingMost;
+    if (group === null) {
+      return false;
+    }
+    if (this.#allowsStale) {
+      return !group.isLeading && group.applied < group.log.lastIndex;
+    }
+    const now = this.#now;
+    const confirmed = this.#confirmed;
+    if (confirmed?.linkReads !== this.#linkReads || !this.#hasAppliedRecentIndex(now)) {
+      return true;
+    }
+    if (now - confirmed.millis > renewMillis && this.#requested === null) {
+      this.#requestIndex();
+    }
+    return false;
   }
 
-  #hold(run: () => void): void {
-    this.#waiting.push({ index: this.#group?.log.lastIndex ?? 0, run });
-    this.#timer ??= this.#stream.timers.after(waitMillis, () => {
-      this.#timer = null;
-      this.#release(Number.POSITIVE_INFINITY);
+  wait(onDone: (mayAnswer: boolean) => void): void {
+    const allowsStale = this.#allowsStale;
+    if (this.#waiting.length >= maxWaitingReads) {
+      onDone(allowsStale);
+      return;
+    }
+    this.#waiting.push({
+      index: allowsStale ? (this.#group?.log.lastIndex ?? 0) : Number.POSITIVE_INFINITY,
+      deadlineMillis: this.#now + (allowsStale ? maxStaleWaitMillis : maxWaitMillis),
+      onDone,
+    });
+    this.#timer ??= this.#stream.timers.every(retryMillis, () => this.#checkWaiting());
+    if (!allowsStale && this.#requested === null) {
+      this.#requestIndex();
+    }
+  }
+
+  get #now(): number {
+    return this.#stream.clock.monotonicMillis();
+  }
+
+  get #linkReads(): number {
+    return this.#stream.accountClient.linkReads;
+  }
+
+  get #allowsStale(): boolean {
+    return this.#stream.config.metadata?.[allowStaleKey] === "true";
+  }
+
+  #hasAppliedRecentIndex(now: number): boolean {
+    const confirmed = this.#confirmed;
+    return (
+      confirmed !== null &&
+      now - confirmed.millis <= maxStaleMillis &&
+      confirmed.index <= (this.#group?.applied ?? 0)
+    );
+  }
+
+  #subscribe(isServing: boolean): void {
+    const { direct, config, features } = this.#stream;
+    direct.serveOwn(isServing && config.allowDirect);
+    direct.serveOrigin(isServing ? (features.origins?.answersFor() ?? "") : "");
+  }
+
+  /** One request is open at a time. It covers the reads that wait now; later ones share the next. */
+  #requestIndex(): void {
+    if (this.#requested !== null) {
+      this.#group?.readIndex.retry();
+      return;
+    }
+    const requested = { millis: this.#now, linkReads: this.#linkReads };
+    const covered = this.#waiting.filter(isUncovered);
+    this.#requested = requested;
+    this.#group?.readIndex.request((index) => {
+      if (this.#requested !== requested) {
+        return;
+      }
+      this.#requested = null;
+      this.#confirmed = { ...requested, index };
+      for (const read of covered) {
+        read.index = index;
+      }
+      this.applied(this.#group?.applied ?? 0);
+      if (this.#waiting.some(isUncovered)) {
+        this.#requestIndex();
+      }
     });
   }
 
-  #release(index: number): void {
-    const ready = this.#waiting.filter((one) => one.index <= index);
-    this.#waiting = this.#waiting.filter((one) => one.index > index);
-    if (this.#waiting.length === 0) {
+  #checkWaiting(): void {
+    const now = this.#now;
+    const isLate = (read: WaitingRead): boolean => read.deadlineMillis <= now;
+    if (!this.#allowsStale && !this.#group?.isLeading && this.#waiting.some(isLate)) {
+      this.#isSuspended = true;
+      this.#subscribe(false);
+    }
+    this.#release(isLate, this.#allowsStale);
+    if (this.#waiting.some(isUncovered)) {
+      this.#requestIndex();
+    } else if (this.#waiting.length === 0) {
       this.#timer?.[Symbol.dispose]();
       this.#timer = null;
     }
-    for (const { run } of ready) {
-      run();
+  }
+
+  #release(isDue: (read: WaitingRead) => boolean, mayAnswer: boolean): void {
+    const due = this.#waiting.filter(isDue);
+    if (due.length > 0) {
+      this.#waiting = this.#waiting.filter((read) => !isDue(read));
+      for (const { onDone } of due) {
+        onDone(mayAnswer);
+      }
     }
   }
+}
+
+function isUncovered({ index }: WaitingRead): boolean {
+  return index === Number.POSITIVE_INFINITY;
 }

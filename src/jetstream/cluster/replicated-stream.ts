@@ -64,6 +64,7 @@ export class ReplicatedStream implements ReplicatedState {
   /** What the messages have for good, and the last sequence that was given by then. */
   #stored = 0;
   #storedSequence = 0;
+  #idsIndex = 0;
   #isSaving = false;
   #isLeading = false;
 
@@ -158,7 +159,9 @@ export class ReplicatedStream implements ReplicatedState {
     this.#committer.settled = this.#applied;
     this.#deps.consumers.lead(this.replica, this.#committer.consumers);
     this.stream.start();
-    this.#reads.led();
+    // The previous leader may have committed an acknowledgement but not the removal that follows from it.
+    this.stream.reconcile();
+    this.#reads.lead(this.group);
   }
 
   stopLeading(): void {
@@ -168,8 +171,16 @@ export class ReplicatedStream implements ReplicatedState {
       this.#committer.abandon();
       this.stream.stop();
       this.#deps.consumers.stopLeading();
+      this.#reads.stopLeading();
       this.tend();
     }
+  }
+
+  get failure(): string | null {
+    const { failure } = this.stream;
+    return failure === null
+      ? null
+      : `this replica has stopped because its storage failed (${failure}); free space or repair the disk, then restart the server`;
   }
 
   halted(reason: string): void {
@@ -199,7 +210,7 @@ export class ReplicatedStream implements ReplicatedState {
     }
   }
 
-  /** First the messages, then how far the replica is, with its consumers: the log need not have that any more. */
+  /** Syncs the message ids and the messages, then saves the replica's progress and consumers. The log may then drop those entries. */
   #save(onDone: (isDurable: boolean) => void): void {
     if (this.stream.failure !== null) {
       onDone(false);
@@ -208,8 +219,9 @@ export class ReplicatedStream implements ReplicatedState {
     const index = this.#applied;
     const { lastSequence } = this.stream.store.state;
     this.#isSaving = true;
-    this.stream.store.whenSynced(() => {
+    this.#sync(index, (idsIndex) => {
       this.#stored = Math.max(this.#stored, index);
+      this.#idsIndex = idsIndex;
       this.#storedSequence = Math.max(this.#storedSequence, lastSequence);
       const finish = (failure: string | null): void => {
         this.#isSaving = false;
@@ -225,25 +237,38 @@ export class ReplicatedStream implements ReplicatedState {
     });
   }
 
+  #sync(index: number, onSynced: (idsIndex: number) => void): void {
+    const { store, ids } = this.stream;
+    if (ids.gone === null) {
+      store.whenSynced(() => onSynced(0));
+    } else {
+      ids.gone.checkpoint(index, store.state.lastSequence, (idsIndex) =>
+        store.whenSynced(() => onSynced(idsIndex)),
+      );
+    }
+  }
+
   #content(): Uint8Array {
     const [index, stored, lastSequence] = [this.#applied, this.#stored, this.#storedSequence];
     const entries = [...this.#erased.entries, ...this.replica.entries()];
-    return progressOf({ index, stored, lastSequence, entries });
+    return progressOf({ index, stored, lastSequence, idsIndex: this.#idsIndex, entries });
   }
 
   #recover(bytes: Uint8Array): void {
-    const { index, stored, lastSequence, entries, erasures } = readProgress(bytes);
+    const { index, stored, lastSequence, idsIndex = 0, entries, erasures } = readProgress(bytes);
     for (const erasure of erasures) {
       this.#erased.add(erasure);
     }
     this.replica.take(entries, index);
-    if (this.stream.store.state.lastSequence < lastSequence) {
-      // Its files lost what they had for good: all is told again, or comes from another replica.
+    const hasLostIds = (this.stream.ids.gone?.checkpointIndex ?? 0) < idsIndex;
+    if (hasLostIds || this.stream.store.state.lastSequence < lastSequence) {
+      // Synced data is missing from the files. The log is replayed from its start, or a snapshot is requested.
       return;
     }
     this.#applied = stored;
     this.#stored = stored;
     this.#storedSequence = lastSequence;
+    this.#idsIndex = idsIndex;
     this.durableIndex = stored;
   }
 
@@ -303,6 +328,8 @@ export interface ReplicaProgress {
   readonly stored: number;
   /** That the messages had by then. */
   readonly lastSequence: number;
+  /** The index of the last synced checkpoint of message ids, if there is one. */
+  readonly idsIndex?: number;
   /** What makes a replica that has the messages what it is. */
   readonly entries: readonly Uint8Array[];
 }
@@ -315,23 +342,27 @@ export function readProgress(
   const entries: Uint8Array[] = [];
   const erasures: Uint8Array[] = [];
   let lastSequence = 0;
+  let idsIndex = 0;
   while (!reader.isAtEnd) {
     const entry = reader.range();
     if (entry[0] === sequenceMark) {
-      lastSequence = new VarintReader(entry.subarray(1)).number();
+      const numbers = new VarintReader(entry.subarray(1));
+      lastSequence = numbers.number();
+      idsIndex = numbers.isAtEnd ? 0 : numbers.number();
     } else {
       (isErasure(entry) ? erasures : entries).push(entry);
     }
   }
-  return { index, stored, lastSequence, entries, erasures };
+  return { index, stored, lastSequence, idsIndex, entries, erasures };
 }
 
 /** What is written down of a replica. */
 export function progressOf(progress: ReplicaProgress): Uint8Array {
-  const { index, stored, lastSequence, entries } = progress;
+  const { index, stored, lastSequence, idsIndex = 0, entries } = progress;
   const sequence = new VarintWriter();
   sequence.byte(sequenceMark);
   sequence.number(lastSequence);
+  sequence.number(idsIndex);
   const writer = new VarintWriter();
   writer.number(index);
   writer.number(stored);

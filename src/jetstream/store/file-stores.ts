@@ -213,8 +213,9 @@ class FileStores implements Stores {
     const folder = this.#streamFolder(place);
     const isThere = (): boolean =>
       [0, 1].some((turn) => this.#options.disk.exists(journalPath(folder, idsName, turn)));
+    // Replicas rely on this journal being synced whatever the sync interval is. Nothing waits for it but a replica's checkpoint.
     return storage === "file" && (isWanted || isThere())
-      ? this.#journal(folder, idsName, contextOf(place))
+      ? this.#journal(folder, idsName, contextOf(place), true)
       : null;
   }
 
@@ -326,13 +327,13 @@ class FileStores implements Stores {
     });
   }
 
-  #journal(folder: string, name: string, context: string): JournalFile {
+  #journal(folder: string, name: string, context: string, alwaysSyncs = false): JournalFile {
     return new JournalFile({
       deps: this.#deps,
       folder,
       name,
       sealer: this.#sealerOf(folder, context),
-      isRelaxed: this.#options.syncIntervalMillis > 0,
+      isRelaxed: !alwaysSyncs && this.#options.syncIntervalMillis > 0,
     });
   }
 

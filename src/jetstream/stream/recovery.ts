@@ -3,6 +3,7 @@
 import type { Log } from "../../ports/log.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
 import type { MessageView } from "../store/message-view.ts";
+import type { GoneId } from "./publish/gone-ids.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 import type { StoredView } from "./stored-view.ts";
@@ -15,8 +16,9 @@ export function recoverInto(
   log: Log,
 ): void {
   const { name } = view.config;
+  const gone = view.gone?.takeRecovered() ?? [];
   if (view.config.duplicateWindowNanos > 0n) {
-    recoverIds(store, view);
+    recoverIds(store, view, gone);
   }
   if (store.failedReads > 0) {
     log.error(
@@ -31,12 +33,12 @@ export function recoverInto(
   }
 }
 
-function recoverIds(store: MessageStore, view: StoredView): void {
+function recoverIds(store: MessageStore, view: StoredView, journaled: readonly GoneId[]): void {
   const headers = new NatsHeaders();
   const since = view.windowStartMicros;
   const { lastSequence } = store.state;
   const hash = new IdHash();
-  const gone = view.gone?.takeRecovered().filter(({ timeMicros }) => timeMicros >= since) ?? [];
+  const gone = journaled.filter(({ timeMicros }) => timeMicros >= since);
   let next = 0;
   /** In the order in which they came. */
   const addGoneBelow = (sequence: number): void => {

@@ -69,6 +69,18 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("RMSG A a | q1 q2 2\r\nhi\r\nRMSG A a + back q1 q2 2\r\nhi\r\n");
   });
 
+  test("the local member of the direct get queue group comes before a route", () => {
+    const other = link(route);
+    want(other, "a", "_sys_", 100);
+    const local = here.fabric.subscribeInternal(here.account, "a", "_sys_", 1);
+    const client = here.client();
+    client.send("PUB a 2\r\nhi\r\n".repeat(10));
+    expect(other.received()).toBe("");
+    here.fabric.unsubscribe(local);
+    client.send("PUB a 2\r\nhi\r\n");
+    expect(other.received()).toBe("RMSG A a | _sys_ 2\r\nhi\r\n");
+  });
+
   test("headers go along, and are cut off for who knows none", () => {
     const [other, old] = [link(route), link(route)];
     old.set({ headers: false });

@@ -59,18 +59,25 @@ export class CheckedConsumer {
   async #pull(expiresMillis: number): Promise<void> {
     const client = this.#load.anyClient();
     const taken: Received[] = [];
+    const acknowledgesAtOnce = this.#load.cluster.simulation.random.isOne(2);
     const request = JSON.stringify({ batch, expires: expiresMillis * 1_000_000 });
     await client.pull(`$JS.API.CONSUMER.MSG.NEXT.${this.#path}`, request, (message) => {
       const isDelivery = message.reply.startsWith("$JS.ACK");
       if (isDelivery) {
         taken.push(message);
       }
+      if (isDelivery && acknowledgesAtOnce) {
+        client.publish(message.reply, "+ACK");
+      }
       return !isDelivery || taken.length === batch;
     });
     for (const message of taken) {
       this.#note(message);
     }
-    const last = this.#load.cluster.simulation.random.isOne(2) ? taken.pop() : undefined;
+    if (acknowledgesAtOnce) {
+      return;
+    }
+    const last = taken.pop();
     for (const { reply } of taken) {
       client.publish(reply, "+ACK");
     }

@@ -40,9 +40,8 @@ export class ChurnWorkload implements Workload {
     const { cluster } = this.#load;
     await this.#publisher.publishLast();
     await cluster.pause(lateRequestMillis);
-    const { streams } = JSON.parse(await cluster.ask(0, "$JS.API.STREAM.NAMES", "", success)) as {
-      readonly streams: readonly string[];
-    };
+    const names = await cluster.ask(0, "$JS.API.STREAM.NAMES", "", success);
+    const streams = (JSON.parse(names) as { streams: readonly string[] | null }).streams ?? [];
     const resurrected = streams.filter((name) => this.#deleted.has(name));
     if (resurrected.length > 0) {
       throw new Error(`deleted streams exist again: ${resurrected.join(" ")}`);

@@ -156,11 +156,18 @@ export class ClusterFaults {
 
   /** The operator follows the manual: makes room, then restarts the server. */
   async fullDisk(): Promise<void> {
-    const at = this.#anyServer();
+    const at = this.#below(3) === 0 ? this.#anyServer() : await this.#leader();
     const machine = this.#cluster.machine(at);
     const { capacity } = machine.disk;
-    this.note(`disk of ${at} fills up`);
-    machine.disk.capacity = capacity - machine.disk.space().free + this.#below(3000);
+    if (this.#below(2) === 0) {
+      this.note(`disk of ${at} fills up`);
+      machine.disk.capacity = capacity - machine.disk.space().free + this.#below(3000);
+    } else {
+      // On a real disk, other files still have room in their last block.
+      this.note(`disk of ${at} has no room for messages`);
+      machine.disk.fault = (action, path) =>
+        action === "write" && path.includes("/messages/") ? "ENOSPC" : null;
+    }
     await this.#run(1500);
     await this.#pause(3000);
     this.#cluster.kill(at);
@@ -318,6 +325,13 @@ export class ClusterFaults {
       await this.stepdown();
       await this.#cluster.pause(500);
     }
+  }
+
+  /** The stream's leader, or any server if there is none. */
+  async #leader(): Promise<number> {
+    const reply = await this.#load.anyClient().request(`$JS.API.STREAM.INFO.${this.#stream}`);
+    const at = this.#cluster.at(/"leader":\s*"(\w+)"/.exec(reply?.body ?? "")?.[1] ?? "");
+    return at < 0 ? this.#anyServer() : at;
   }
 
   #lastSequence(at: number): number {

@@ -23,6 +23,7 @@ export interface Heard {
 }
 
 export class FakeAccountClient implements AccountClient {
+  readonly linkReads: number = 0;
   readonly account = "A";
   /** Whether a receiver is too full; the waiting are called by makeRoom(). */
   isFull = false;

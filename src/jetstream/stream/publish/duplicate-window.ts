@@ -70,6 +70,9 @@ export class DuplicateWindow {
   /** Being built: the entries below #moving are in it. */
   #wider: IdIndex | null = null;
   #moving = 0;
+  #highestSequence = 0;
+  /** False after a replica learned an id late, from a replayed log or a snapshot. */
+  #isSorted = true;
 
   get size(): number {
     return this.#next - this.#oldest;
@@ -117,7 +120,15 @@ export class DuplicateWindow {
     this.addHashed(this.#hash, sequence, timeMicros);
   }
 
-  addHashed({ one, two, three }: IdHash, sequence: number, timeMicros: number): void {
+  addHashed(hash: IdHash, sequence: number, timeMicros: number): void {
+    if (sequence > this.#highestSequence) {
+      this.#highestSequence = sequence;
+    } else if (this.findHashed(hash) >= sequence) {
+      return;
+    } else {
+      this.#isSorted = false;
+    }
+    const { one, two, three } = hash;
     if (this.size >= maxRememberedIds) {
       this.#oldest += 1;
     }
@@ -141,6 +152,7 @@ export class DuplicateWindow {
 
   /** The entry of the message's id; 0: it had none, or is older than all. */
   entryOf(sequence: number): number {
+    this.#sort();
     if (this.size === 0 || sequence < this.#sequenceOf(this.#oldest)) {
       return 0;
     }
@@ -150,6 +162,7 @@ export class DuplicateWindow {
 
   /** The first entry of this sequence or a later one; behind the newest: there is none. */
   entryFrom(sequence: number): number {
+    this.#sort();
     let low = this.#oldest;
     let high = this.#next;
     while (low < high) {
@@ -161,11 +174,6 @@ export class DuplicateWindow {
       }
     }
     return low;
-  }
-
-  /** The last entry; those before it have lower numbers. */
-  get newest(): number {
-    return this.#next - 1;
   }
 
   write(entry: number, into: DataView, at: number): void {
@@ -196,6 +204,25 @@ export class DuplicateWindow {
     this.#next = 1;
     this.#index = noIndex;
     this.#wider = null;
+    this.#highestSequence = 0;
+    this.#isSorted = true;
+  }
+
+  /** Lookups by sequence are binary searches, so late entries are moved into place first. This renumbers all entries. */
+  #sort(): void {
+    if (this.#isSorted) {
+      return;
+    }
+    const [ids, sequences, times] = [this.#ids, this.#sequences, this.#times];
+    const places = Array.from({ length: this.size }, (_, at) => (this.#oldest + at) & this.#mask);
+    places.sort((one, other) => (sequences[one] ?? 0) - (sequences[other] ?? 0));
+    this.clear();
+    for (const place of places) {
+      const at = place * wordsPerEntry;
+      this.#hash.set(ids[at] ?? 0, ids[at + 1] ?? 0, ids[at + 2] ?? 0);
+      this.addHashed(this.#hash, sequences[place] ?? 0, times[place] ?? 0);
+    }
+    this.#isSorted = true;
   }
 
   /** 0 when the mark is none, or that of an entry that is gone. */

@@ -1,6 +1,11 @@
-// Message ids of the duplicate window whose messages are gone, in a journal: after a restart the other ids are found in the
-// messages themselves. What is written here is written with the other changes of a turn, and synced a second later at most.
-// A snapshot and each change are a version, then ids as DuplicateWindow writes them.
+// Keeps the message ids of the duplicate window in a journal when their messages are removed. After a restart, the other ids are
+// read from the messages. Changes are written at the end of the turn and synced within a second.
+//
+// A replica needs more, because a power cut can keep the removal of a message and lose its id. Before the Raft log drops entries,
+// the replica writes a checkpoint with all ids that those entries added.
+//
+// A snapshot and each change are a version byte followed by ids as DuplicateWindow writes them. A checkpoint ends with a marker: an
+// id with sequence 0 whose time is the Raft index. Earlier releases skip it as an expired id.
 
 import type { Timers } from "../../../ports/timers.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
@@ -12,6 +17,8 @@ const keptMost = 65_536;
 const changeBytesMost: number = keptMost * writtenIdBytes * 2;
 const syncAfterMillis = 1000;
 const firstIds = 16;
+const markerSequence = 0;
+const timeAt = 20;
 
 /** Null: there is none, and `isWanted` is false. */
 export type OpenIds = (isWanted: boolean) => StateJournal | null;
@@ -25,6 +32,8 @@ export interface GoneId {
 }
 
 export class GoneIds {
+  /** The Raft index of the last checkpoint in the journal, or 0 if there is none. */
+  checkpointIndex = 0;
   readonly #duplicates: DuplicateWindow;
   readonly #timers: Timers;
   readonly #open: OpenIds;
@@ -36,6 +45,9 @@ export class GoneIds {
   /** Many went at once: all are written anew. */
   #isStale = false;
   #timer: Disposable | null = null;
+  /** The ids of all lower sequences are in a checkpoint. */
+  #checkpointedBelow = 0;
+  readonly #waiting: { readonly ticket: number; readonly onDone: () => void }[] = [];
 
   constructor(duplicates: DuplicateWindow, timers: Timers, open: OpenIds) {
     this.#duplicates = duplicates;
@@ -53,6 +65,8 @@ export class GoneIds {
         found.set(id.sequence, id);
       }
     }
+    this.checkpointIndex = found.get(markerSequence)?.timeMicros ?? 0;
+    found.delete(markerSequence);
     return [...found.values()].sort((one, other) => one.sequence - other.sequence);
   }
 
@@ -83,6 +97,31 @@ export class GoneIds {
     }
   }
 
+  /**
+   * Makes the ids of all sequences up to `lastSequence` durable. `onDone` is called at once if there is nothing new. It is also
+   * called if the journal fails: the missing checkpoint then shows at the next start.
+   */
+  checkpoint(index: number, lastSequence: number, onDone: (checkpointIndex: number) => void): void {
+    const ids = idsBetween(this.#duplicates, this.#checkpointedBelow, lastSequence + 1);
+    this.#checkpointedBelow = lastSequence + 1;
+    if (ids.length > 1 || this.#isStale) {
+      this.checkpointIndex = index;
+      this.#append(this.#marked(ids));
+      this.#settle();
+    }
+    const journal = this.#journal;
+    const { checkpointIndex } = this;
+    if (journal === null) {
+      onDone(checkpointIndex);
+      return;
+    }
+    journal.onDurable = (): void => this.#release(journal);
+    journal.onFailed = journal.onDurable;
+    this.#waiting.push({ ticket: journal.written, onDone: () => onDone(checkpointIndex) });
+    journal.wantDurable();
+    this.#release(journal);
+  }
+
   async close(): Promise<void> {
     this.#settle();
     this.#timer?.[Symbol.dispose]();
@@ -94,17 +133,27 @@ export class GoneIds {
     if (this.#count === 0) {
       return;
     }
-    const bytes = new Uint8Array(this.#gone.buffer, 0, 1 + this.#count * writtenIdBytes);
+    this.#append(new Uint8Array(this.#gone.buffer, 0, 1 + this.#count * writtenIdBytes));
+    this.#count = 0;
+    this.#gone = this.#gone.byteLength > changeBytesMost ? idsView(0) : this.#gone;
+    this.#settleSoon();
+  }
+
+  #append(change: Uint8Array): void {
     this.#journal ??= this.#open(true);
     if ((this.#journal?.changeBytes ?? 0) > changeBytesMost) {
       this.#isStale = true;
     }
     if (!this.#isStale) {
-      this.#journal?.append(bytes);
+      this.#journal?.append(change);
     }
-    this.#count = 0;
-    this.#gone = this.#gone.byteLength > changeBytesMost ? idsView(0) : this.#gone;
-    this.#settleSoon();
+  }
+
+  #release({ durable, failure }: StateJournal): void {
+    const later = this.#waiting.findIndex(({ ticket }) => failure === null && ticket > durable);
+    for (const { onDone } of this.#waiting.splice(0, later < 0 ? this.#waiting.length : later)) {
+      onDone();
+    }
   }
 
   #settleSoon(): void {
@@ -119,23 +168,27 @@ export class GoneIds {
     if (this.#isStale) {
       this.#isStale = false;
       this.#journal ??= this.#open(true);
-      this.#journal?.replace(this.#newest());
+      this.#journal?.replace(
+        this.#marked(idsBetween(this.#duplicates, 0, Number.POSITIVE_INFINITY)),
+      );
     }
     this.#journal?.wantDurable();
   }
 
-  #newest(): Uint8Array {
-    const { newest, size } = this.#duplicates;
-    return writeIds(this.#duplicates, newest - size + 1, newest);
+  #marked(ids: Uint8Array): Uint8Array {
+    if (this.checkpointIndex === 0) {
+      return ids;
+    }
+    const marked = new Uint8Array(ids.length + writtenIdBytes);
+    marked.set(ids);
+    new DataView(marked.buffer).setFloat64(ids.length + timeAt, this.checkpointIndex, true);
+    return marked;
   }
 }
 
 /** Of messages with these sequences; the newest, if there are very many. */
 export function idsBetween(duplicates: DuplicateWindow, from: number, below: number): Uint8Array {
-  return writeIds(duplicates, duplicates.entryFrom(from), duplicates.entryFrom(below) - 1);
-}
-
-function writeIds(duplicates: DuplicateWindow, first: number, last: number): Uint8Array {
+  const [first, last] = [duplicates.entryFrom(from), duplicates.entryFrom(below) - 1];
   const count = Math.min(Math.max(last - first + 1, 0), keptMost);
   const view = idsView(count);
   for (let index = 0; index < count; index++) {
@@ -161,7 +214,7 @@ export function readIds(bytes: Uint8Array): readonly GoneId[] {
       two: view.getInt32(at + 4, true),
       three: view.getInt32(at + 8, true),
       sequence: view.getFloat64(at + 12, true),
-      timeMicros: view.getFloat64(at + 20, true),
+      timeMicros: view.getFloat64(at + timeAt, true),
     });
   }
   return ids;

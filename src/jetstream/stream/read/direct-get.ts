@@ -40,6 +40,8 @@ import { MessageFacts } from "./message-facts.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 const requiredLevel = "412 Required Api Level";
+/** A replica that cannot answer looks to the client like one that is not there. */
+const noResponders = "503";
 
 export interface DirectGetDeps {
   readonly name: string;
@@ -56,10 +58,10 @@ export type DirectRequest = Pick<
   "bytes" | "replyStart" | "replyLength" | "headerStart" | "headerLength" | "body" | "bodyLength"
 >;
 
-/** Of a replica that may be a little behind. */
+/** Holds back the requests to a replica that may be out of date. */
 export interface ReadGate {
-  isBehind(): boolean;
-  whenReady(run: () => void): void;
+  mustWait(): boolean;
+  wait(onDone: (mayAnswer: boolean) => void): void;
 }
 
 export class DirectGet implements DirectAnswers {
@@ -133,9 +135,11 @@ export class DirectGet implements DirectAnswers {
 
   /** Answers it, at once or when what it may ask for is here. */
   take(passing: PassingMessage, lastOf: string | null): void {
-    if (this.gate?.isBehind()) {
+    if (passing.replyLength > 0 && this.gate?.mustWait()) {
       const kept = keptRequest(passing);
-      this.gate.whenReady(() => this.answer(kept, lastOf));
+      this.gate.wait((mayAnswer) =>
+        mayAnswer ? this.answer(kept, lastOf) : this.#refuse(kept, noResponders),
+      );
     } else {
       this.answer(passing, lastOf);
     }

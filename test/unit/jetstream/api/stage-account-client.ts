@@ -45,6 +45,7 @@ export function passing(
 }
 
 export class StageAccountClient implements AccountClient {
+  readonly linkReads: number = 0;
   readonly account: string;
   readonly published: { readonly subject: string; readonly body: string }[] = [];
   readonly interest: Set<string> = new Set();
