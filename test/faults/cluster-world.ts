@@ -8,7 +8,7 @@ import { type JsMsg, jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { Dice } from "../fuzz/delivery-dice.ts";
 import { HeldPorts } from "../support/held-ports.ts";
-import { ServerProcess } from "../support/server-process.ts";
+import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { RouteProxy, Ways } from "./route-proxy.ts";
 
@@ -76,19 +76,37 @@ export class ClusterWorld implements AsyncDisposable {
     return this.#published.reduce((sum, { acknowledged }) => sum + acknowledged.size, 0);
   }
 
-  async play(millis: number, publishers: number): Promise<void> {
+  /** Injects random faults for this long. */
+  play(millis: number, publishers: number): Promise<void> {
+    return this.#underLoad(publishers, serverCommand(), () =>
+      this.#fail(performance.now() + millis),
+    );
+  }
+
+  /** Starts all servers with this command, and replaces them one at a time with the server under test. */
+  upgradeFrom(command: readonly string[], publishers: number): Promise<void> {
+    return this.#underLoad(publishers, command, () => this.#upgrade());
+  }
+
+  async #underLoad(
+    publishers: number,
+    command: readonly string[],
+    disturb: () => Promise<void>,
+  ): Promise<void> {
     for (const [at, name] of names.entries()) {
       const { cluster = 0 } = this.#ports[at] ?? {};
       this.#proxies.push(await RouteProxy.start(this.#ways, name, cluster));
     }
     this.#held[Symbol.dispose]();
-    await Promise.all(names.map((_, at) => this.#start(at)));
+    await Promise.all(names.map((_, at) => this.#start(at, command)));
     const client = await this.#connect();
     client.subscribe(`$JS.EVENT.ADVISORY.STREAM.*.${stream}`, {
       callback: (_failure, message) => this.#note(adviceOf(message.string())),
     });
     const manager = await again(() => jetstreamManager(client));
-    await again(() => manager.streams.add({ name: stream, subjects: ["s.*"], num_replicas: 3 }));
+    await again(() =>
+      manager.streams.add({ name: stream, subjects: ["s.*"], num_replicas: 3, allow_direct: true }),
+    );
     await again(() =>
       manager.consumers.add(stream, {
         ...{ durable_name: consumer, ack_policy: "explicit", ack_wait: 3_000_000_000 },
@@ -97,7 +115,7 @@ export class ClusterWorld implements AsyncDisposable {
     const work = Array.from({ length: publishers }, (_, at) => this.#publish(`p${at}`));
     work.push(this.#publishBursts("bursts"));
     const consuming = this.#consume();
-    await this.#fail(performance.now() + millis);
+    await disturb();
     this.#isOver = true;
     await Promise.all(work);
     this.#isAllPublished = true;
@@ -119,13 +137,15 @@ export class ClusterWorld implements AsyncDisposable {
 
   // --- servers
 
-  async #start(at: number): Promise<void> {
+  async #start(at: number, command: readonly string[] = serverCommand()): Promise<void> {
     const ports = this.#ports[at];
     const others = this.#proxies.filter((_, other) => other !== at);
     const urls = others.map(({ port }) => `"nats://127.0.0.1:${port}"`).join(", ");
     const own = `127.0.0.1:${this.#proxies[at]?.port}`;
     this.#servers[at] = await ServerProcess.start({
       port: ports?.client ?? 0,
+      command,
+      monitoring: true,
       limitMillis: patienceMillis,
       config: `
         server_name: ${names[at]}
@@ -167,6 +187,47 @@ export class ClusterWorld implements AsyncDisposable {
         await this.#start(at);
       }
       await this.#whole();
+    }
+  }
+
+  /** After each step an old and a new server lead in turn, so that each version replicates to the other. */
+  async #upgrade(): Promise<void> {
+    await this.#serveFrom(0);
+    for (const [at, name] of names.entries()) {
+      this.#note(`${name} upgrade`);
+      await this.#end(at, "SIGTERM");
+      await this.#start(at);
+      const isHealthy = async (): Promise<boolean> =>
+        (await this.#servers[at]?.page("/healthz"))?.["status"] === "ok";
+      await waitUntil(`${name} to be healthy`, isHealthy, patienceMillis);
+      await this.#serveFrom((at + 1) % names.length);
+      await this.#serveFrom(at);
+    }
+  }
+
+  /** Makes this server the leader. Publishes must then be acknowledged, and every server must answer direct gets. */
+  async #serveFrom(at: number): Promise<void> {
+    const client = await this.#connect();
+    const manager = await again(() => jetstreamManager(client));
+    const request = JSON.stringify({ placement: { preferred: names[at] } });
+    await again(async () => {
+      if ((await manager.streams.info(stream)).cluster?.leader !== names[at]) {
+        await client.request(`$JS.API.STREAM.LEADER.STEPDOWN.${stream}`, request);
+        throw new Error(`${names[at]} does not become the leader`);
+      }
+    });
+    await client.close();
+    const wanted = this.acknowledged + 2 * burst;
+    await waitUntil("acknowledgements", () => this.acknowledged >= wanted, patienceMillis);
+    for (const { client: port } of this.#ports) {
+      const reader = await again(() => connect({ servers: `127.0.0.1:${port}` }));
+      await again(async () => {
+        const reply = await reader.request(`$JS.API.DIRECT.GET.${stream}`, '{"seq":1}');
+        if (reply.data.length === 0) {
+          throw new Error(`a direct get at port ${port} returned ${reply.headers?.code}`);
+        }
+      });
+      await reader.close();
     }
   }
 

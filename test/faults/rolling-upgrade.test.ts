@@ -1,0 +1,27 @@
+// A cluster of the previous release is upgraded one server at a time while clients publish and consume. The old servers come from
+// the executable that MIDGE_PREVIOUS names, or else from the git history.
+
+import { expect, test } from "bun:test";
+import { openPreviousRelease, previousReleaseProblem } from "../support/previous-release.ts";
+import { ClusterWorld } from "./cluster-world.ts";
+
+const problem: string | null = previousReleaseProblem();
+if (problem !== null) {
+  process.stdout.write(`The rolling upgrade test is skipped: ${problem}.\n`);
+}
+
+test.skipIf(problem !== null)(
+  "a rolling upgrade under load loses no acknowledged message",
+  async () => {
+    using previous = await openPreviousRelease();
+    await using world = new ClusterWorld(1);
+    try {
+      await world.upgradeFrom(previous.command, 2);
+    } finally {
+      process.stdout.write(`${world.acknowledged} acknowledged\n${world.history.join("\n")}\n`);
+    }
+    expect(world.faults).toEqual([]);
+    expect(world.acknowledged).toBeGreaterThan(10);
+  },
+  300_000,
+);
