@@ -2,8 +2,8 @@
 // test/support/write-release-store.ts generated them.
 
 import { expect, test } from "bun:test";
-import * as clustered from "../../support/release-stores/6f5ed1f.ts";
-import * as standalone from "../../support/release-stores/fae3a15.ts";
+import { store as clustered } from "../../support/release-stores/6f5ed1f.ts";
+import { store as standalone } from "../../support/release-stores/fae3a15.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { localReplicas, untilReplicasAgree } from "./replica-comparison.ts";
 import { untilHealthy } from "./server-health.ts";
@@ -14,10 +14,7 @@ const all = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
 /** Six messages were delivered, and all but 3 and 6 were acknowledged. */
 const unacknowledged = [3, 6, 7, 8, 9, 10, 11, 12];
 
-async function unpack(
-  cluster: StreamCluster,
-  store: { readonly archive: string; readonly writtenMillis: number },
-): Promise<void> {
+async function unpack(cluster: StreamCluster, store: typeof clustered): Promise<void> {
   const files = await new Bun.Archive(Buffer.from(store.archive, "base64")).files();
   for (const [name, file] of files) {
     const [server = "", ...parts] = name.split("/");
