@@ -55,6 +55,7 @@ export class ClusterService {
   #ticks = 0;
   #isLookDue = false;
   #isAllDue = true;
+  #wasCurrent = false;
 
   /** Throws ServerError when it cannot be read what this server has and promised: that is never taken for nothing. */
   constructor(deps: ClusterServiceDeps) {
@@ -69,16 +70,12 @@ export class ClusterService {
     const { replicator } = this;
     const listener = {
       changed: (): void => {
-        if (this.meta.state?.servers.has(this.replicator.peer) !== true) {
-          // A new cluster has a leader, who waits for everybody's first word.
-          storage.timers.endOfTurn(() => this.meta.introduce());
-        }
         this.lookSoon();
         deps.onChanged();
       },
       leads: (isLeading: boolean): void => {
         if (isLeading) {
-          storage.timers.endOfTurn(() => this.meta.introduce());
+          this.lookSoon();
         }
         deps.onLeading(isLeading);
       },
@@ -122,9 +119,21 @@ export class ClusterService {
   #tick(): void {
     this.#ticks++;
     this.meta.tick();
+    this.#noticeCurrent();
     if (this.#ticks % obeyTicks === 0) {
       this.#isAllDue ||= this.#ticks % allTicks === 0;
       this.lookSoon();
+    }
+  }
+
+  /** Assignments are carried out, and stored streams served, only once the meta state is current. */
+  #noticeCurrent(): void {
+    const wasCurrent = this.#wasCurrent;
+    this.#wasCurrent = this.meta.isCurrent;
+    if (this.#wasCurrent && !wasCurrent) {
+      this.#isAllDue = true;
+      this.lookSoon();
+      this.#deps.onChanged();
     }
   }
 
@@ -135,6 +144,8 @@ export class ClusterService {
       this.#deps.storage.timers.endOfTurn(() => {
         this.#isLookDue = false;
         if (this.#ticker.isRunning) {
+          this.meta.advance();
+          this.#noticeCurrent();
           this.#replicas.obey(this.#isAllDue);
           this.#isAllDue = false;
         }

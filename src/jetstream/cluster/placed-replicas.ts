@@ -192,7 +192,11 @@ export class PlacedReplicas {
   /** First its place in the group, then its data: after a restart in between only data is left, and erased again. */
   #eraseOne(replica: ReplicaId, group: string): void {
     const { replicator, host } = this.#deps;
-    const eraseData = (): void => host.erase(replica, () => this.#erased.set(replica, true));
+    const onErased = (): void => {
+      this.#erased.set(replica, true);
+      this.#deps.lookSoon();
+    };
+    const eraseData = (): void => host.erase(replica, onErased);
     this.#erased.set(replica, false);
     if (replicator.replicaOf(group) === replica) {
       replicator.remove(group, eraseData);

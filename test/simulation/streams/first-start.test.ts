@@ -1,6 +1,7 @@
 // How soon a cluster serves when all of its servers start together.
 
-import { expect, test } from "bun:test";
+import { describe, expect, test } from "bun:test";
+import { ConfiguredServers, ip } from "../cluster/configured-servers.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
@@ -26,3 +27,35 @@ test("a new cluster serves soon after its servers have started, and again after 
     expect(time.monotonicMillis() - began).toBeLessThan(startMillis);
   });
 }, 60_000);
+
+describe.each([
+  ["that all list each other", (): readonly number[] => [0, 1, 2]],
+  ["with one seed", (index: number): readonly number[] => (index === 0 ? [] : [0])],
+])("servers %s", (_name, routesOf) => {
+  test.each([1, 3])(
+    "create their first stream with %d replicas without waiting for a tick",
+    async (replicas) => {
+      for (const seed of [1, 2, 3]) {
+        const servers = new ConfiguredServers(seed);
+        servers.delay(3, 1);
+        for (const index of [0, 1, 2]) {
+          const routes = routesOf(index).map((other) => `"nats://${ip(other)}:6222"`);
+          await servers.run(130);
+          servers.start(
+            index,
+            `jetstream { store_dir: /data }\ncluster { name: c, port: 6222, routes: [${routes}] }`,
+          );
+        }
+        const client = servers.client(seed % 3);
+        await servers.millisUntil(() => client.isConnected && servers.isMeshed([0, 1, 2]));
+        const config = JSON.stringify({ name: "S", num_replicas: replicas });
+        // About twenty syncs of the simulated disks follow each other. The ticks that were waited for took 1.4 to 2 s.
+        const reply = await servers.finish(
+          client.request("$JS.API.STREAM.CREATE.S", config),
+          startMillis,
+        );
+        expect(reply?.body).toContain('"did_create":true');
+      }
+    },
+  );
+});

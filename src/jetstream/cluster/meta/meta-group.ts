@@ -74,6 +74,11 @@ export class MetaGroup {
   #conflict = "";
   #leaderTicks = 0;
   #openedTick = 0;
+  /** This server did not belong to the group before this run, so it has no outdated state to mistake for the current one. */
+  #isNewcomer = false;
+  #hasAskedForVote = false;
+  /** Of a leader: requests to join that wait for an earlier membership change. */
+  readonly #joining: Map<PeerId, ReplicaId> = new Map();
   /** Who was ever there. */
   readonly #peers: Set<PeerId> = new Set();
 
@@ -106,6 +111,9 @@ export class MetaGroup {
         // It may not be able to ask yet.
         this.#founding.receive(peer, { kind: "ask" });
         this.#work();
+        if (this.#group !== null && !isMember(this.#group, this.#group.id)) {
+          this.#askToJoin();
+        }
       },
       refused: () => undefined,
     });
@@ -236,6 +244,40 @@ export class MetaGroup {
     this.#work();
   }
 
+  /** Called after entries were applied or leadership changed: takes the steps that would otherwise wait for a tick. */
+  advance(): void {
+    const group = this.#group;
+    const isRegistered = this.state?.servers.has(this.#peer) === true;
+    if (!isRegistered || this.isLeading) {
+      this.introduce();
+    }
+    if (group === null || group.leader.length === 0 || !isMember(group, group.id)) {
+      return;
+    }
+    if (this.#founding.group === "") {
+      this.#founding.settled(group.name, this.isOfOthers);
+      // Servers that asked before the group had a leader can join now.
+      for (const peer of this.#peers) {
+        this.#founding.receive(peer, { kind: "ask" });
+      }
+    }
+    if (this.#isNewcomer && isRegistered) {
+      // Its own record was committed after it arrived, and it has applied everything up to that.
+      this.#leaderTicks = currentTicks;
+    }
+    if (this.isLeading) {
+      this.#admitJoining(group);
+    } else if (
+      isRegistered &&
+      !this.#hasAskedForVote &&
+      group.members.learners.includes(group.id)
+    ) {
+      this.#hasAskedForVote = true;
+      this.#send(peerOf(group.leader), { kind: "join", group: group.name, replica: group.id });
+    }
+    this.#work();
+  }
+
   // --- founding
 
   /** A group of one whose snapshot is damaged has no peer to fetch it from. It is founded again, and learns the streams from the disk. */
@@ -273,6 +315,8 @@ export class MetaGroup {
     const { replicator, storage, folder, listener, sealer } = this.#deps;
     this.#leaderTicks = 0;
     this.#openedTick = this.#ticks;
+    this.#isNewcomer = this.#founding.group === "" && !replicator.names.includes(name);
+    this.#hasAskedForVote = false;
     const replica = new MetaReplica(storage, `${folder}/${name}`, listener, sealer);
     const isIntact = replica.durableIndex >= replicator.markedIndex(name);
     const resumed = isFirst ? "unknown" : replicator.resume(name, replica, isIntact);
@@ -335,6 +379,7 @@ export class MetaGroup {
         if (this.#group?.name !== duty.group && this.#mayLeave) {
           this.#leave();
           this.#open(duty.group, null, false);
+          this.#askToJoin();
         }
         break;
       case "abandon":
@@ -442,7 +487,8 @@ export class MetaGroup {
       return;
     }
     if (message.kind === "join") {
-      admit(group, message.replica, from);
+      this.#joining.set(from, message.replica);
+      this.#admitJoining(group);
     } else if (mayTell(from, message.entry)) {
       this.propose(message.entry);
     }
@@ -488,8 +534,40 @@ export class MetaGroup {
 
   // --- members
 
+  #askToJoin(): void {
+    const group = this.#group;
+    if (group === null) {
+      return;
+    }
+    const entry = { kind: "server", server: this.#self } as const;
+    for (const peer of this.#peers) {
+      this.#send(peer, { kind: "report", group: group.name, entry });
+      this.#send(peer, { kind: "join", group: group.name, replica: group.id });
+    }
+  }
+
+  /** Only one membership change can be in progress, so this runs again after each. */
+  #admitJoining(group: ReplicaGroup): void {
+    for (const [peer, replica] of this.#joining) {
+      admit(group, replica, peer);
+      if (isMember(group, replica)) {
+        this.#joining.delete(peer);
+      }
+    }
+    this.#promote(group);
+  }
+
+  #promote(group: ReplicaGroup): void {
+    const { replicator, mayDecide } = this.#deps;
+    if (this.state !== null) {
+      promote(group, this.state, mayDecide, (peer) => replicator.silenceOf(peer).isSilent);
+    }
+  }
+
   #takeCare(): void {
     const group = this.#group;
+    // A server that still wants to join repeats its request.
+    this.#joining.clear();
     if (this.#isAlone) {
       for (const peer of this.#peers) {
         this.#ask(peer);
@@ -500,16 +578,8 @@ export class MetaGroup {
     if (!isIn || group.leader.length === 0) {
       for (const peer of this.#peers) {
         this.#ask(peer);
-        if (group !== null) {
-          const server = this.#self;
-          this.#send(peer, {
-            kind: "report",
-            group: group.name,
-            entry: { kind: "server", server },
-          });
-          this.#send(peer, { kind: "join", group: group.name, replica: group.id });
-        }
       }
+      this.#askToJoin();
       return;
     }
     if (this.isLeading) {
@@ -535,12 +605,12 @@ export class MetaGroup {
 
   /** Of a leader: promotes learners and retires former identities. */
   #updateMembers(group: ReplicaGroup): void {
-    const { replicator, storage, mayDecide } = this.#deps;
+    const { replicator, storage } = this.#deps;
     const { state } = this;
     if (state === null) {
       return;
     }
-    promote(group, state, mayDecide, (peer) => replicator.silenceOf(peer).isSilent);
+    this.#promote(group);
     for (const pair of formerIdentities(state, replicator)) {
       for (const entry of retire(pair, state, group, storage.random)) {
         this.propose(entry);
