@@ -8,6 +8,7 @@ import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { type ConnectionRecord, recordOf } from "../broker/connection/connection-record.ts";
 import { linkSlotOptions } from "../broker/connection/slot-options.ts";
+import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
 import type { Requester } from "../broker/imports/request-info.ts";
 import { type Link, type Verdict, verdict } from "../broker/session/session.ts";
 import type { TraceLimits } from "../broker/trace/message-trace.ts";
@@ -59,6 +60,7 @@ export interface LinkTiming {
    * so the link is redialled at once. An unanswered probe never closes the link.
    */
   readonly probesIdle: boolean;
+  readonly writeLimits: WriteLimits;
 }
 
 export abstract class LinkSession implements Link {
@@ -88,6 +90,7 @@ export abstract class LinkSession implements Link {
     this.connection = connection;
     this.isDialled = isDialled;
     this.#timing = timing;
+    connection.writeLimits = timing.writeLimits;
   }
 
   get takesTraces(): boolean {

@@ -1,22 +1,19 @@
-// The server's part in its cluster: where other servers come in, what they are told of it, and what clients hear of them.
+// Composes the route listener, the dials and the route mesh of a server, applies reloads to them, and builds the INFO that
+// other servers of the cluster receive.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeNonce } from "../auth/authenticator.ts";
-import { isSameText, Password } from "../auth/password.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
-import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
 import { type PermissionSet, PermissionSets } from "../broker/session/permission-sets.ts";
-import { loginTimeoutMillis } from "../config/auth-timeout.ts";
-import type { ClusterOptions } from "../config/cluster-options.ts";
+import { type ClusterOptions, defaultClusterOptions } from "../config/cluster-options.ts";
 import type { LinkUrl } from "../config/link-options.ts";
 import type { Options } from "../config/options.ts";
 import { sameValue } from "../config/same-value.ts";
 import { LinkCompression } from "../links/compression/link-compression.ts";
-import { isKnownCertificate } from "../links/known-certificate.ts";
-import type { LinkConnect } from "../links/link-connect.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol, meshVersion } from "../links/link-info.ts";
-import type { LinkTiming } from "../links/link-session.ts";
+import { LinkListener } from "../links/link-listener.ts";
+import { authenticateServer } from "../links/mesh-login.ts";
 import { MissingLinkLog } from "../links/missing-links.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
 import { isLoopback } from "../links/route/gossip.ts";
@@ -27,21 +24,14 @@ import type { RouteAim } from "../links/route/route-target.ts";
 import { UndecidedInterest } from "../links/undecided-interest.ts";
 import { listsShown } from "../monitor/pages/routez.ts";
 import type { Host } from "../ports/host.ts";
-import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
-import type { PeerCertificate, TlsSession } from "../ports/tls.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import type { TlsSession } from "../ports/tls.ts";
 import type { ServerInfo } from "../protocol/server-info.ts";
 import type { SlotOptions } from "../wasm/fabric.ts";
-import { addressOf, splitAddress } from "./address.ts";
+import { addressOf } from "./address.ts";
 import { acceptMember, diallingMembers } from "./mesh-security.ts";
 import type { ServerTls } from "./server-tls.ts";
 import type { StoresTold } from "./stores-told.ts";
-
-const longestPingIntervalMillis = 30_000;
-/** For a server that was dialled to say who it is. */
-const answerTimeoutMillis = 10_000;
-
-const insecureWarning =
-  "TLS certificate chain and hostname of solicited routes will not be verified. DO NOT USE IN PRODUCTION!";
 
 export interface ClusterDeps {
   readonly host: Host;
@@ -88,7 +78,7 @@ export class Cluster {
   readonly #missingLog: MissingLinkLog;
   readonly #permissionSets: PermissionSets;
   #permissions: PermissionSet | null = null;
-  #listener: Listener | null = null;
+  readonly #listener: LinkListener;
   /** Clients were told of other servers once. */
   #hasToldOthers = false;
 
@@ -96,6 +86,12 @@ export class Cluster {
     const { host, broker, accounts, name } = deps;
     this.#deps = deps;
     this.#permissionSets = new PermissionSets(broker.fabric);
+    this.#listener = new LinkListener("route", {
+      host,
+      broker,
+      serverOptions: deps.options,
+      options: () => deps.options().cluster ?? defaultClusterOptions,
+    });
     this.#missingLog = new MissingLinkLog(host, () => this.mesh.missing);
     this.#dials = new RouteDials({
       network: diallingMembers(host, deps.tls, {
@@ -129,7 +125,12 @@ export class Cluster {
       ownInfo: () => this.#info(),
       slotOptions: () => this.#slotOptions(),
       wantAccount: deps.wantAccount,
-      isWelcome: (connect, certificate) => this.#isWelcome(connect, certificate),
+      isWelcome: (connect, certificate) =>
+        authenticateServer(connect, certificate, {
+          options: this.#options,
+          urls: this.#options.routes,
+          crypto: host.crypto,
+        }),
       onServersChanged: () => this.#onServersChanged(),
       hashOf: (serverId) => deps.gateways.hashOf(serverId),
       onGateway: (info) => deps.gateways.heard(info),
@@ -147,7 +148,7 @@ export class Cluster {
 
   /** Where routes are listened for; 0 when they are not. */
   get port(): number {
-    return this.#listener?.port ?? this.#deps.options().cluster?.listen?.port ?? 0;
+    return this.#listener.port;
   }
 
   /** Throws NetworkError when the address cannot be had. */
@@ -166,17 +167,12 @@ export class Cluster {
     for (const account of accounts.all) {
       this.mesh.onAccountOpened(account);
     }
-    const { network, log } = host;
-    if (cluster.tls?.isInsecure === true) {
-      log.warn(insecureWarning);
-    }
-    this.#listener = network.listen(
-      cluster.listen,
+    this.#listener.warnIfInsecure([cluster]);
+    this.#listener.listen(
       acceptMember(host, this.#deps.tls.routes, "route", (socket, tls) =>
         this.#open(socket, null, tls),
       ),
     );
-    log.notice(`Listening for route connections on ${addressOf(cluster.listen.host, this.port)}`);
     this.#wantAccounts();
     this.#dials.configure(cluster.routes);
   }
@@ -238,8 +234,7 @@ export class Cluster {
 
   /** Takes no more servers in; those that are connected stay. */
   stopListening(): void {
-    this.#listener?.stop();
-    this.#listener = null;
+    this.#listener.stop();
   }
 
   stop(): void {
@@ -253,59 +248,16 @@ export class Cluster {
   #open(socket: Socket, aim: RouteAim | null, tls: TlsSession | null): SocketHandlers {
     const { broker, host } = this.#deps;
     const deps = { broker, clock: host.clock, random: host.random, log: host.log };
-    const timing = this.#timing(aim !== null);
+    const timing = this.#listener.timing(aim !== null);
     const { compression } = this.#options;
     return broker.open(socket, {
       open: (connection: Connection) => {
         const session = new RouteSession(deps, this.mesh, connection, aim, timing);
         connection.tls ??= tls;
-        connection.writeLimits = this.#writeLimits();
         session.compression = new LinkCompression(host, broker.fabric, compression, connection);
         return session;
       },
     });
-  }
-
-  #timing(isDialled: boolean): LinkTiming {
-    const { pingIntervalMillis, pingMax } = this.#deps.options();
-    const cluster = this.#options;
-    return {
-      authTimeoutMillis: isDialled
-        ? answerTimeoutMillis
-        : loginTimeoutMillis(cluster.authTimeoutMillis, cluster.tls),
-      pingIntervalMillis: Math.min(
-        cluster.pingIntervalMillis || pingIntervalMillis,
-        longestPingIntervalMillis,
-      ),
-      pingMax: cluster.pingMax || pingMax,
-      probesIdle: cluster.pingIntervalMillis === 0,
-    };
-  }
-
-  #writeLimits(): WriteLimits {
-    const { limits } = this.#deps.broker;
-    const { writeDeadlineMillis, writeTimeout } = this.#options;
-    return {
-      writeDeadlineMillis: writeDeadlineMillis || limits.writeDeadlineMillis,
-      writeTimeout: writeTimeout === "default" ? limits.writeTimeout : writeTimeout,
-    };
-  }
-
-  #isWelcome(
-    { user, password }: LinkConnect,
-    certificate: PeerCertificate | null,
-  ): boolean | Promise<boolean> {
-    const { crypto } = this.#deps.host;
-    const { login, routes } = this.#options;
-    const isKnown = isKnownCertificate(certificate, this.#options, routes);
-    if (isKnown !== null || login === null) {
-      return isKnown ?? true;
-    }
-    const isUser = isSameText(user, login.user, crypto);
-    const matches = new Password(login.password, crypto).matches(password);
-    return typeof matches === "boolean"
-      ? isUser && matches
-      : matches.then((isRight) => isUser && isRight);
   }
 
   // --- what may pass
@@ -338,18 +290,17 @@ export class Cluster {
 
   #info(): LinkInfo {
     const { broker, serverInfo, host } = this.#deps;
-    const { listen, advertise, login, tls, permissions, poolSize, noAdvertise } = this.#options;
+    const { advertise, login, tls, permissions, poolSize, noAdvertise } = this.#options;
     const { serverId, serverName, version, gitCommit, go, domain } = serverInfo();
     const { text, isDynamic } = this.#deps.name;
-    const said = advertise === null ? null : splitAddress(advertise);
-    const address = { host: said?.host ?? listen?.host ?? "", port: said?.port ?? this.port };
+    const { address } = this.#listener;
     const urls = noAdvertise ? { clients: [], websockets: [] } : this.#deps.ownUrls();
     return {
       ...emptyLinkInfo,
       ...{ serverId, serverName, version, gitCommit, go, domain, ...address },
       ...{ protocol: linkProtocol, cluster: text, clusterDynamic: isDynamic },
       ...this.#deps.stores(),
-      ip: said === null ? "" : `nats-route://${addressOf(address.host, address.port)}/`,
+      ip: advertise === null ? "" : `nats-route://${addressOf(address.host, address.port)}/`,
       headers: !broker.limits.noHeaderSupport,
       maxPayload: broker.limits.maxPayload,
       authRequired: login !== null,

@@ -1,11 +1,8 @@
 // Where clients reach a server, as it tells them and the other servers of its cluster.
 
+import { isAnyAddress, isReachable } from "../base/reachable-address.ts";
 import type { ListenOptions } from "../config/options.ts";
 import { addressOf, splitAddress } from "./address.ts";
-
-const anywhere: ReadonlySet<string> = new Set(["0.0.0.0", "::"]);
-/** Loopback, link-local, multicast: nothing that others could reach. */
-const unreachable = /^(127\.|169\.254\.|22[4-9]\.|23\d\.|::1$|fe[89ab]|ff)/i;
 
 /** A server that listens everywhere is reached at each address of its machine. */
 export function connectUrls(
@@ -17,8 +14,6 @@ export function connectUrls(
     const said = splitAddress(advertised);
     return [addressOf(said.host, said.port ?? port)];
   }
-  const hosts = anywhere.has(host)
-    ? interfaceAddresses().filter((address) => !unreachable.test(address))
-    : [host];
+  const hosts = isAnyAddress(host) ? interfaceAddresses().filter(isReachable) : [host];
   return hosts.map((address) => addressOf(address, port));
 }

@@ -1,24 +1,20 @@
-// The gateways of a running server: where other clusters come in, which are dialled, and what they are told of this one.
-// What is spoken with them, src/links/gateway/ knows.
+// Composes the gateway listener and the gateway mesh of a server, and builds the INFO that other clusters receive.
 
-import { isSameText, Password } from "../auth/password.ts";
 import { byteTextOf } from "../base/byte-text.ts";
 import type { Connection } from "../broker/connection/connection.ts";
-import { loginTimeoutMillis } from "../config/auth-timeout.ts";
 import { defaultGatewayOptions, type GatewayOptions } from "../config/gateway-options.ts";
 import type { LinkUrl } from "../config/link-options.ts";
 import { gatewayHash } from "../links/gateway/gateway-hash.ts";
 import { dialTlsOf, GatewayMesh } from "../links/gateway/gateway-mesh.ts";
 import { type GatewayAim, GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { RemoteCluster } from "../links/gateway/remote-cluster.ts";
-import { isKnownCertificate } from "../links/known-certificate.ts";
-import type { LinkConnect } from "../links/link-connect.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.ts";
-import type { LinkTiming } from "../links/link-session.ts";
+import { LinkListener } from "../links/link-listener.ts";
+import { authenticateServer } from "../links/mesh-login.ts";
 import { UndecidedInterest } from "../links/undecided-interest.ts";
-import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
-import { addressOf, splitAddress } from "./address.ts";
+import { addressOf } from "./address.ts";
 import type { GatewayNews } from "./cluster.ts";
 import { acceptMember, diallingMembers } from "./mesh-security.ts";
 import type { Server } from "./server.ts";
@@ -26,17 +22,10 @@ import { listenError, messageOf } from "./start-error.ts";
 import { storesOf } from "./stores-told.ts";
 import { serverVersion } from "./version.ts";
 
-const longestPingIntervalMillis = 15_000;
-/** For a server that was dialled to say who it is. */
-const answerTimeoutMillis = 10_000;
-
-const insecureWarning =
-  "TLS certificate chain and hostname of solicited gateways will not be verified. DO NOT USE IN PRODUCTION!";
-
 export class Gateways implements GatewayNews, Disposable {
   readonly mesh: GatewayMesh;
   readonly #server: Server;
-  #listener: Listener | null = null;
+  readonly #listener: LinkListener;
   /** Servers of this cluster that were told where messages go from here. */
   #neighbours: ReadonlySet<string> = new Set();
   #urls: readonly string[] = [];
@@ -44,6 +33,12 @@ export class Gateways implements GatewayNews, Disposable {
   constructor(server: Server) {
     const { host, broker, accounts } = server;
     this.#server = server;
+    this.#listener = new LinkListener("gateway", {
+      host,
+      broker,
+      serverOptions: () => server.options,
+      options: () => this.#options,
+    });
     this.mesh = new GatewayMesh({
       dials: {
         ...{ timers: host.timers, random: host.random, clock: host.clock, log: host.log },
@@ -58,7 +53,12 @@ export class Gateways implements GatewayNews, Disposable {
       crypto: host.crypto,
       options: () => this.#options,
       ownInfo: () => this.#info(),
-      isWelcome: (gateway, connect) => this.#isWelcome(gateway, connect),
+      isWelcome: ({ connection }, connect) =>
+        authenticateServer(connect, connection.tls?.peerCertificate ?? null, {
+          options: this.#options,
+          urls: this.#options.gateways.flatMap(({ urls }) => urls),
+          crypto: host.crypto,
+        }),
       isOwnName: (name) => this.#isOwnName(name),
       interest: new UndecidedInterest({
         ...{ fabric: broker.fabric, accounts },
@@ -79,7 +79,7 @@ export class Gateways implements GatewayNews, Disposable {
 
   /** Where other clusters come in; 0 when there are none. */
   get port(): number {
-    return this.#listener?.port ?? this.#options.listen?.port ?? 0;
+    return this.#listener.port;
   }
 
   get name(): string {
@@ -87,7 +87,7 @@ export class Gateways implements GatewayNews, Disposable {
   }
 
   get host(): string {
-    return this.#address().host;
+    return this.#listener.dialAddress.host;
   }
 
   /** Where others reach this server, or "". */
@@ -95,7 +95,7 @@ export class Gateways implements GatewayNews, Disposable {
     if (!this.#isOn) {
       return "";
     }
-    const { host, port } = this.#address();
+    const { host, port } = this.#listener.dialAddress;
     return addressOf(host, port);
   }
 
@@ -106,12 +106,13 @@ export class Gateways implements GatewayNews, Disposable {
     if (listen === null) {
       return;
     }
-    const { log, crypto, network } = host;
+    const { log, crypto } = host;
     const hashes = [gatewayHash(name, crypto), gatewayHash(id, crypto)] as const;
     broker.fabric.links.nameGateway(...hashes, byteTextOf(name));
+    this.#listener.warnIfInsecure([this.#options, ...this.#options.gateways]);
+    log.notice(`Gateway name is ${name}`);
     try {
-      this.#listener = network.listen(
-        listen,
+      this.#listener.listen(
         acceptMember(host, tls.gateways, "gateway", (socket, session) =>
           this.#open(socket, session, null),
         ),
@@ -120,11 +121,6 @@ export class Gateways implements GatewayNews, Disposable {
       const message = `Error listening on gateway port: ${listen.port} - ${messageOf(failure)}`;
       throw listenError(message, failure);
     }
-    if ([this.#options, ...this.#options.gateways].some((each) => each.tls?.isInsecure)) {
-      log.warn(insecureWarning);
-    }
-    log.notice(`Gateway name is ${name}`);
-    log.notice(`Listening for gateways connections on ${addressOf(listen.host, this.port)}`);
     const told = this.#options.advertise === null ? "Address" : "Advertise address";
     const is = this.#options.advertise === null ? "is" : "is set to";
     log.notice(`${told} for gateway "${name}" ${is} ${this.url}`);
@@ -135,8 +131,7 @@ export class Gateways implements GatewayNews, Disposable {
 
   /** Nobody comes in any more, and nobody is dialled. Links that stand end with the broker. */
   [Symbol.dispose](): void {
-    this.#listener?.stop();
-    this.#listener = null;
+    this.#listener.stop();
     this.mesh[Symbol.dispose]();
   }
 
@@ -161,7 +156,7 @@ export class Gateways implements GatewayNews, Disposable {
   ): SocketHandlers {
     const { broker, host } = this.#server;
     const deps = { broker, clock: host.clock, random: host.random, log: host.log };
-    const timing = this.#timing(aim !== null);
+    const timing = this.#listener.timing(aim !== null);
     return broker.open(socket, {
       open: (connection: Connection) => {
         const session = new GatewaySession(deps, this.mesh, connection, aim, timing);
@@ -172,56 +167,12 @@ export class Gateways implements GatewayNews, Disposable {
     });
   }
 
-  #timing(isDialled: boolean): LinkTiming {
-    const { pingIntervalMillis, pingMax } = this.#server.options;
-    const { authTimeoutMillis, tls, ...own } = this.#options;
-    return {
-      authTimeoutMillis: isDialled
-        ? answerTimeoutMillis
-        : loginTimeoutMillis(authTimeoutMillis, tls),
-      pingIntervalMillis: Math.min(
-        own.pingIntervalMillis || pingIntervalMillis,
-        longestPingIntervalMillis,
-      ),
-      pingMax: own.pingMax || pingMax,
-      probesIdle: own.pingIntervalMillis === 0,
-    };
-  }
-
-  #isWelcome(
-    { connection }: GatewaySession,
-    { user, password }: LinkConnect,
-  ): boolean | Promise<boolean> {
-    const { crypto } = this.#server.host;
-    const { login, gateways } = this.#options;
-    const urls = gateways.flatMap((gateway) => gateway.urls);
-    const certificate = connection.tls?.peerCertificate ?? null;
-    const isKnown = isKnownCertificate(certificate, this.#options, urls);
-    if (isKnown !== null || login === null) {
-      return isKnown ?? true;
-    }
-    const isUser = isSameText(user, login.user, crypto);
-    const matches = new Password(login.password, crypto).matches(password);
-    return typeof matches === "boolean"
-      ? isUser && matches
-      : matches.then((isRight) => isUser && isRight);
-  }
-
   #isOwnName(name: string): boolean {
     const { name: own, cluster } = this.#server;
     return name === own || [...cluster.mesh.servers].some(({ info }) => info.serverName === name);
   }
 
   // --- what others are told
-
-  #address(): { readonly host: string; readonly port: number } {
-    const { advertise, listen } = this.#options;
-    const said = advertise === null ? null : splitAddress(advertise);
-    const host = said?.host ?? listen?.host ?? "";
-    const isAny = host === "0.0.0.0" || host === "::" || host === "";
-    const own = isAny ? this.#server.host.network.interfaceAddresses()[0] : undefined;
-    return { host: own ?? host, port: said?.port ?? this.port };
-  }
 
   /** Of all servers of this cluster. */
   #allUrls(): readonly string[] {
@@ -234,7 +185,7 @@ export class Gateways implements GatewayNews, Disposable {
     const { login, tls, name: gateway } = this.#options;
     return {
       ...{ ...emptyLinkInfo, serverId: id, serverName: name, version: serverVersion },
-      ...{ ...this.#address(), protocol: linkProtocol, gateway },
+      ...{ ...this.#listener.dialAddress, protocol: linkProtocol, gateway },
       headers: !options.noHeaderSupport,
       maxPayload: options.maxPayload,
       ...storesOf(this.#server),
@@ -270,7 +221,7 @@ export class Gateways implements GatewayNews, Disposable {
 
   /** Servers of this cluster came or went. */
   neighboursChanged(): void {
-    if (this.#listener === null) {
+    if (!this.#listener.isListening) {
       return;
     }
     const servers = [...this.#server.cluster.mesh.servers];

@@ -6,7 +6,6 @@ import type { Connection } from "../broker/connection/connection.ts";
 import { deafHandlers } from "../broker/connection/connection-opener.ts";
 import { openEntrance } from "../broker/connection/entrance.ts";
 import type { SessionFactory } from "../broker/session/session.ts";
-import { loginTimeoutMillis } from "../config/auth-timeout.ts";
 import {
   defaultLeafnodeOptions,
   type LeafnodeOptions,
@@ -27,11 +26,10 @@ import { Leafnodes } from "../links/leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "../links/leafnode/stream-extension.ts";
 import type { StreamsLinked } from "../links/leafnode/streams-at-home.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.ts";
-import type { LinkTiming } from "../links/link-session.ts";
-import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
+import { LinkListener } from "../links/link-listener.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
-import { addressOf, splitAddress } from "./address.ts";
-import { connectUrls } from "./connect-urls.ts";
+import { addressOf } from "./address.ts";
 import { allowsExtension, haveSameHub, isWaitedFor, systemRemotes } from "./hub-extension.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
@@ -46,14 +44,11 @@ const compressedMost = 64 * 1024 * 1024;
 /** So often it is looked whether who decides about streams is known, here and at hubs, and whether streams miss a hub. */
 const tendMillis = 500;
 
-const insecureWarning =
-  "TLS certificate chain and hostname of solicited leafnodes will not be verified. DO NOT USE IN PRODUCTION!";
-
 export class LeafnodeService implements Disposable {
   readonly leafnodes: Leafnodes;
   readonly #server: Server;
   readonly #deps: LeafnodeDeps;
-  #listener: Listener | null = null;
+  readonly #listener: LinkListener;
   readonly #imports: Map<Account, ImportedStreams> = new Map();
   /** As leaf nodes were told them last. */
   #lastUrls = "";
@@ -68,6 +63,12 @@ export class LeafnodeService implements Disposable {
     const { clock, random, log } = host;
     this.#server = server;
     this.#madeMillis = clock.monotonicMillis();
+    this.#listener = new LinkListener("leafnode", {
+      host,
+      broker,
+      serverOptions: () => server.options,
+      options: () => this.#options,
+    });
     this.leafnodes = new Leafnodes(random);
     this.#deps = {
       ...{ broker, clock, random, log, leafnodes: this.leafnodes },
@@ -162,7 +163,7 @@ export class LeafnodeService implements Disposable {
   }
 
   get port(): number {
-    return this.#listener?.port ?? this.#options.listen?.port ?? 0;
+    return this.#listener.port;
   }
 
   /** For the other servers of the cluster, whose leaf nodes may come here. */
@@ -171,23 +172,7 @@ export class LeafnodeService implements Disposable {
   }
 
   get #ownUrls(): readonly string[] {
-    const { listen, advertise } = this.#options;
-    if (listen === null) {
-      return [];
-    }
-    const { network } = this.#server.host;
-    const { host, port } = this.#address;
-    const urls = connectUrls(advertise, { host: listen.host, port: this.port }, () =>
-      network.interfaceAddresses(),
-    );
-    // Who listens everywhere is told by one of its addresses.
-    return [urls[0] ?? addressOf(host, port)];
-  }
-
-  get #address(): { readonly host: string; readonly port: number } {
-    const { advertise, listen } = this.#options;
-    const told = advertise === null ? null : splitAddress(advertise);
-    return { host: told?.host ?? listen?.host ?? "", port: told?.port ?? this.port };
+    return this.#options.listen === null ? [] : [hostAndPort(this.#listener.dialAddress)];
   }
 
   /** Of all servers where leaf nodes may go on when this one ends. */
@@ -217,12 +202,12 @@ export class LeafnodeService implements Disposable {
   /** Throws StartError when the address cannot be had. */
   start(): void {
     const { listen, remotes } = this.#options;
-    const { network, timers, log } = this.#server.host;
+    const { timers } = this.#server.host;
     if (listen !== null) {
       const sessions = this.#sessions();
       const { broker } = this.#server;
       try {
-        this.#listener = network.listen(listen, (socket) => broker.open(socket, sessions));
+        this.#listener.listen((socket) => broker.open(socket, sessions));
       } catch (failure) {
         const where = addressOf(listen.host, listen.port);
         throw listenError(
@@ -230,11 +215,8 @@ export class LeafnodeService implements Disposable {
           failure,
         );
       }
-      log.notice(`Listening for leafnode connections on ${addressOf(listen.host, this.port)}`);
     }
-    if (remotes.some(({ tls }) => tls?.isInsecure === true)) {
-      log.warn(insecureWarning);
-    }
+    this.#listener.warnIfInsecure(remotes);
     for (const remote of remotes) {
       this.#dial(remote);
     }
@@ -256,8 +238,7 @@ export class LeafnodeService implements Disposable {
 
   /** Nobody comes in any more, and nobody is dialled. Links that stand end with the broker. */
   [Symbol.dispose](): void {
-    this.#listener?.stop();
-    this.#listener = null;
+    this.#listener.stop();
     this.#ticker?.[Symbol.dispose]();
     for (const hub of this.#hubs.values()) {
       hub[Symbol.dispose]();
@@ -300,7 +281,7 @@ export class LeafnodeService implements Disposable {
 
   #sessions(): SessionFactory {
     const { host } = this.#server;
-    const { minVersion, isolatesInterest, authTimeoutMillis, tls } = this.#options;
+    const { minVersion, isolatesInterest } = this.#options;
     const deps: AcceptedDeps = {
       ...this.#deps,
       minVersion,
@@ -311,10 +292,9 @@ export class LeafnodeService implements Disposable {
     const { clock, log } = host;
     const security = this.#server.tls.leafnodes;
     const entrance = { clock, log, security, peers: "leafnode" } as const;
-    const loginMillis = loginTimeoutMillis(authTimeoutMillis, tls);
     return {
       open: (connection) => {
-        const session = new AcceptedLeafnode(deps, connection, this.#timing(loginMillis));
+        const session = new AcceptedLeafnode(deps, connection, this.#listener.timing(false));
         session.compression = this.#compressionOf(
           connection,
           connection.kind === "websocket" ? uncompressed : this.#options.compression,
@@ -330,18 +310,6 @@ export class LeafnodeService implements Disposable {
     return new LinkCompression(host, broker.fabric, options, connection);
   }
 
-  #timing(authTimeoutMillis = 0): LinkTiming {
-    const { pingIntervalMillis, pingMax } = this.#server.options;
-    const own = this.#options;
-    return {
-      authTimeoutMillis,
-      pingIntervalMillis: own.pingIntervalMillis || pingIntervalMillis,
-      pingMax: own.pingMax || pingMax,
-      // A hub may have thousands of leaf nodes, and cannot redial them anyway.
-      probesIdle: authTimeoutMillis === 0 && own.pingIntervalMillis === 0,
-    };
-  }
-
   #dial(remote: LeafnodeRemote): void {
     if (remote.isDisabled) {
       return;
@@ -354,7 +322,7 @@ export class LeafnodeService implements Disposable {
       ...{ network, timers, random, crypto, reconnectMillis, dialTimeoutMillis },
       sessions: this.#deps,
       readText: (path) => disk.readText(path),
-      timing: () => this.#timing(),
+      timing: () => this.#listener.timing(true),
       securityOf: (current) =>
         new DialSecurity(host.tls, () => this.#server.tls.dialTerms(current().tls), current().urls),
       byWebsocket: (by, of) => websocketDialling(by, host.websockets, of, () => compressedMost),
@@ -395,7 +363,7 @@ export class LeafnodeService implements Disposable {
   #info(): LinkInfo {
     const { id, name, options, jetStream, clusterName } = this.#server;
     const { tls } = this.#options;
-    const { host, port } = this.#address;
+    const { host, port } = this.#listener.address;
     return {
       ...emptyLinkInfo,
       ...{ serverId: id, serverName: name, version: serverVersion, protocol: linkProtocol },

@@ -1,5 +1,6 @@
 // How servers tell each other of a new one: whom it is told, with which word on telling others, and where it can be dialled.
 
+import { isAnyAddress } from "../../base/reachable-address.ts";
 import type { LinkUrl } from "../../config/link-options.ts";
 import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
 import type { LinkInfo } from "../link-info.ts";
@@ -60,7 +61,7 @@ export function directAddress(
   { ip, host, port }: LinkInfo,
 ): Pick<LinkUrl, "host" | "port"> {
   const advertised = ip === "" ? null : parseLinkUrl(ip, port);
-  const isSpecific = !["", "0.0.0.0", "::"].includes(host);
+  const isSpecific = !isAnyAddress(host);
   const isUsable = isSpecific && (!isLoopback(host) || isLoopback(connection.host));
   return advertised ?? { host: isUsable ? host : connection.host, port };
 }
