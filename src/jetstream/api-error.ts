@@ -307,7 +307,3 @@ function filled(text: string, values: readonly unknown[]): string {
   let next = 0;
   return text.replace(/\{\w+\}/g, () => String(values[next++]));
 }
-
-export function isApiError(value: unknown): value is ApiError {
-  return typeof value === "object" && value !== null && "errCode" in value;
-}

@@ -1,18 +1,15 @@
 // Restores backups in a cluster. The meta leader restores one replica as a standalone server would, reports the stream to the meta
 // group, and then updates it to the requested placement and replica count. A failure at any point leaves nothing behind.
 
-import { Fields, parseJsonObject } from "../base/decode.ts";
 import { goJson } from "../base/go-json.ts";
 import type { Result } from "../base/result.ts";
-import { requestInfoHeader } from "../broker/imports/request-info.ts";
-import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
-import { headerBlock } from "../protocol/headers.ts";
 import type { AccountAssets } from "./account/account-assets.ts";
 import type { AccountStream } from "./account/account-stream.ts";
 import type { AccountClient } from "./account-client.ts";
 import type { OnApiDone, OnStream } from "./api/api-context.ts";
 import type { StreamRestore } from "./api/backup/stream-restore.ts";
+import { errorIn, requestApi } from "./api/internal-request.ts";
 import type { OnChange } from "./api/stream-catalog.ts";
 import { type ApiError, apiErrors } from "./api-error.ts";
 import type { StreamConfig } from "./stream/config/stream-config.ts";
@@ -23,7 +20,6 @@ const answerMillis = 5000;
 const againMillis = 100;
 /** For the others to know it, and to give it its replicas. */
 const triesMost = 50;
-const decoder: TextDecoder = new TextDecoder();
 
 export interface ClusterRestoresDeps {
   readonly timers: Timers;
@@ -143,27 +139,7 @@ export class ClusterRestores {
   }
 
   #ask(account: string, subject: string, body: string, onDone: OnApiDone): void {
-    const { systemClient, serverName } = this.#deps;
-    const asker = headerBlock([[requestInfoHeader, goJson({ acc: account, server: serverName })]]);
-    const take = (reply: PassingMessage | null): void => onDone(failureIn(reply));
-    systemClient.request(`$JS.API.STREAM.${subject}`, body, answerMillis, take, asker);
+    const request = { account, subject: `STREAM.${subject}`, body, timeoutMillis: answerMillis };
+    requestApi(this.#deps, request, (reply) => onDone(errorIn(reply)));
   }
-}
-
-function failureIn(reply: PassingMessage | null): ApiError | null {
-  const answer = reply === null ? null : parseJsonObject(decoder.decode(reply.body));
-  if (!answer?.ok) {
-    return apiErrors.clusterNotAvail;
-  }
-  const error = new Fields(answer.value).object("error");
-  if (error === null) {
-    return null;
-  }
-  const fields = new Fields(error);
-  const failure = {
-    code: fields.integer("code", 0),
-    errCode: fields.integer("err_code", 0),
-    description: fields.string("description", ""),
-  };
-  return fields.problem === null ? failure : apiErrors.clusterNotAvail;
 }

@@ -31,8 +31,9 @@ const consumer = (stream: string, name: string): Request => [
 ];
 
 const requests: readonly Request[] = [
-  create("A", 1, { max_bytes: 6 * million }),
+  create("A", 1, { max_bytes: million }),
   create("B", 1, { max_bytes: 9 * million }),
+  update("A", 1, { max_bytes: 6 * million }),
   create("B", 1, { max_bytes: 5 * million }),
   create("B", 1, { max_bytes: 2 * million }),
   create("C", 1),

@@ -136,7 +136,9 @@ function limitError(
   const others = (): readonly StreamConfig[] =>
     [...scope.configs()].filter((other) => other.name !== config.name && isInTier(other));
   const isCounted = limits.maxStreams > 0 && (former === null || !isInTier(former));
-  if (isCounted && new Set(others().map(({ name }) => name)).size >= limits.maxStreams) {
+  const isOverCount =
+    isCounted && new Set(others().map(({ name }) => name)).size >= limits.maxStreams;
+  if (isOverCount && former === null) {
     return apiErrors.maximumStreamsLimit;
   }
   if (limits.maxConsumers > 0 && config.maxConsumers > limits.maxConsumers) {
@@ -154,7 +156,11 @@ function limitError(
   // In a cluster, placement checks the servers that get the replicas.
   const growth = Math.max(bytes - Math.max(former?.maxBytes ?? 0, 0), 0);
   const isOverServer = !isClustered && server.reserved[storage] + growth > server.max[storage];
-  return isOverAccount || isOverServer ? resourcesExceeded(storage) : null;
+  if (isOverAccount || isOverServer) {
+    return resourcesExceeded(storage);
+  }
+  // For a stream that moves to another tier, nats-server reports the count last.
+  return isOverCount ? apiErrors.maximumStreamsLimit : null;
 }
 
 /** A stream that is being updated reserves the larger of its two sizes. */

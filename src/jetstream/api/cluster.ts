@@ -15,7 +15,7 @@ import {
 import { placementKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ClusterAdmin, NamedServer } from "./cluster-admin.ts";
-import { requestInfo } from "./info-request.ts";
+import { requestInfo } from "./internal-request.ts";
 
 const stepDownFields = { placement: maybe(placementKind) };
 const stepDownKind: Kind<Shape<typeof stepDownFields>> = shape(

@@ -3,7 +3,6 @@
 // one stream run one after the other.
 
 import { readableText } from "../../base/byte-text.ts";
-import { isJsonObject, parseJsonObject } from "../../base/decode.ts";
 import { goJson, omitEmpty } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { type Result, refused } from "../../base/result.ts";
@@ -18,11 +17,12 @@ import {
   validateUpdate,
 } from "../account/account-checks.ts";
 import { KeyedQueue } from "../account/keyed-queue.ts";
+import { errorJson } from "../api/api-call.ts";
 import type { AccountUsage, ApiAccount, ApiContext, ApiStream } from "../api/api-context.ts";
 import type { StreamRestore } from "../api/backup/stream-restore.ts";
 import type { ClusterAdmin } from "../api/cluster-admin.ts";
 import type { ClusterStatus } from "../api/cluster-status.ts";
-import { requestInfo } from "../api/info-request.ts";
+import { errorIn, objectIn, requestInfo } from "../api/internal-request.ts";
 import type {
   CatalogOperation,
   DispatchResult,
@@ -333,33 +333,34 @@ export class MetaCatalog implements StreamCatalog {
   ): void {
     const reply = (body: object): void =>
       execution.finish({ kind: "reply", json: goJson(body), headers: [] });
+    const finish = (error: ApiError | null): void =>
+      reply(error === null ? {} : { error: errorJson(error) });
     const known = this.#find(account, stream);
     const hosted = known && this.#deps.local.configured(known);
     if (known === null) {
       // It was deleted under a later meta leader, so its info is no longer available.
-      reply({ error: apiErrors.clusterNotAvail });
+      finish(apiErrors.clusterNotAvail);
     } else if (hosted === null) {
       execution.finish({ kind: "retry" });
     } else if (hosted.offlineReason !== "") {
-      reply({ error: apiErrors.streamOfflineReason(hosted.offlineReason) });
+      finish(apiErrors.streamOfflineReason(hosted.offlineReason));
     } else if (operation.kind === "checkConsumers") {
       const { inactiveNanos, maxAckPending } = operation;
       const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
-      const error = consumerLimitError(hosted.hosted.all, limits) ?? undefined;
-      if (error === undefined) {
+      const error = consumerLimitError(hosted.hosted.all, limits);
+      if (error === null) {
         const untilMillis = this.#deps.context().clock.monotonicMillis() + consumerHoldMillis;
         this.#checked.set(hosted, { config: hosted.access.config, untilMillis });
       }
-      reply({ error });
+      finish(error);
     } else {
       hosted.whenConfigured((error) => {
         if (!execution.isCurrent()) {
           execution.finish({ kind: "retry" });
+        } else if (error === null) {
+          reply(streamInfoJson(this.#deps.context(), hosted, { form: operation.form }));
         } else {
-          const { form } = operation;
-          reply(
-            error === null ? streamInfoJson(this.#deps.context(), hosted, { form }) : { error },
-          );
+          finish(error);
         }
       });
     }
@@ -466,15 +467,7 @@ function changeResultOf(result: DispatchResult): ChangeResult<string> {
     const isOffline = result.kind === "offline";
     return resultOf(isOffline ? apiErrors.streamOffline : apiErrors.clusterNotAvail, "");
   }
-  const parsed = parseJsonObject(result.json);
-  const error = parsed.ok ? parsed.value["error"] : {};
-  if (!isJsonObject(error)) {
-    return resultOf(null, result.json);
-  }
-  const { code, errCode, description } = error;
-  const isValid =
-    typeof code === "number" && typeof errCode === "number" && typeof description === "string";
-  return resultOf(isValid ? { code, errCode, description } : apiErrors.clusterNotAvail, "");
+  return resultOf(errorIn(objectIn(result.json)), result.json);
 }
 
 /** A list omits the metadata that an info adds about the server. */

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { apiErrors, isApiError } from "../../../src/jetstream/api-error.ts";
+import { apiErrors } from "../../../src/jetstream/api-error.ts";
 
 test("an error without placeholders is a constant", () => {
   expect(apiErrors.streamNotFound).toEqual({
@@ -21,7 +21,7 @@ test("placeholders are filled in order, whatever stands in the values", () => {
 
 test("every number from 10002 to 10228 is there once", () => {
   const numbers = Object.values(apiErrors).map((entry) =>
-    isApiError(entry) ? entry.errCode : entry("", "").errCode,
+    typeof entry === "object" ? entry.errCode : entry("", "").errCode,
   );
   expect(numbers).toEqual(Array.from({ length: 227 }, (_, index) => 10002 + index));
 });
