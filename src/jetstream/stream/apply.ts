@@ -21,8 +21,6 @@ export interface ApplyDeps {
   readonly visibility: Visibility;
   readonly removal: Removal;
   readonly budget: StorageBudget;
-  /** Whoever leads it: what is applied says where it stands in its origins. */
-  readonly isReplicated: boolean;
 }
 
 export class Apply {
@@ -62,9 +60,7 @@ export class Apply {
   apply(entry: StreamEntry): number {
     const removed = this.#do(entry);
     this.#account();
-    if (this.#deps.isReplicated) {
-      this.origins?.followed(entry);
-    }
+    this.origins?.followed(entry);
     return removed;
   }
 

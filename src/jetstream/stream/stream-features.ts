@@ -7,7 +7,7 @@ import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { MessageView } from "../store/message-view.ts";
-import type { OnCommitted } from "./committer.ts";
+import type { Committer, OnCommitted } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import type { OriginStatus } from "./source/source-status.ts";
@@ -24,9 +24,8 @@ export interface StreamCore extends StreamAccess {
   readonly log: Log;
   readonly settings: StreamSettings;
   readonly events: StreamEvents;
-  /** Others have it, too: what is proposed is applied later, or never, and what is applied may come from elsewhere. */
-  readonly isReplicated: boolean;
-  /** What is stored, and nothing in flight (the local committer leaves nothing in flight). */
+  readonly committer: Committer;
+  /** The stream including its entries in flight. */
   readonly view: StreamView;
   /** Null: it works. Else why nothing can be stored. */
   readonly failure: string | null;

@@ -116,7 +116,6 @@ export class Stream implements StreamCore, PublishedStream {
       visibility: this.#visibility,
       removal: new Removal(store, this.#groups, this.#view.gone),
       budget,
-      isReplicated: this.isReplicated,
     });
     this.#later = this.#makeLaterRemovals();
     const target = this.#commitTarget();
@@ -310,9 +309,6 @@ export class Stream implements StreamCore, PublishedStream {
     assert(!this.#isRunning, "a stream that runs decides itself");
     this.#later.apply(entry);
     this.#view.forgetBefore(this.store.state.lastTimeMicros);
-    if (!this.isReplicated) {
-      this.features.origins?.followed(entry);
-    }
     this.features.batches?.followed(entry);
     if (entry.kind === "configure") {
       this.#followed = entry.config;

@@ -61,7 +61,7 @@ export class MirrorPlace {
 
   /** The other replicas are to know it. */
   reached(): void {
-    if (!this.#isNear && this.#core.isReplicated) {
+    if (!this.#isNear) {
       this.#isNear = true;
       this.#write();
     }

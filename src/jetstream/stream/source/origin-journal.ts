@@ -1,8 +1,12 @@
-// What a stream writes down of where it stands in its origins: one JSON array, replaced whole. Tells when that is durable.
+// Persists a stream's positions in its mirror or sources as one JSON array that is replaced as a whole. A new state is written only
+// after the messages it accounts for are durable: otherwise a crash could skip messages of the origin.
 
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { parseJson } from "../../../base/decode.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
+import type { StreamCore } from "../stream-features.ts";
+
+type SourcingStream = Pick<StreamCore, "whenDurable" | "failure">;
 
 interface Waiting {
   readonly ticket: number;
@@ -14,7 +18,13 @@ export class OriginJournal {
   #state: readonly unknown[];
   #waiting: Waiting[] = [];
 
-  constructor(journal: StateJournal) {
+  readonly #stream: SourcingStream;
+  /** States that wait for their messages, oldest first, each with the callers of `whenDurable` that wait for it. */
+  readonly #unwritten: { readonly state: readonly unknown[]; readonly waiting: (() => void)[] }[] =
+    [];
+
+  constructor(journal: StateJournal, stream: SourcingStream) {
+    this.#stream = stream;
     this.#journal = journal;
     const found = journal.takeRecovered();
     const parsed = found === null ? null : parseJson(utf8Text(found.snapshot));
@@ -31,11 +41,31 @@ export class OriginJournal {
 
   replace(state: readonly unknown[]): void {
     this.#state = state;
-    this.#journal.replace(utf8Bytes(JSON.stringify(state)));
+    this.#unwritten.push({ state, waiting: [] });
+    this.#stream.whenDurable(() => this.#writeOldest());
+  }
+
+  #writeOldest(): void {
+    const oldest = this.#unwritten.shift();
+    if (oldest !== undefined && this.#stream.failure === null) {
+      this.#journal.replace(utf8Bytes(JSON.stringify(oldest.state)));
+    }
+    for (const onDurable of oldest?.waiting ?? []) {
+      this.#whenWritten(onDurable);
+    }
   }
 
   /** Calls onDurable once; at once when nothing can be written any more. */
   whenDurable(onDurable: () => void): void {
+    const newest = this.#unwritten.at(-1);
+    if (newest === undefined) {
+      this.#whenWritten(onDurable);
+    } else {
+      newest.waiting.push(onDurable);
+    }
+  }
+
+  #whenWritten(onDurable: () => void): void {
     const journal = this.#journal;
     if (journal.durable >= journal.written) {
       onDurable();
@@ -45,7 +75,11 @@ export class OriginJournal {
     journal.wantDurable();
   }
 
+  /** The stream's store must be closed first. */
   close(): Promise<void> {
+    while (this.#unwritten.length > 0) {
+      this.#writeOldest();
+    }
     return this.#journal.close();
   }
 

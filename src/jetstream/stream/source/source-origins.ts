@@ -34,7 +34,7 @@ export class Origins implements FeatureLife, OriginFeature {
   constructor(core: StreamCore, deps: OriginDeps) {
     this.#core = core;
     this.#deps = deps;
-    if (core.isReplicated && core.config.sources.length > 0) {
+    if (core.config.sources.length > 0) {
       this.#openPositions();
     }
   }
@@ -70,9 +70,7 @@ export class Origins implements FeatureLife, OriginFeature {
     this.#isStarted = false;
     this.#mirror?.stop();
     this.#sources?.stop();
-    if (this.#core.isReplicated) {
-      this.#forget();
-    }
+    this.#forget();
   }
 
   /** What was made when the stream was last led here knows nothing of what it followed since. */
@@ -86,9 +84,7 @@ export class Origins implements FeatureLife, OriginFeature {
     if (!this.#isStarted) {
       this.#forget();
     }
-    if (!this.#isStarted || this.#core.isReplicated) {
-      this.#positions?.replaced(state);
-    }
+    this.#positions?.replaced(state);
   }
 
   state(): readonly unknown[] | null {
@@ -162,7 +158,7 @@ export class Origins implements FeatureLife, OriginFeature {
   }
 
   #openJournal(): OriginJournal {
-    this.#journal ??= new OriginJournal(this.#deps.openOrigins(this.#core));
+    this.#journal ??= new OriginJournal(this.#deps.openOrigins(this.#core), this.#core);
     return this.#journal;
   }
 }

@@ -1,6 +1,6 @@
-// Where a stream stands in each of its sources, so that it goes on there after a restart: written down now and then, and
-// behind that read from the messages themselves, which say where they came from. Of a replicated stream it is known by its log
-// alone: what its leader takes counts there before it is committed, and for nobody else.
+// The position of a stream in each of its sources, from which it continues after a restart or a change of leader. The leader
+// proposes the positions as an entry about once a second. Positions after the last such entry are read from the
+// `Nats-Stream-Source` headers of the stored messages.
 
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
@@ -26,25 +26,24 @@ interface Position {
 export class SourcePositions {
   readonly #core: StreamCore;
   readonly #journal: OriginJournal;
-  /** By index name. */
+  /** By index name, according to the applied entries. */
   readonly #positions: Positions = new Map();
-  /** While a replicated stream is led here: behind what is proposed. */
+  /** While this server reads the sources: the positions including the proposed entries. */
   #ahead: Positions | null = null;
-  /** Each entry of the log since the beginning, or since what is known was read, was followed. */
+  /** Whether `#positions` reflects every stored message, so that no header has to be read. */
   #isFollowed: boolean;
   #timer: Disposable | null = null;
+  /** `#ahead` has changed since it was last proposed. */
   #isDirty = false;
-  /** Up to which sequence of this stream the journal knew. */
+  /** `#positions` has changed since the last entry. */
+  #isUnsaved = false;
+  /** The last sequence of this stream that the journal accounts for. */
   #behind: number | null = null;
-  /** Waits for the messages that it speaks of to be durable. */
-  #pending: readonly unknown[] | null = null;
-  /** Wait for what is written next. */
-  readonly #waiting: (() => void)[] = [];
 
   constructor(core: StreamCore, journal: OriginJournal) {
     this.#core = core;
     this.#journal = journal;
-    this.#isFollowed = core.isReplicated && core.store.state.lastSequence === 0;
+    this.#isFollowed = core.store.state.lastSequence === 0;
   }
 
   /** Of what is stored. */
@@ -74,7 +73,7 @@ export class SourcePositions {
       return missing.size > 0;
     });
     const isWhole = store.failedReads === failedReads;
-    if (isWhole && this.#core.isReplicated) {
+    if (isWhole) {
       this.#isFollowed = true;
       this.#ahead = new Map(
         [...this.#positions].map(([name, position]) => [name, { ...position }]),
@@ -98,13 +97,9 @@ export class SourcePositions {
     return (this.#ahead ?? this.#positions).get(indexName)?.identity ?? "";
   }
 
-  /** `isTold`: a stored message says it. */
-  moved(indexName: string, sequence: number, isTold: boolean): void {
-    const position = this.#touch(indexName);
-    position.sequence = sequence;
-    if (!isTold || !this.#core.isReplicated) {
-      this.#writeLater();
-    }
+  moved(indexName: string, sequence: number): void {
+    this.#touch(indexName).sequence = sequence;
+    this.#writeLater();
   }
 
   identified(indexName: string, identity: string): void {
@@ -117,9 +112,7 @@ export class SourcePositions {
   /** The origin is not what it was: from here on it is followed as if it was new. Written down before onDone. */
   restart(indexName: string, sequence: number, onDone: () => void): void {
     Object.assign(this.#touch(indexName), { sequence, identity: "" });
-    this.#isDirty = true;
-    this.#waiting.push(onDone);
-    this.write();
+    this.#propose(() => this.#journal.whenDurable(onDone));
   }
 
   /** The one that moved last stands last. */
@@ -135,93 +128,50 @@ export class SourcePositions {
     this.#isDirty = true;
     this.#timer ??= this.#core.timers.after(writeAfterMillis, () => {
       this.#timer = null;
-      this.write();
-    });
-  }
-
-  /** When all that was stored up to now is durable. */
-  write(): void {
-    if (!this.#isDirty) {
-      return;
-    }
-    this.#isDirty = false;
-    if (this.#ahead !== null) {
-      this.#propose(stateOf(this.#ahead, this.#core.view.lastSequence));
-      return;
-    }
-    const snapshot = this.state;
-    this.#pending = snapshot;
-    this.#core.whenDurable((failure) => {
-      if (failure === null && this.#pending === snapshot) {
-        this.#writePending();
+      if (this.#isDirty) {
+        this.#propose();
       }
     });
   }
 
-  #writePending(): void {
-    const state = this.#pending;
-    this.#pending = null;
-    if (state === null) {
-      return;
-    }
-    if (this.#waiting.length === 0) {
-      // Whoever follows the stream knows it from the messages.
-      this.#journal.replace(state);
-    } else {
-      this.#propose(state);
-    }
-  }
-
-  #propose(state: readonly unknown[]): void {
-    const waiting = this.#waiting.splice(0);
-    this.#core.propose({ kind: "origins", state }, () =>
-      this.#journal.whenDurable(() => {
-        for (const onDone of waiting) {
-          onDone();
-        }
-      }),
-    );
+  #propose(onCommitted: () => void = (): void => {}): void {
+    this.#isDirty = false;
+    const state = stateOf(this.#ahead ?? this.#positions, this.#core.view.lastSequence);
+    this.#core.propose({ kind: "origins", state }, onCommitted);
   }
 
   stop(): void {
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;
-    if (this.#core.isReplicated) {
-      // Whoever leads next knows what is committed.
-      this.#ahead = null;
-      this.#isDirty = false;
-      this.#waiting.length = 0;
+    if (this.#isDirty && this.#core.committer.refusal !== "leaving") {
+      this.#propose();
     }
-    this.write();
+    this.#ahead = null;
+    this.#isDirty = false;
   }
 
-  /** The messages are closed: they are durable, or never will be. */
+  /** The stream's store is closed: its messages are durable, or never will be. */
   settle(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
-    if (this.#core.failure === null && (this.#isDirty || this.#pending !== null)) {
+    if (this.#isUnsaved) {
       this.#journal.replace(this.state);
     }
-    this.#isDirty = false;
-    this.#pending = null;
   }
 
-  /** By the log: a message from there was stored. */
+  /** A message from a source was applied. */
   followed(place: SourcePlace): void {
     if (place.indexName !== "") {
       this.#behind ??= this.#take(this.#journal.state);
       this.#found(place.indexName, place);
-    }
-    if (!this.#core.isReplicated) {
-      this.#writeLater();
+      this.#isUnsaved = this.#isFollowed;
     }
   }
 
-  /** By the log: what was kept. */
+  /** An entry with all positions was applied. */
   replaced(state: readonly unknown[]): void {
     this.#positions.clear();
     this.#behind = this.#take(state);
-    this.#isFollowed = this.#core.isReplicated;
+    this.#isFollowed = true;
+    this.#isUnsaved = false;
   }
 
   /** Gives up to which sequence of this stream the journal knows. */

@@ -173,9 +173,7 @@ class Source implements OriginSink {
     draft.setHeaders(withHeader(block, sourceHeaderName, place));
     const refusal = this.#core.storeFromOrigin(draft);
     if (refusal === null) {
-      // One that was known already, or that nobody wants, leaves nothing that would say it.
-      const isTold = draft.sequence > 0 && !draft.isUnwanted;
-      this.#positions.moved(this.#indexName, delivery.streamSequence, isTold);
+      this.#positions.moved(this.#indexName, delivery.streamSequence);
     }
     return refusal;
   }
