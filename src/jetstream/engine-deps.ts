@@ -8,10 +8,10 @@ import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { AccountClient } from "./account-client.ts";
 import type { ApiContext } from "./api/api-context.ts";
-import type { RecorderOf } from "./cluster/entry-recorder.ts";
 import type { ClusterParts } from "./cluster-parts.ts";
 import type { EngineSettings } from "./engine-settings.ts";
 import type { Stores } from "./store/stores.ts";
+import type { RecorderOf } from "./stream/stream-parts.ts";
 import type { Tenant } from "./tenant.ts";
 
 /** Where a turn ends, over the broker's flush list. */

@@ -33,9 +33,11 @@ import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { ConsumerSettings } from "../consumer/consumer-parts.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
+import { noConsumerStore, type OpenConsumerStore } from "../consumer/state/consumer-store.ts";
+import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
+import { LogConsumerStore } from "../consumer/state/log-consumer-store.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
-import { recoveredOnce, seeded } from "../store/seeded-journal.ts";
-import type { StateJournal } from "../store/state-journal.ts";
+import { seeded } from "../store/seeded-journal.ts";
 import type { StreamPlace } from "../store/stores.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import { type AccountResources, nothing } from "../tenancy.ts";
@@ -346,20 +348,14 @@ export class AccountConsumers {
     createdNanos: bigint,
     snapshot: Uint8Array | null = null,
   ): Consumer {
-    const { accountDeps, place, stream, log: entries } = this.#deps;
+    const { accountDeps, place, stream } = this.#deps;
     const { clock, timers, random, log, turns, interests, settings } = accountDeps;
-    const journal = this.#journalOf(name, config, snapshot);
-    if (journal !== null && journal.failure !== null) {
-      // Without what is in it the consumer would begin anew.
-      throw new ServerError("storage", journal.failure);
-    }
     const consumer = new Consumer({
       stream,
       config,
       name,
       createdNanos,
-      entries: entries ?? null,
-      journal,
+      openStore: this.#storeOf(name, config, snapshot),
       clock,
       timers,
       random,
@@ -398,21 +394,22 @@ export class AccountConsumers {
     return shared;
   }
 
-  #journalOf(
-    name: string,
-    config: ConsumerConfig,
-    snapshot: Uint8Array | null,
-  ): StateJournal | null {
+  #storeOf(name: string, config: ConsumerConfig, snapshot: Uint8Array | null): OpenConsumerStore {
     const { accountDeps, place, log } = this.#deps;
     if (log !== undefined) {
-      return snapshot === null ? null : recoveredOnce(snapshot);
+      return (consumer) => new LogConsumerStore(log, snapshot, consumer);
     }
     if (config.direct) {
-      return null;
+      return () => noConsumerStore;
     }
     const storage = this.#isOnDisk(config) ? "file" : "memory";
-    const journal = accountDeps.stores.openConsumer(place, name, storage);
-    return snapshot === null ? journal : seeded(journal, snapshot);
+    const opened = accountDeps.stores.openConsumer(place, name, storage);
+    const journal = snapshot === null ? opened : seeded(opened, snapshot);
+    if (journal.failure !== null) {
+      // Without its stored state, the consumer would deliver everything again.
+      throw new ServerError("storage", journal.failure);
+    }
+    return (consumer) => new JournalConsumerStore(journal, consumer);
   }
 
   #change(consumer: Consumer, config: ConsumerConfig, onDone: OnApiDone): void {
@@ -458,7 +455,8 @@ export class AccountConsumers {
     const running = this.#running.get(name);
     this.#running.delete(name);
     const removeFiles = (): void => {
-      if (log?.whenCommitted(() => onDone(null))) {
+      if (log !== undefined) {
+        log.whenCommitted(() => onDone(null));
         return;
       }
       if (config.direct) {

@@ -5,12 +5,12 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
-import type { RecorderOf } from "../cluster/entry-recorder.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { Stores } from "../store/stores.ts";
 import type { FeatureMaker } from "../stream/feature-maker.ts";
+import type { RecorderOf } from "../stream/stream-parts.ts";
 import type { ServerResources } from "../tenancy.ts";
 
 export interface AssetFailure {

@@ -15,11 +15,13 @@ export type WhenCommitted = (onDone: () => void) => void;
 export class ConsumerRecorder implements ConsumerLog {
   readonly #writer: VarintWriter = new VarintWriter();
   readonly #keep: (entry: Uint8Array) => void;
-  readonly #whenCommitted: WhenCommitted | null;
+  readonly #whenCommitted: WhenCommitted;
   readonly #changes: Map<string, ChangeWriter> = new Map();
 
-  /** Null: nobody commits what is kept. */
-  constructor(keep: (entry: Uint8Array) => void, whenCommitted: WhenCommitted | null = null) {
+  constructor(
+    keep: (entry: Uint8Array) => void,
+    whenCommitted: WhenCommitted = (onDone): void => onDone(),
+  ) {
     this.#keep = keep;
     this.#whenCommitted = whenCommitted;
   }
@@ -78,13 +80,9 @@ export class ConsumerRecorder implements ConsumerLog {
     this.#changes.clear();
   }
 
-  whenCommitted(onDone: () => void): boolean {
-    if (this.#whenCommitted === null) {
-      return false;
-    }
+  whenCommitted(onDone: () => void): void {
     this.flush();
     this.#whenCommitted(onDone);
-    return true;
   }
 
   /** The entry comes next: what was collected stands before it, if consumers may lose messages by it. */

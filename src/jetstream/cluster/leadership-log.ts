@@ -42,13 +42,11 @@ export class LeadershipLog implements ConsumerLog {
     }
   }
 
-  whenCommitted(onDone: () => void): boolean {
-    return (
-      this.#log?.whenCommitted(() => {
-        if (this.#log !== null) {
-          onDone();
-        }
-      }) ?? true
-    );
+  whenCommitted(onDone: () => void): void {
+    this.#log?.whenCommitted(() => {
+      if (this.#log !== null) {
+        onDone();
+      }
+    });
   }
 }

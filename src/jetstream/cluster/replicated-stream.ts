@@ -193,7 +193,7 @@ export class ReplicatedStream implements ReplicatedState {
   /** Of one that leads and takes nothing new: all is committed, and written down but for the messages. */
   async settle(): Promise<void> {
     const { consumers } = this.#committer;
-    await new Promise<void>((resolve) => consumers.whenCommitted(resolve) || resolve());
+    await new Promise<void>((resolve) => consumers.whenCommitted(resolve));
     await new Promise((resolve) => this.#save(resolve));
   }
 

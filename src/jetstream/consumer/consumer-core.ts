@@ -16,9 +16,8 @@ import type { PinnedClient } from "./receive/priority-group.ts";
 import type { PullReceiver } from "./receive/pull-receiver.ts";
 import type { PushReceiver } from "./receive/push-receiver.ts";
 import { ConsumerLedger } from "./state/consumer-ledger.ts";
+import type { ConsumerStore } from "./state/consumer-store.ts";
 import { dropMissing } from "./state/missing-messages.ts";
-import { RecorderPair } from "./state/recorder-pair.ts";
-import { StateWriter } from "./state/state-writer.ts";
 
 const nanosPerMilli = 1_000_000;
 /** Why a message that was deleted needs no acknowledgement any more. */
@@ -41,7 +40,7 @@ export class ConsumerCore {
   readonly sender: MessageSender;
   readonly ledger: ConsumerLedger = new ConsumerLedger();
   readonly cursor: Cursor;
-  readonly stateWriter: StateWriter;
+  readonly stateStore: ConsumerStore;
   /** Null is as fast as it goes. */
   pacing: Pacing | null = null;
   config: ConsumerConfig;
@@ -67,7 +66,7 @@ export class ConsumerCore {
     this.config = deps.config;
     this.sender = new MessageSender(stream.accountClient, this);
     this.cursor = new Cursor(stream, owner);
-    this.stateWriter = new StateWriter(deps.journal, this);
+    this.stateStore = deps.openStore(this);
   }
 
   get ackParts(): AckSubjectParts {
@@ -190,33 +189,10 @@ export class ConsumerCore {
     this.owner.onUnheard();
   }
 
-  // --- what is kept of it for replicas
-
   get logged(): LoggedConsumer {
     const { name, createdNanos } = this.parts;
     const { config, ledger, resume } = this;
     return { name, createdNanos, config, ledger, resume, clock: this };
-  }
-
-  /** From now on whoever keeps entries hears of every change. */
-  beginLog(): void {
-    const { ledger } = this;
-    const recorder = this.parts.entries?.began(this.logged) ?? null;
-    if (recorder !== null) {
-      ledger.recorder =
-        ledger.recorder === null ? recorder : new RecorderPair(ledger.recorder, recorder);
-    }
-  }
-
-  /**
-   * Calls onDone when all that was changed by now survives, or with the reason why it will not: the log that the stream's
-   * replicas follow has it, or else the consumer's own journal.
-   */
-  whenDurable(onDone: (failure: string | null) => void): void {
-    const { entries = null } = this.parts;
-    if (entries === null || !entries.whenCommitted(() => onDone(null))) {
-      this.stateWriter.whenDurable(onDone);
-    }
   }
 
   // --- steps

@@ -25,9 +25,6 @@ export interface ConsumerLog {
   ended(name: string): void;
   /** A consumer is done with a turn in which it may have changed. */
   turnEnded(): void;
-  /**
-   * Calls onDone when all that consumers did by now is committed. False: who keeps the entries commits nothing, and a
-   * consumer's own journal says what survives.
-   */
-  whenCommitted(onDone: () => void): boolean;
+  /** Calls back when all that consumers have done so far is committed. */
+  whenCommitted(onDone: () => void): void;
 }

@@ -4,11 +4,10 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
-import type { StateJournal } from "../store/state-journal.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
-import type { ConsumerLog } from "./consumer-log.ts";
 import type { InterestWatch } from "./receive/interest-watch.ts";
+import type { OpenConsumerStore } from "./state/consumer-store.ts";
 import type { TurnQueue } from "./turn-queue.ts";
 
 /** Settings of the server, as they count when the consumer is made. */
@@ -39,10 +38,7 @@ export interface ConsumerDeps {
   readonly config: ConsumerConfig;
   readonly name: string;
   readonly createdNanos: bigint;
-  /** Hears all that happens to the consumer, in order. */
-  readonly entries?: ConsumerLog | null;
-  /** Null keeps no state: a direct consumer. */
-  readonly journal: StateJournal | null;
+  readonly openStore: OpenConsumerStore;
   readonly clock: Clock;
   readonly timers: Timers;
   readonly random: Random;

@@ -87,7 +87,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#inactivity = new Inactivity(deps.timers, deps.random, this);
     this.#pause = new Pause(deps.clock, deps.timers, () => this.#onResumed());
     this.#inactiveSince = core.now;
-    this.#recovered = core.stateWriter.recover((problem) =>
+    this.#recovered = core.stateStore.recover((problem) =>
       deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
     );
   }
@@ -102,7 +102,7 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Why nothing gets durable any more; null is well. */
   get failure(): string | null {
-    return this.#core.stateWriter.failure;
+    return this.#core.stateStore.failure;
   }
 
   // --- life
@@ -114,7 +114,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#isRunning = true;
     this.#listening = stream.listen(this);
     this.#takePlace();
-    core.beginLog();
+    core.stateStore.started();
     applySettings(core, this.#acks);
     const { accountClient } = stream;
     if (core.config.ackPolicy === "explicit" || core.config.ackPolicy === "all") {
@@ -144,7 +144,7 @@ export class Consumer implements StreamListener, CoreOwner {
    * delivers when its creation was answered: the answer says how many messages are to come.
    */
   whenDurable(onDone: (failure: string | null) => void): void {
-    this.#core.whenDurable((failure) => {
+    this.#core.stateStore.whenDurable((failure) => {
       onDone(failure);
       this.begin();
     });
@@ -176,7 +176,7 @@ export class Consumer implements StreamListener, CoreOwner {
       if (reason !== "stream") {
         this.#deps.stream.retire(this, core.ledger.firstNeeded);
       }
-      this.#deps.entries?.ended(this.name);
+      core.stateStore.deleted();
     }
     return this.#end();
   }
@@ -202,9 +202,8 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     this.#listening?.[Symbol.dispose]();
     this.#listening = null;
-    core.stateWriter.flush();
     this.#acks.settle();
-    await core.stateWriter.close();
+    await core.stateStore.close();
   }
 
   // --- by request
@@ -217,7 +216,7 @@ export class Consumer implements StreamListener, CoreOwner {
     if (!this.#isRunning) {
       return;
     }
-    this.#deps.entries?.configured(core.logged);
+    core.stateStore.configured();
     if (old.deliverSubject !== config.deliverSubject && this.#push !== null) {
       core.redeliverAll();
       this.#push.retarget();
@@ -291,11 +290,10 @@ export class Consumer implements StreamListener, CoreOwner {
     core.cursor.moveTo(start, 0);
     core.lastDelivered = 0;
     core.lastAcknowledged = 0;
-    core.stateWriter.rewrite();
-    this.#deps.entries?.moved(core.logged);
+    core.stateStore.moved();
     releaseUnwanted(core, this, former, ({ sequence: at }) => at < start);
     this.wantPump();
-    core.whenDurable((failure) => onDone(failure, start));
+    core.stateStore.whenDurable((failure) => onDone(failure, start));
   }
 
   // --- what the stream tells
@@ -413,8 +411,7 @@ export class Consumer implements StreamListener, CoreOwner {
         core.pull.lastUsed = core.lastAcknowledged;
       }
     }
-    core.stateWriter.settle();
-    this.#deps.entries?.turnEnded();
+    core.stateStore.settle();
     this.#acks.settle();
     this.#redeliveryTimer.arm();
     if (this.#wantsPump) {
@@ -444,7 +441,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const { store } = this.#deps.stream;
     if (this.#recovered === null) {
       ledger.startAt(cursor.begin(config, new MessageView()));
-      core.stateWriter.rewrite();
+      core.stateStore.moved();
     } else {
       const { lastSequence } = store.state;
       const isAhead = ledger.deliveredConsumer === 0 && config.optStartSequence > 0n;
@@ -452,7 +449,7 @@ export class Consumer implements StreamListener, CoreOwner {
         const what = `delivered sequence ${ledger.deliveredStream} past last stream sequence of ${lastSequence}`;
         this.#deps.log.warn(`JetStream consumer ${core.where} ${what}`);
         ledger.cutTo(lastSequence);
-        core.stateWriter.rewrite();
+        core.stateStore.moved();
       }
       const { firstSequence } = store.state;
       if (ledger.deliveredStream < firstSequence - 1) {

@@ -167,7 +167,7 @@ export class DeadLetters implements Keeper {
       this.#onTheirWay.set(sequence, nothing);
     }
     // Also without any: what was stored is then done with for good.
-    this.#core.whenDurable((failure) => {
+    this.#core.stateStore.whenDurable((failure) => {
       if (taken.length > 0) {
         this.#core.parts.turns.add(() => this.#sendAll(taken, failure));
       }

@@ -1,13 +1,6 @@
 // A journal that has been given its first contents: whoever opens it recovers them, as if they had been found.
 
-import { MemoryJournal } from "./memory-journal.ts";
 import type { RecoveredState, StateJournal } from "./state-journal.ts";
-
-/** Gives the snapshot to be recovered, and keeps nothing: what comes later is kept elsewhere. */
-export function recoveredOnce(snapshot: Uint8Array): StateJournal {
-  const recovered = { snapshot, changes: [] };
-  return new MemoryJournal({ keeps: false, recovered, onWritten: () => undefined });
-}
 
 /** Writes the snapshot down, and gives it to be recovered. */
 export function seeded(journal: StateJournal, snapshot: Uint8Array): StateJournal {

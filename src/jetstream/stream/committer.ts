@@ -52,7 +52,7 @@ export interface CommitTarget {
   onAbandoned(): void;
 }
 
-/** Who keeps what happens: a recorder, or one who carries it to replicas. It makes bytes of it, if it wants any. */
+/** Observes the entries of an unreplicated stream. Tests use it to check that a replica reaches the same state from them. */
 export interface EntryLog {
   /** Before the entry is applied. It may be read until this returns. */
   add(entry: StreamEntry): void;

@@ -72,6 +72,11 @@ export const defaultStreamSettings: StreamSettings = {
   fastBatches: { maxInflightPerStream: 1000, maxInflightTotal: 50_000 },
 };
 
+/** Gives the observer of a stream's entries, if it has one. */
+export type RecorderOf = (
+  stream: Pick<StreamCore, "account" | "name" | "config" | "createdNanos" | "store">,
+) => EntryLog | null;
+
 export interface StreamDeps {
   readonly place: StreamPlace;
   /** Checked, defaults filled in. */

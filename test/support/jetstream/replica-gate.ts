@@ -6,25 +6,30 @@ import { onTestFinished } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
 import type { AccountStream } from "../../../src/jetstream/account/account-stream.ts";
 import type { ConsumerRecorder } from "../../../src/jetstream/cluster/consumer-recorder.ts";
-import { EntryRecorder, type RecorderOf } from "../../../src/jetstream/cluster/entry-recorder.ts";
 import { StreamReplica } from "../../../src/jetstream/cluster/stream-replica.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import type { ConsumerDeps } from "../../../src/jetstream/consumer/consumer-parts.ts";
 import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-state.ts";
+import type { OpenConsumerStore } from "../../../src/jetstream/consumer/state/consumer-store.ts";
+import { JournalConsumerStore } from "../../../src/jetstream/consumer/state/journal-consumer-store.ts";
 import type { Engine } from "../../../src/jetstream/engine.ts";
 import { NullAccountClient } from "../../../src/jetstream/null-account-client.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { type MessageStore, messageTag } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
+import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
 import { Stream } from "../../../src/jetstream/stream/stream.ts";
 import {
   defaultStreamSettings,
+  type RecorderOf,
   type StreamDeps,
 } from "../../../src/jetstream/stream/stream-parts.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import { consumerDifference } from "./consumer-difference.ts";
+import { EntryRecorder } from "./entry-recorder.ts";
+import { journalAndLog } from "./followed-consumer-store.ts";
 import { streamDifference } from "./stream-difference.ts";
 
 /** Entries are kept to be applied again, the newest so many, and bytes. */
@@ -247,9 +252,20 @@ export function endFollowing(stream: Stream): void {
 }
 
 /** A consumer whose replica is compared with it, when its stream is followed. */
-export function followedConsumer(deps: Omit<ConsumerDeps, "entries">): Consumer {
+export function followedConsumer({
+  journal,
+  ...deps
+}: Omit<ConsumerDeps, "openStore"> & { readonly journal: StateJournal }): Consumer {
   const follower = followers.get(deps.stream.store);
-  const consumer = new Consumer({ ...deps, entries: follower?.consumerLog ?? null });
+  const openStore: OpenConsumerStore =
+    follower === undefined
+      ? (stored) => new JournalConsumerStore(journal, stored)
+      : journalAndLog(
+          journal,
+          follower.consumerLog,
+          follower.consumerLog !== follower.log.consumers,
+        );
+  const consumer = new Consumer({ ...deps, openStore });
   follower?.consumers.set(deps.name, consumer);
   return consumer;
 }

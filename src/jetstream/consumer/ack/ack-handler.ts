@@ -109,7 +109,7 @@ export class AckHandler {
     }
     const replies = this.#replies;
     this.#replies = [];
-    this.#core.whenDurable((failure) => {
+    this.#core.stateStore.whenDurable((failure) => {
       if (failure === null) {
         for (const reply of replies) {
           this.#core.sender.sendStatus(reply, noBytes);

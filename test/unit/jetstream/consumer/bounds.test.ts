@@ -5,6 +5,7 @@ import { turnBudgetMillis } from "../../../../src/base/turn-budget.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
+import { noConsumerStore } from "../../../../src/jetstream/consumer/state/consumer-store.ts";
 import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { FakeAccountClient } from "../../../support/jetstream/fake-account-client.ts";
@@ -32,7 +33,7 @@ class Small {
       config: { ...config, ...changes },
       name: "C",
       createdNanos: 0n,
-      journal: null,
+      openStore: () => noConsumerStore,
       clock: time,
       timers: time,
       random: new CountingRandom(),

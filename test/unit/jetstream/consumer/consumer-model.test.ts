@@ -19,6 +19,7 @@ import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { consumerDifference } from "../../../support/jetstream/consumer-difference.ts";
 import { FakeAccountClient, type Heard } from "../../../support/jetstream/fake-account-client.ts";
 import { FakeStream } from "../../../support/jetstream/fake-stream.ts";
+import { journalAndLog } from "../../../support/jetstream/followed-consumer-store.ts";
 import { CountingRandom, KeptLog } from "../../broker/broker-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";
 import { ConsumerModel, type ModelRules } from "./consumer-model.ts";
@@ -271,8 +272,7 @@ class Life {
       config: configBy(this.#rules),
       name: "C",
       createdNanos: 0n,
-      entries: this.#entries,
-      journal: this.#journal,
+      openStore: journalAndLog(this.#journal, this.#entries),
       clock: time,
       timers: time,
       random: new CountingRandom(),

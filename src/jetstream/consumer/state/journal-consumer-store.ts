@@ -1,15 +1,9 @@
-// Keeps a consumer's ledger in its journal: collects the changes of a turn, writes them at its end, replaces them by a
-// snapshot when they grow long, and calls those who wait until what they did is durable.
+// Persists a consumer's ledger in a journal of its own. It collects the changes of a turn, appends them at its end, and replaces
+// them with a snapshot when they have grown long.
 
 import type { StateJournal } from "../../store/state-journal.ts";
-import type { ConsumerLedger } from "./consumer-ledger.ts";
-import {
-  ChangeWriter,
-  readSnapshot,
-  replay,
-  type SnapshotDeps,
-  snapshotOf,
-} from "./consumer-state.ts";
+import { ChangeWriter, replay, snapshotOf } from "./consumer-state.ts";
+import { type ConsumerStore, recoverSnapshot, type StoredConsumer } from "./consumer-store.ts";
 
 /** So many bytes of changes are cheaper to read again than a snapshot is to write. */
 const leastChangeBytes = 512 * 1024;
@@ -18,25 +12,16 @@ const turnChangeBytes = 64 * 1024;
 /** How long after a write the next one is put off. */
 const restMillis = 100;
 
-export interface StateWriterDeps extends SnapshotDeps {
-  readonly ledger: ConsumerLedger;
-  /** See snapshotOf. */
-  readonly resume: number;
-  /** Of the stream: its last change by which messages were gone that waited. */
-  readonly removedTicket: number;
-  onJournalFailed(reason: string): void;
-  /** Calls it at the end of a turn not long from now. */
-  writeLater(action: () => void): void;
-}
+type JournalledConsumer = Omit<StoredConsumer, "logged">;
 
 interface Waiting {
   readonly ticket: number;
   readonly onDone: (failure: string | null) => void;
 }
 
-export class StateWriter {
-  readonly #journal: StateJournal | null;
-  readonly #deps: StateWriterDeps;
+export class JournalConsumerStore implements ConsumerStore {
+  readonly #journal: StateJournal;
+  readonly #deps: JournalledConsumer;
   readonly #changes: ChangeWriter;
   #snapshotBytes = 0;
   #failure: string | null = null;
@@ -47,32 +32,26 @@ export class StateWriter {
   /** In order of their tickets. */
   #waiting: Waiting[] = [];
 
-  /** Null keeps nothing. */
-  constructor(journal: StateJournal | null, deps: StateWriterDeps) {
+  constructor(journal: StateJournal, deps: JournalledConsumer) {
     this.#journal = journal;
     this.#deps = deps;
     this.#changes = new ChangeWriter(deps.ledger, deps);
-    if (journal !== null) {
-      journal.onDurable = (): void => this.#release();
-      journal.onFailed = (reason): void => {
-        this.#failure = reason;
-        this.#release();
-        deps.onJournalFailed(reason);
-      };
-    }
+    journal.onDurable = (): void => this.#release();
+    journal.onFailed = (reason): void => {
+      this.#failure = reason;
+      this.#release();
+      deps.onJournalFailed(reason);
+    };
   }
 
   get failure(): string | null {
     return this.#failure;
   }
 
-  /**
-   * What the journal has goes into the ledger, which records from now on. Gives `resume`; null when the journal is new, or
-   * what it has cannot be read: `report` is told then.
-   */
   recover(report: (problem: string) => void): number | null {
-    const recovered = this.#journal?.takeRecovered() ?? null;
-    const resume = recovered === null ? null : this.#read(recovered.snapshot, report);
+    const recovered = this.#journal.takeRecovered();
+    const resume =
+      recovered === null ? null : recoverSnapshot(this.#deps, recovered.snapshot, report);
     if (recovered !== null && resume !== null) {
       for (const changes of recovered.changes) {
         if (!replay(this.#deps.ledger, changes, this.#deps)) {
@@ -81,8 +60,20 @@ export class StateWriter {
         }
       }
     }
-    this.#deps.ledger.recorder = this.#journal === null ? null : this.#changes;
+    this.#deps.ledger.recorder = this.#changes;
     return resume;
+  }
+
+  started(): void {
+    // Recording began with the recovery.
+  }
+
+  configured(): void {
+    // The configuration is stored beside the journal, by the consumer's owner.
+  }
+
+  deleted(): void {
+    // The consumer's owner removes the files.
   }
 
   /**
@@ -95,7 +86,7 @@ export class StateWriter {
     }
     const isAfterRest = !this.#isWriteDue && this.#deps.now - this.#writtenAt >= restMillis;
     if (isAfterRest || this.#changes.length > turnChangeBytes) {
-      this.flush();
+      this.#flush();
       return;
     }
     if (this.#isWriteDue) {
@@ -103,18 +94,18 @@ export class StateWriter {
     }
     this.#onWriteDue ??= (): void => {
       this.#isWriteDue = false;
-      this.flush();
+      this.#flush();
     };
     this.#isWriteDue = true;
     this.#deps.writeLater(this.#onWriteDue);
   }
 
   /** Writes what was changed. */
-  flush(): void {
+  #flush(): void {
     const journal = this.#journal;
     const { removedTicket, streamDurable } = this.#deps;
     this.#changes.settle();
-    const isUseless = journal === null || this.#isClosed || this.#failure !== null;
+    const isUseless = this.#isClosed || this.#failure !== null;
     if (isUseless || this.#changes.isEmpty) {
       return;
     }
@@ -122,16 +113,16 @@ export class StateWriter {
     const isLong = journal.changeBytes > Math.max(leastChangeBytes, this.#snapshotBytes * 2);
     // A snapshot leaves out what is gone.
     if (isLong && removedTicket <= streamDurable) {
-      this.rewrite();
+      this.moved();
     } else {
       journal.append(this.#changes.take());
     }
   }
 
   /** Replaces all that was written. */
-  rewrite(): void {
+  moved(): void {
     this.#changes.drop();
-    if (this.#journal !== null && this.#failure === null) {
+    if (this.#failure === null) {
       const snapshot = snapshotOf(this.#deps.ledger, this.#deps, this.#deps.resume);
       this.#snapshotBytes = snapshot.length;
       this.#journal.replace(snapshot);
@@ -140,9 +131,9 @@ export class StateWriter {
 
   /** Calls onDone when all that was changed by now is durable, or with the reason why that will not be. */
   whenDurable(onDone: (failure: string | null) => void): void {
-    this.flush();
+    this.#flush();
     const journal = this.#journal;
-    if (journal === null || this.#failure !== null || journal.durable >= journal.written) {
+    if (this.#failure !== null || journal.durable >= journal.written) {
       onDone(this.#failure);
       return;
     }
@@ -151,25 +142,15 @@ export class StateWriter {
   }
 
   async close(): Promise<void> {
-    this.flush();
+    this.#flush();
     // A write that is put off comes later than this, when the files may be gone.
     this.#isClosed = true;
     this.#deps.ledger.recorder = null;
-    await this.#journal?.close();
-  }
-
-  #read(snapshot: Uint8Array, report: (problem: string) => void): number | null {
-    const { ledger } = this.#deps;
-    const resume = readSnapshot(ledger, snapshot, this.#deps);
-    if (resume === null) {
-      report("its state cannot be read: it starts anew");
-      ledger.startAt(1);
-    }
-    return resume;
+    await this.#journal.close();
   }
 
   #release(): void {
-    const durable = this.#journal?.durable ?? 0;
+    const durable = this.#journal.durable;
     const waiting = this.#waiting;
     let count = 0;
     while (count < waiting.length) {

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { ConsumerLedger } from "../../../../../src/jetstream/consumer/state/consumer-ledger.ts";
-import { StateWriter } from "../../../../../src/jetstream/consumer/state/state-writer.ts";
+import { JournalConsumerStore } from "../../../../../src/jetstream/consumer/state/journal-consumer-store.ts";
 import { MemoryJournal } from "../../../../../src/jetstream/store/memory-journal.ts";
 
 class Stage {
@@ -16,11 +16,11 @@ class Stage {
     onWritten: () => undefined,
   });
   readonly later: (() => void)[] = [];
-  readonly stateWriter: StateWriter = new StateWriter(this.journal, this);
+  readonly store: JournalConsumerStore = new JournalConsumerStore(this.journal, this);
 
   constructor() {
-    this.stateWriter.recover(() => undefined);
-    this.stateWriter.rewrite();
+    this.store.recover(() => undefined);
+    this.store.moved();
   }
 
   get written(): number {
@@ -38,7 +38,7 @@ class Stage {
   /** One message, and the end of its turn. */
   turn(sequence: number): void {
     this.ledger.deliver(sequence, this.now);
-    this.stateWriter.settle();
+    this.store.settle();
   }
 
   fire(): void {
@@ -68,7 +68,7 @@ test("who waits until a change is durable does not wait for others", () => {
   stage.turn(1);
   stage.turn(2);
   const failures: (string | null)[] = [];
-  stage.stateWriter.whenDurable((failure) => failures.push(failure));
+  stage.store.whenDurable((failure) => failures.push(failure));
   expect(stage.written).toBe(2);
   stage.journal.settle();
   expect(failures).toEqual([null]);
@@ -85,7 +85,7 @@ test("many changes do not wait, and what waits is written when the consumer stop
   expect(stage.written).toBe(2);
   stage.turn(70_000_000);
   expect(stage.written).toBe(2);
-  await stage.stateWriter.close();
+  await stage.store.close();
   expect(stage.written).toBe(3);
 });
 
@@ -94,10 +94,10 @@ test("a message that is gone is written down when that is durable", () => {
   stage.turn(1);
   stage.ledger.dropRemoved(stage.ledger.pending.find(1), 7);
   stage.now += 100;
-  stage.stateWriter.flush();
+  stage.store.whenDurable(() => undefined);
   expect(stage.written).toBe(1);
   stage.streamDurable = 7;
-  stage.stateWriter.flush();
+  stage.store.whenDurable(() => undefined);
   expect(stage.written).toBe(2);
 });
 
@@ -107,7 +107,7 @@ test("what is put off is not written when the consumer has stopped meanwhile", a
   stage.turn(2);
   stage.turn(3);
   stage.ledger.dropRemoved(stage.ledger.pending.first(), 1);
-  await stage.stateWriter.close();
+  await stage.store.close();
   const { written } = stage;
   expect(stage.later.length).toBe(1);
   stage.streamDurable = 1;
@@ -122,7 +122,7 @@ test("a snapshot waits until messages that it leaves out are gone for good", () 
     for (let sequence = 1; sequence <= 30_000; sequence++) {
       stage.ledger.deliver(stage.ledger.deliveredStream + 1_000_000, stage.now);
       stage.ledger.acknowledge(stage.ledger.deliveredStream);
-      stage.stateWriter.flush();
+      stage.store.whenDurable(() => undefined);
       most = Math.max(most, stage.written);
     }
     return most;

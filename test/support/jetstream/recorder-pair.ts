@@ -1,6 +1,6 @@
 // Two who hear of the same changes of a ledger, one after the other.
 
-import type { LedgerRecorder } from "./consumer-ledger.ts";
+import type { LedgerRecorder } from "../../../src/jetstream/consumer/state/consumer-ledger.ts";
 
 export class RecorderPair implements LedgerRecorder {
   readonly #first: LedgerRecorder;
