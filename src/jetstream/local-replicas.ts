@@ -712,7 +712,7 @@ export class LocalReplicas implements ReplicaHost {
     if (isSame && replicas.length === 1 && peerOf(first) === replicator.peer) {
       this.#mark(replica, state, first);
     } else if (
-      (!isSame || !replicator.silenceOf(peerOf(first)).isSilent) &&
+      (!isSame || replicator.isHeard(peerOf(first))) &&
       ++replica.nameClashes >= maxNameClashes
     ) {
       void this.#setAside(replica, state.hosted);

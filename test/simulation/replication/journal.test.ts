@@ -166,13 +166,6 @@ const losses: Record<string, Loss> = {
     truncate(stage, path, stage.random.pick([0, ...recordBoundaries(bytes)]));
     truncate(stage, path, bytes.length);
   },
-  "zeroed across a batch boundary": ({ disk, random }, path, bytes) => {
-    const heads = recordBoundaries(bytes).filter((at) => bytes[at + 4] === batchKind.head);
-    const file = disk.openFile(path, "update");
-    const length = 40 + random.below(100);
-    file.write(new Uint8Array(length), 0, length, random.pick([segmentHeadBytes, ...heads]) - 20);
-    file.syncNow();
-  },
   emptied: (stage, path) => truncate(stage, path, 0),
   deleted: ({ disk }, path) => disk.remove(path),
   "deleted with its directory": ({ disk }) => disk.removeDirectory(journalFolder),
@@ -205,3 +198,17 @@ test.each(Object.entries(losses))(
   },
   600_000,
 );
+
+test("entries stay with their group when one batch loses its tail and the next its head", () => {
+  runAll((stage) => {
+    live(stage);
+    stage.time.advance(1000);
+    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
+    const [path, bytes] = stage.random.pick(files);
+    const heads = recordBoundaries(bytes).filter((at) => bytes[at + 4] === batchKind.head);
+    const boundary = stage.random.pick([segmentHeadBytes, ...heads.slice(0, -1)]);
+    stage.disk.openFile(path, "update").write(new Uint8Array(40), 0, 40, boundary - 20);
+    stage.restart(true);
+    checkWhole(stage);
+  });
+}, 600_000);

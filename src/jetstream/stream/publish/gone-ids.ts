@@ -65,7 +65,9 @@ export class GoneIds {
         found.set(id.sequence, id);
       }
     }
-    this.checkpointIndex = found.get(markerSequence)?.timeMicros ?? 0;
+    // A checkpoint holds only the ids added since the one before, so any unreadable record invalidates it.
+    this.#isStale = this.#journal?.isDamaged === true;
+    this.checkpointIndex = this.#isStale ? 0 : (found.get(markerSequence)?.timeMicros ?? 0);
     found.delete(markerSequence);
     return [...found.values()].sort((one, other) => one.sequence - other.sequence);
   }
