@@ -387,7 +387,7 @@ export const defaultJetStreamOptions: JetStreamOptions = {
   requestQueueLimit: 0,
   infoQueueLimit: 0,
   maxConcurrentIo: 0,
-  scrubRate: 8 * 1024 * 1024,
+  scrubRate: 4 * 1024 * 1024,
   limits: {
     maxAckPending: 0,
     maxHaAssets: 0,

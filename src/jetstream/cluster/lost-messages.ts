@@ -1,5 +1,5 @@
 // Fetches the messages that a replica has lost from the other replicas. One intact copy is enough to restore a message. A lost message
-// counts as removed, or as lost for good, only after every other replica has said that it does not have it.
+// counts as removed, or as unrecoverable, only after every other replica has said that it does not have it.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { VarintReader } from "../../base/varint-reader.ts";
@@ -21,8 +21,8 @@ const maxReplyItems = 500;
 const maxReplyBytes = 256 * 1024;
 /** The previous release takes sequences one by one. */
 const maxLegacyWanted = 4096;
-/** Doubted messages that no replica calls removed within this many ticks are kept. */
-const doubtTicks = 60;
+/** Unconfirmed messages that no replica calls removed within this many ticks are kept. */
+const confirmTicks = 60;
 
 export class LostMessageRepair {
   readonly #context: RepairContext;
@@ -31,8 +31,8 @@ export class LostMessageRepair {
   /** The awaited messages that at least one peer calls removed. */
   readonly #removed: SequenceSet = new SequenceSet();
   /** Sequences that a snapshot of the previous release called removed, although its sender may only have lost them. */
-  readonly #doubted: SequenceSet = new SequenceSet();
-  #doubtTicks = 0;
+  readonly #unconfirmed: SequenceSet = new SequenceSet();
+  #confirmTicks = 0;
   /** Peers that are partway through the list of wanted messages, and replied since the last tick. */
   readonly #busy: Set<ReplicaId> = new Set();
   #restored = 0;
@@ -41,9 +41,9 @@ export class LostMessageRepair {
     this.#context = context;
   }
 
-  doubt(first: number, last: number): void {
-    this.#doubted.addRange(first, last);
-    this.#doubtTicks = doubtTicks;
+  confirmRemoval(first: number, last: number): void {
+    this.#unconfirmed.addRange(first, last);
+    this.#confirmTicks = confirmTicks;
   }
 
   /** Called once a second. */
@@ -53,10 +53,10 @@ export class LostMessageRepair {
       stream.log.notice(`${where}: restored ${this.#restored} messages from other replicas`);
       this.#restored = 0;
     }
-    if (this.#doubtTicks > 0 && --this.#doubtTicks === 0) {
-      this.#doubted.clear();
+    if (this.#confirmTicks > 0 && --this.#confirmTicks === 0) {
+      this.#unconfirmed.clear();
     }
-    if (integrity.awaited.size === 0 && this.#doubted.size === 0) {
+    if (integrity.awaited.size === 0 && this.#unconfirmed.size === 0) {
       this.#lacking.clear();
       this.#removed.clear();
       return;
@@ -80,7 +80,7 @@ export class LostMessageRepair {
   }
 
   #wanted(from: number): Runs {
-    const sets = [this.#context.integrity.awaited, this.#doubted];
+    const sets = [this.#context.integrity.awaited, this.#unconfirmed];
     const wanted: number[] = [];
     for (let next = from; wanted.length < maxWantedRuns * 2; ) {
       const first = Math.min(...sets.map((set) => set.nextPresent(next)).filter((at) => at >= 0));
@@ -112,8 +112,8 @@ export class LostMessageRepair {
     }
     for (const [first, last] of eachRun(removed)) {
       this.#removed.addRange(first, last);
-      for (const [from, to] of commonRuns([this.#doubted], first, last)) {
-        this.#doubted.removeRange(from, to);
+      for (const [from, to] of commonRuns([this.#unconfirmed], first, last)) {
+        this.#unconfirmed.removeRange(from, to);
         for (let at = integrity.nextPresent(from); at <= to; at = integrity.nextPresent(at + 1)) {
           drop(at);
         }
@@ -130,7 +130,7 @@ export class LostMessageRepair {
     }
     const { messageId, sequence, timeMicros } = entry;
     const isAbsent = sequence <= store.state.lastSequence && !store.isPresent(sequence);
-    if (isAbsent && this.#doubted.has(sequence)) {
+    if (isAbsent && this.#unconfirmed.has(sequence)) {
       integrity.markLost(sequence, sequence);
     }
     if (store.restore?.(entry)) {

@@ -73,8 +73,8 @@ export class ReplicaRepair {
     this.#comparison.interrupt();
   }
 
-  doubt(first: number, last: number): void {
-    this.#lost.doubt(first, last);
+  confirmRemoval(first: number, last: number): void {
+    this.#lost.confirmRemoval(first, last);
   }
 
   hear(talk: Talk): void {

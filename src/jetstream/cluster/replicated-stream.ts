@@ -286,7 +286,9 @@ export class ReplicatedStream implements ReplicatedState {
   receiveCopy(index: number): CopyTarget {
     const { stream, replica } = this;
     this.#reads.stop();
-    const receiver = new SnapshotReceiver(stream, (first, end) => this.#repair?.doubt(first, end));
+    const receiver = new SnapshotReceiver(stream, (first, end) =>
+      this.#repair?.confirmRemoval(first, end),
+    );
     const last: Uint8Array[] = [];
     const take = (entry: Uint8Array): boolean => {
       if (isOfEnd(entry)) {

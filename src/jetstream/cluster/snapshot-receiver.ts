@@ -16,18 +16,18 @@ import { copyMark, recordKind } from "./stream-copy.ts";
  * A snapshot of the previous release calls everything before its first readable message removed, including lost messages. This many
  * sequences, the most that it could list as lost, are checked with the other replicas before they are dropped.
  */
-const doubtedSequences = 65_536;
+const maxUnconfirmed = 65_536;
 
 export class SnapshotReceiver {
   readonly #stream: Stream;
-  readonly #doubt: (first: number, last: number) => void;
+  readonly #confirmRemoval: (first: number, last: number) => void;
   /** The first sequence that the snapshot has not described yet. */
   #next = 0;
   #listsLost = false;
 
-  constructor(stream: Stream, doubt: (first: number, last: number) => void) {
+  constructor(stream: Stream, confirmRemoval: (first: number, last: number) => void) {
     this.#stream = stream;
-    this.#doubt = doubt;
+    this.#confirmRemoval = confirmRemoval;
   }
 
   /** Returns false if the bytes cannot be understood. */
@@ -55,11 +55,11 @@ export class SnapshotReceiver {
 
   #takeHead(entry: PurgeEntry): void {
     const first = entry.below;
-    const below = this.#listsLost ? first : Math.max(1, first - doubtedSequences);
+    const below = this.#listsLost ? first : Math.max(1, first - maxUnconfirmed);
     this.#stream.replay({ ...entry, below });
     this.#next = first;
     if (below < first) {
-      this.#doubt(below, first - 1);
+      this.#confirmRemoval(below, first - 1);
     }
   }
 

@@ -5,6 +5,7 @@ import { ServerError } from "../../base/server-error.ts";
 import { unreadableNow } from "../api-error.ts";
 import {
   attemptRead,
+  firstExisting,
   isAwaited,
   type ReadResult,
   readMessage,
@@ -62,7 +63,8 @@ export class Cursor {
   }
 
   #moveToStart(config: ConsumerConfig, view: MessageView): void {
-    const { firstSequence, lastSequence } = this.#stream.store.state;
+    const { lastSequence } = this.#stream.store.state;
+    const firstSequence = firstExisting(this.#stream.store);
     let start = this.#chosen(config, view);
     if (config.optStartSequence === 0n && start > lastSequence) {
       start = lastSequence + 1;
@@ -185,7 +187,8 @@ export class Cursor {
 
   #chosen(config: ConsumerConfig, view: MessageView): number {
     const { store, visibleSequence } = this.#stream;
-    const { firstSequence, lastSequence } = store.state;
+    const { lastSequence } = store.state;
+    const firstSequence = firstExisting(store);
     if (config.optStartSequence > 0n) {
       return Number(
         config.optStartSequence > highestStart ? highestStart : config.optStartSequence,

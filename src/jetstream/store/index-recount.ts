@@ -1,4 +1,4 @@
-// Corrects the subject totals and the byte count of an index after messages were lost for good. The subject and size of an unreadable
+// Corrects the subject totals and the byte count of an index after messages were permanently lost. The subject and size of an unreadable
 // message are unknown, so the index still includes them. All remaining messages are counted again, a few in each step.
 
 import { type CostKind, messageCost } from "./message-cost.ts";

@@ -70,6 +70,12 @@ export function isAwaited(store: MessageStore, from: number, below: number = end
   return store.integrity?.awaits(from, below) === true;
 }
 
+/** The store's first sequence, or an earlier one if a lost message there may still be restored. */
+export function firstExisting({ state, integrity }: MessageStore): number {
+  const awaited = integrity?.awaited.nextPresent(0) ?? -1;
+  return awaited < 0 ? state.firstSequence : Math.min(awaited, state.firstSequence);
+}
+
 function resultOf(
   store: MessageStore,
   failedReadsBefore: number,

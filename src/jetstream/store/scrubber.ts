@@ -8,7 +8,7 @@ import type { Segment } from "../../storage/segment/segment.ts";
 import { SegmentCheck } from "../../storage/segment/segment-check.ts";
 
 /** At this rate or below, the scrubber takes at most `maxTimeShare` of the event loop's time. Higher rates get more. */
-const baseBytesPerSecond = 8 * 1024 * 1024;
+const baseBytesPerSecond = 4 * 1024 * 1024;
 const maxTimeShare = 0.01;
 /** A slow step, for example while the process was not scheduled, delays the next one by at most this. */
 const maxBackoffMillis = 1000;
@@ -21,7 +21,7 @@ const minPauseMillis = 10_000;
 const maxPauseMillis = 6 * 60 * 60 * 1000;
 const saveEveryMillis = 30_000;
 /** Replica comparisons hash each message, and may read this share of the rate. */
-const comparisonShare = 1 / 16;
+const comparisonShare = 1 / 8;
 const positionName = ".scrub";
 
 export interface ScrubTarget {

@@ -22,7 +22,8 @@ const count = 30;
 const removed: readonly number[] = [3, 20];
 const all = Array.from({ length: count }, (_, at) => at + 1);
 const kept = all.filter((sequence) => !removed.includes(sequence));
-const done = ({ body }: Received): string | null => (body.includes('"error"') ? null : body);
+const done = ({ body }: Received): string | null =>
+  body === "" || body.includes('"error"') ? null : body;
 const bodyOf = (sequence: number): string => `<message ${sequence}>`.padEnd(90_000, "x");
 
 afterEach(() => mock.restore());
@@ -238,6 +239,28 @@ test("a consumer waits for a lost message while the replica that has it is down"
     cluster.start(1);
     await pull(20);
     expect(taken).toEqual(["<message 1>", "<message 2>", "<message 3>"]);
+  });
+});
+
+test("a new consumer does not start after a lost first message", async () => {
+  const cluster = new StreamCluster(58);
+  await cluster.play(async () => {
+    await create(cluster);
+    cluster.kill(2);
+    await publish(cluster, all);
+    await cluster.stop(0);
+    await cluster.stop(1);
+    flip(cluster.machine(0).disk, 1);
+    cluster.start(0);
+    cluster.start(2);
+    await cluster.pause(10_000);
+    const request = { stream_name: "S", config: { durable_name: "C", ack_policy: "none" } };
+    const subject = "$JS.API.CONSUMER.CREATE.S.C";
+    expect(await cluster.ask(0, subject, request, ({ body }) => body)).toContain(
+      '"err_code":10012',
+    );
+    cluster.start(1);
+    expect(JSON.parse(await cluster.ask(0, subject, request, done)).num_pending).toBe(count);
   });
 });
 
