@@ -4,6 +4,8 @@
 import { inspect, parseArgs } from "node:util";
 import { fuzz, readers } from "./readers.ts";
 
+/** A run takes a second or two. Much more points to a reader that is not linear, or to a busy loop. */
+const slowMillis = 5000;
 const text = { type: "string" } as const;
 const { values } = parseArgs({ options: { minutes: text, seed: text, only: text } });
 const chosen = readers.filter(({ name }) => values.only?.split(",").includes(name) ?? true);
@@ -23,14 +25,13 @@ while (performance.now() < end) {
   // Every reader gets the same share of the time.
   const total = totals.reduce((least, one) => (one.millis < least.millis ? one : least));
   const seed = firstSeed + total.seeds++;
-  const began = performance.now();
+  const began = process.cpuUsage();
   current = `${total.reader.name}, seed ${seed}`;
   total.inputs += (await fuzz(total.reader, seed).catch(report)) ?? 0;
-  const millis = performance.now() - began;
+  const millis = process.cpuUsage(began).user / 1000;
   total.millis += millis;
-  // A run that takes far longer than the others points to a reader that is not linear.
-  if (total.seeds > 5 && millis > 2000 + (10 * total.millis) / total.seeds) {
-    process.stdout.write(`slow: ${current} took ${Math.round(millis)} ms\n`);
+  if (millis > slowMillis) {
+    process.stdout.write(`slow: ${current} took ${Math.round(millis)} ms of CPU\n`);
   }
   Bun.gc(false);
 }

@@ -123,7 +123,6 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
 }
 
 const metaKind = shape("server.FileConsumerInfo", {
-  name: { zero: "", typeName: "string", read: (value): string => String(value) },
   created: timeNanos,
 });
 
@@ -171,13 +170,15 @@ class StateReader {
     const redelivered = new Map<number, number>();
     for (let left = this.#number(); left > 0; left--) {
       const sequenceBehind = this.#number();
-      redelivered.set(sequenceBehind + floorStream, this.#number());
+      redelivered.set(this.#exact(sequenceBehind + floorStream), this.#number());
     }
     return {
       floorConsumer,
       floorStream,
-      deliveredConsumer: consumer + (isOld && floorConsumer > 1 ? floorConsumer - 1 : 0),
-      deliveredStream: stream + (isOld && floorStream > 1 ? floorStream - 1 : 0),
+      deliveredConsumer: this.#exact(
+        consumer + (isOld && floorConsumer > 1 ? floorConsumer - 1 : 0),
+      ),
+      deliveredStream: this.#exact(stream + (isOld && floorStream > 1 ? floorStream - 1 : 0)),
       pending,
       redelivered,
     };
@@ -189,10 +190,10 @@ class StateReader {
     const base = count > 0 ? this.#signed() : 0;
     for (let left = count; left > 0; left--) {
       const sequenceBehind = this.#number();
-      const consumerSequence = isOld ? 0 : this.#number() + floorConsumer;
+      const consumerSequence = isOld ? 0 : this.#exact(this.#number() + floorConsumer);
       const seconds = this.#signed();
       pending.push({
-        sequence: sequenceBehind + floorStream,
+        sequence: this.#exact(sequenceBehind + floorStream),
         consumerSequence,
         timeMillis: Math.max(0, (isOld ? base + seconds : base - seconds) * millisPerSecond),
       });
@@ -210,11 +211,15 @@ class StateReader {
   }
 
   #number(): number {
-    const value = this.#wide();
-    if (value > Number.MAX_SAFE_INTEGER) {
+    return this.#exact(Number(this.#wide()));
+  }
+
+  /** From 2^53 on, adding one to a sequence changes nothing, and a loop over sequences would never end. */
+  #exact(value: number): number {
+    if (!Number.isSafeInteger(value)) {
       throw this.#corrupt();
     }
-    return Number(value);
+    return value;
   }
 
   #signed(): number {

@@ -66,7 +66,10 @@ export function snapshotOfBackup(backup: ConsumerBackup, wallMillis: number): Ui
   ledger.deliveredStream = backup.deliveredStream;
   ledger.floorConsumer = backup.floorConsumer;
   ledger.floorStream = backup.floorStream;
-  const waiting = [...backup.pending].sort((one, other) => one.sequence - other.sequence);
+  // A backup comes from a client. A message pending beyond the last delivery would be delivered, and become pending, twice.
+  const waiting = backup.pending
+    .filter(({ sequence }) => sequence <= backup.deliveredStream)
+    .sort((one, other) => one.sequence - other.sequence);
   const known = new Set<number>();
   for (const { sequence, consumerSequence, timeMillis } of waiting) {
     if (!known.has(sequence)) {
@@ -76,7 +79,7 @@ export function snapshotOfBackup(backup: ConsumerBackup, wallMillis: number): Ui
     }
   }
   for (const [sequence, again] of backup.redelivered) {
-    if (!known.has(sequence)) {
+    if (!known.has(sequence) && sequence <= backup.deliveredStream) {
       ledger.exceeded.set(sequence, again + 1);
     }
   }

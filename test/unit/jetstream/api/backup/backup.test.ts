@@ -345,6 +345,16 @@ describe("a backup of the first version", () => {
     expect(restored.createdNanos).toBe(1_795_404_360_500_000_000n);
   });
 
+  test("is refused if a pending sequence is too large to be exact", () => {
+    // The floor is 1, and one message is pending 2^53 - 1 after it.
+    const stored = Uint8Array.fromHex("1602010102020102ffffffffffffff0f010000");
+    const consumer = [
+      ["obs/C/meta.inf", '{"durable_name":"C"}'],
+      ["obs/C/o.dat", stored],
+    ] as const;
+    expect(refusalOf(new Restored(), files(blocks, ...consumer), 2, 12)).toContain("corrupt state");
+  });
+
   test("brings its consumers, long names too", () => {
     const long = "c".repeat(120);
     const described = (name: string): string =>
