@@ -18,12 +18,12 @@ type LogEnd = Pick<AskVote, "lastIndex" | "lastTerm">;
 
 export class Election {
   /**
-   * Every member that may hold a committed entry, from a source other than this member's log; null if unknown. A member in doubt may
+   * Every member that may hold a committed entry, from a source other than this member's log; null if unknown. A recovering member may
    * vote for a candidate whose log is at least as up to date as each of theirs, since no better log exists. Without this rule a group of
-   * two, or one whose majority is in doubt, could never elect a leader.
+   * two, or one whose majority is recovering, could never elect a leader.
    */
   electorate: readonly MemberId[] | null = null;
-  /** While in doubt: an upper bound of each member's log, reported by that member when it had no leader. */
+  /** While recovering: an upper bound of each member's log, reported by that member when it had no leader. */
   readonly #logEnds: Map<MemberId, LogEnd> = new Map();
   readonly #self: MemberId;
   readonly #store: MemberStore;
@@ -43,7 +43,7 @@ export class Election {
     return this.#mayElect(this.#logEnd) && this.#store.isNeeded(this.#self);
   }
 
-  /** Of a member in doubt: sends pre-vote requests only to exchange log positions with the electorate. */
+  /** Of a recovering member: sends pre-vote requests only to exchange log positions with the electorate. */
   poll(): void {
     const term = this.#store.state.term + 1;
     for (const id of this.electorate?.filter((one) => one !== this.#self) ?? []) {
@@ -55,8 +55,8 @@ export class Election {
   noteLogEnd(from: MemberId, term: number, end: LogEnd = this.#logEnd): void {
     // A message of an earlier term may predate a leadership that counted on the lost entries.
     if (
-      this.#store.isInDoubt &&
-      term > this.#store.state.doubt &&
+      this.#store.isRecovering &&
+      term > this.#store.state.lostTerm &&
       this.electorate?.includes(from)
     ) {
       this.#logEnds.set(from, end);
@@ -163,7 +163,7 @@ export class Election {
       const end = this.#logEnds.get(id);
       return id === this.#self || (end !== undefined && !isAhead(end, candidate));
     };
-    return !this.#store.isInDoubt || this.electorate?.every(isCovered) === true;
+    return !this.#store.isRecovering || this.electorate?.every(isCovered) === true;
   }
 
   #isAheadOf(other: LogEnd): boolean {

@@ -13,10 +13,10 @@ export interface SavedState {
    * The member may have lost entries or votes of terms up to this one; 0 if it never did. It is whole again when it has an entry of a
    * later term, because that term's leader had all committed entries.
    */
-  readonly doubt: number;
+  readonly lostTerm: number;
 }
 
-export const noState: SavedState = { term: 0, vote: nobody, doubt: 0 };
+export const noState: SavedState = { term: 0, vote: nobody, lostTerm: 0 };
 
 /** Done in order, they give the log again. */
 export type Write =
@@ -100,13 +100,13 @@ export class MemberStore {
 
   /** No entry that it acknowledged is missing or damaged. */
   get isWhole(): boolean {
-    return this.log.damaged === 0 && !this.isInDoubt;
+    return this.log.damaged === 0 && !this.isRecovering;
   }
 
   /** The log may be shorter than the one this member acknowledged. */
-  get isInDoubt(): boolean {
-    const { doubt } = this.#state;
-    return doubt > 0 && this.log.lastTerm <= doubt;
+  get isRecovering(): boolean {
+    const { lostTerm } = this.#state;
+    return lostTerm > 0 && this.log.lastTerm <= lostTerm;
   }
 
   save(state: Partial<SavedState>): void {

@@ -54,8 +54,8 @@ export class RaftNode {
     this.#applied = stateIndex > saved.log.lastIndex ? saved.log.marker.index : stateIndex;
     this.#store.committed = Math.max(this.committed, this.#applied);
     this.#patience = this.#drawPatience(patienceTicks);
-    const { term, doubt } = saved.state;
-    if (!this.isWhole && doubt === term) {
+    const { term, lostTerm } = saved.state;
+    if (!this.isWhole && lostTerm === term) {
       // It may have confirmed what it lost: a leader that counts on that must not go on.
       this.#store.save({ term: term + 1, vote: nobody });
     }
@@ -101,8 +101,8 @@ export class RaftNode {
   }
 
   /** The log may be shorter than the one this member acknowledged. */
-  get isInDoubt(): boolean {
-    return this.#store.isInDoubt;
+  get isRecovering(): boolean {
+    return this.#store.isRecovering;
   }
 
   /** It is whole, and has applied everything that was committed when it started or last fell behind. */
@@ -139,7 +139,7 @@ export class RaftNode {
   /** While this is false, `tick` need not be called. */
   get wantsTicks(): boolean {
     const wantsLeader =
-      this.#leader === nobody && (this.#store.isNeeded(this.id) || this.isInDoubt);
+      this.#leader === nobody && (this.#store.isNeeded(this.id) || this.isRecovering);
     const isWaiting = this.#leadership?.isBusy ?? wantsLeader;
     return this.#fault === null && (isWaiting || this.log.damaged > 0 || this.lacksState);
   }
@@ -281,7 +281,7 @@ export class RaftNode {
   /** Asks whether it would be elected, and if so, to be elected. */
   campaign(): void {
     this.#patience = this.#drawPatience(patienceTicks);
-    if (this.isInDoubt && this.#leader === nobody) {
+    if (this.isRecovering && this.#leader === nobody) {
       this.#election.poll();
     }
     if (this.#mayStand && this.#hearsQuorum) {

@@ -9,14 +9,14 @@ export interface Beginning {
   /** Of the state that was there before the group. */
   readonly index: number;
   /** The highest term in which a lost predecessor with the same id may have voted; 0 if there was none. */
-  readonly doubt: number;
+  readonly lostTerm: number;
 }
 
-export function savedFounder({ founders, index, doubt }: Beginning): SavedMember {
+export function savedFounder({ founders, index, lostTerm }: Beginning): SavedMember {
   const members = { voters: founders, leaving: [], learners: [] };
   const term = index > 0 ? 1 : 0;
   return {
-    state: { ...noState, term: Math.max(term, doubt), doubt },
+    state: { ...noState, term: Math.max(term, lostTerm), lostTerm },
     log: new RaftLog({ index, term, members }),
   };
 }

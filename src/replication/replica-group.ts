@@ -161,8 +161,8 @@ export class ReplicaGroup {
   }
 
   /** The log may be shorter than the one this replica acknowledged. */
-  get isInDoubt(): boolean {
-    return this.#node.isInDoubt;
+  get isRecovering(): boolean {
+    return this.#node.isRecovering;
   }
 
   /** It is whole, and has applied everything that was committed when it started or last fell behind. */
@@ -170,7 +170,7 @@ export class ReplicaGroup {
     return this.#node.hasCaughtUp;
   }
 
-  /** Lists every replica that may hold a committed entry; null if that is unknown. A replica in doubt votes only after hearing from all. */
+  /** Lists every replica that may hold a committed entry; null if that is unknown. A recovering replica votes only after hearing from all. */
   set electorate(ids: readonly MemberId[] | null) {
     this.#node.electorate = ids;
   }

@@ -161,20 +161,20 @@ export class Replicator {
     founders: readonly MemberId[],
     state: ReplicatedState,
   ): ReplicaGroup {
-    return this.#begin(name, id, state, { founders, index: state.durableIndex, doubt: 0 });
+    return this.#begin(name, id, state, { founders, index: state.durableIndex, lostTerm: 0 });
   }
 
   /**
    * Begins a replica that may have existed here before the journal lost batches. It does not vote until it has caught up. `index` is
    * where the group's log began; the state may be further.
    */
-  beginInDoubt(
+  beginRecovering(
     name: string,
     id: MemberId,
     state: ReplicatedState,
-    origin: Omit<Beginning, "doubt">,
+    origin: Omit<Beginning, "lostTerm">,
   ): ReplicaGroup {
-    return this.#begin(name, id, state, { ...origin, doubt: this.#journal.termCeiling });
+    return this.#begin(name, id, state, { ...origin, lostTerm: this.#journal.termCeiling });
   }
 
   #begin(name: string, id: MemberId, state: ReplicatedState, beginning: Beginning): ReplicaGroup {
@@ -196,14 +196,22 @@ export class Replicator {
       return "unknown";
     }
     const saved = this.#isBehind(name, found.saved, state)
-      ? this.#journal.doubt(name, found.saved)
+      ? this.#journal.markTruncated(name, found.saved)
       : found.saved;
     return this.#add(new ReplicaGroup(name, found.member, state, { saved, isIntact }, this));
   }
 
   /** Detects a log that was once longer although the journal shows no loss, as when the journal and its watermark were both rolled back. */
-  #isBehind(name: string, { log, state: { doubt } }: SavedMember, state: ReplicatedState): boolean {
-    if (this.#receiving.has(name) || log.damaged > 0 || (doubt > 0 && log.lastTerm <= doubt)) {
+  #isBehind(
+    name: string,
+    { log, state: { lostTerm } }: SavedMember,
+    state: ReplicatedState,
+  ): boolean {
+    if (
+      this.#receiving.has(name) ||
+      log.damaged > 0 ||
+      (lostTerm > 0 && log.lastTerm <= lostTerm)
+    ) {
       return false;
     }
     const isBehind = state.isAheadOf?.(log.lastIndex, dataEntriesOf(log)) === true;

@@ -104,13 +104,13 @@ export class PlacedReplicas {
     );
   }
 
-  /** Tells the group which members are dead, and from which it must hear before it may vote in doubt. */
+  /** Tells the group which members are dead, and from which it must hear before it may vote while recovering. */
   #reviewMembers(group: ReplicaGroup, { replicas, leaving }: PlacedStream, state: MetaState): void {
     const isDead = (id: ReplicaId): boolean =>
       this.#former.has(peerOf(id)) ||
       replicas.some((other) => other !== id && peerOf(other) === peerOf(id));
     group.setDeadMembers(leaving.filter(isDead));
-    if (group.isInDoubt) {
+    if (group.isRecovering) {
       // The assignment covers every voter, even if the log lost membership changes.
       const living = [...replicas, ...leaving].filter(
         (id) => !isDead(id) && !state.left.has(peerOf(id)),
@@ -242,7 +242,7 @@ export class PlacedReplicas {
     // A state at index 1 is that of an unreplicated stream which is being scaled up. A later state belongs to the lost log.
     const origin =
       opened.durableIndex === 1 ? { founders: [replica], index: 1 } : { founders, index: 0 };
-    return replicator.beginInDoubt(group, replica, opened, origin);
+    return replicator.beginRecovering(group, replica, opened, origin);
   }
 
   /** The journal lists another replica of the group than the assigned one, so the assigned one may have voted and forgotten it. */

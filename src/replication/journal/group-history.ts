@@ -58,7 +58,7 @@ export class GroupHistory {
       }
     }
     return {
-      state: this.#isBroken ? { ...state, doubt: state.term } : state,
+      state: this.#isBroken ? { ...state, lostTerm: state.term } : state,
       log: this.#log,
     };
   }

@@ -26,7 +26,7 @@ export function writeSummary(writer: VarintWriter, summary: GroupSummary): void 
   writer.text(summary.member);
   writer.number(state.term);
   writer.text(state.vote);
-  writer.number(state.doubt);
+  writer.number(state.lostTerm);
   writer.number(marker.index);
   writer.number(marker.term);
   writeMembers(writer, marker.members);
@@ -39,7 +39,7 @@ export function readSummary(reader: VarintReader): GroupSummary {
   return {
     group: reader.text(),
     member: reader.text() as MemberId,
-    state: { term: reader.number(), vote: reader.text() as MemberId, doubt: reader.number() },
+    state: { term: reader.number(), vote: reader.text() as MemberId, lostTerm: reader.number() },
     marker: { index: reader.number(), term: reader.number(), members: readMembers(reader) },
     isComplete: reader.byte() === 1,
     lastIndex: reader.number(),

@@ -103,7 +103,7 @@ export class Journal {
       const member = history.last?.member ?? nobody;
       if (restored !== null && member !== nobody) {
         this.#groups.set(name, new JournalGroup(name, member, restored, history.place));
-        const saved = history.mayBeStale ? this.doubt(name, restored) : restored;
+        const saved = history.mayBeStale ? this.markTruncated(name, restored) : restored;
         this.found.set(name, { member, saved });
       }
     }
@@ -161,8 +161,8 @@ export class Journal {
   }
 
   /** Records that a group's log was once longer, and returns the state to resume it with. */
-  doubt(name: string, { log }: SavedMember): SavedMember {
-    const state = { term: this.termCeiling, vote: nobody, doubt: this.termCeiling };
+  markTruncated(name: string, { log }: SavedMember): SavedMember {
+    const state = { term: this.termCeiling, vote: nobody, lostTerm: this.termCeiling };
     const { lastIndex, lastTerm } = log;
     this.change(name, { change: 0, state, writes: [], lastIndex, lastTerm });
     return { state, log };

@@ -201,7 +201,7 @@ export class RaftRun {
         ({ node, saved }) =>
           node?.isWhole === false ||
           saved.log.damaged > 0 ||
-          (saved.state.doubt > 0 && saved.log.lastTerm <= saved.state.doubt),
+          (saved.state.lostTerm > 0 && saved.log.lastTerm <= saved.state.lostTerm),
       )
       .map(({ id }) => id);
   }

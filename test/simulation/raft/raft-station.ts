@@ -125,7 +125,7 @@ export class RaftStation {
     const { log, state } = this.saved;
     if (from > log.marker.index && from <= log.lastIndex) {
       log.cut(from);
-      this.saved = { log, state: { ...state, doubt: state.term } };
+      this.saved = { log, state: { ...state, lostTerm: state.term } };
     }
   }
 

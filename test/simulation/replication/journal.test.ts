@@ -46,14 +46,14 @@ function checkDamaged(stage: JournalStage): number {
     const { log, state } = saved;
     const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
     const readable = entries.filter(({ kind }) => kind !== entryKind.damaged);
-    // What replaced an entry may be lost, and the entry back: whoever is in doubt has it replaced again.
+    // What replaced an entry may be lost, and the entry back: whoever is recovering has it replaced again.
     const written = new Set(versions.flatMap((version) => version.entries));
     expect(readable.map(pictureOfEntry).filter((picture) => !written.has(picture))).toEqual([]);
-    const isWhole = readable.length === entries.length && state.doubt === 0;
+    const isWhole = readable.length === entries.length && state.lostTerm === 0;
     if (isWhole) {
       expect(pictureOf(saved)).toBe(last.picture);
-    } else if (state.doubt > 0) {
-      expect(state.doubt).toBeGreaterThanOrEqual(stage.stores.get(name)?.state.term ?? 0);
+    } else if (state.lostTerm > 0) {
+      expect(state.lostTerm).toBeGreaterThanOrEqual(stage.stores.get(name)?.state.term ?? 0);
     }
     hurt += isWhole ? 0 : 1;
   }

@@ -49,7 +49,7 @@ test("a group takes no more members than its log can name", () => {
   const [self = nobody] = ids(0);
   const node = new RaftNode(
     self,
-    savedFounder({ founders: [self], index: 0, doubt: 0 }),
+    savedFounder({ founders: [self], index: 0, lostTerm: 0 }),
     { below: () => 0 },
     0,
   );

@@ -618,7 +618,7 @@ export class MetaGroup {
     }
   }
 
-  /** Tells the group which voters are dead, and from which members it must hear before it may vote in doubt. */
+  /** Tells the group which voters are dead, and from which members it must hear before it may vote while recovering. */
   #reviewVoters(group: ReplicaGroup): void {
     const { replicator, others } = this.#deps;
     const isSilent = (id: ReplicaId): boolean => replicator.silenceOf(peerOf(id)).isSilent;
@@ -630,7 +630,7 @@ export class MetaGroup {
         this.state?.servers.get(peer)?.name ?? this.#loggedName(peer);
       group.setDeadMembers(this.#announcements.deadVoters(group, nameOf, replicator));
     }
-    if (group.isInDoubt) {
+    if (group.isRecovering) {
       const { voters, leaving } = group.members;
       const living = [...voters, ...leaving].filter((id) => !group.log.deadMembers.includes(id));
       // The truncated log may lack membership changes, so it must at least list every server that is known now.
