@@ -106,6 +106,7 @@ export {
   leaveMessage,
   makeLink,
   nameAccount,
+  nameImportGroup,
   namePeer,
   publishFromLink,
   setApart,
@@ -136,6 +137,7 @@ export { takeChange as takeInterestChange } from "./subject/interest-feed";
 export { nameIntroduction } from "./subject/introduced-accounts";
 export { subscribeLink, unsubscribeLink } from "./subject/link-interest";
 export { tellMore } from "./subject/telling";
+export { advertiseMapping } from "./subject/told-links";
 
 // --- start
 

@@ -39,6 +39,8 @@ export const LINK_IS_ISOLATED: u32 = 4;
 export const LINK_IS_ONLY: u32 = 8;
 /** The other server tells of traced messages itself. */
 export const LINK_TAKES_TRACES: u32 = 16;
+/** The route leads to a nats-server, which applies imports and mappings to its own copy of each message from the hub. */
+export const LINK_IS_NATS_SERVER: u32 = 32;
 
 /**
  * A connection. Pending: the bytes in its outbox. Kept: unfinished bytes of the ingress; when `bodyNeed` is not 0 they
@@ -103,6 +105,8 @@ export class Slot {
   gateway: u32;
   /** The round trip to the other side in microseconds. */
   distance: u32;
+  /** On a leaf cluster's link to its hub: the queue group in which service imports and mappings are advertised. */
+  importGroup: QueueName | null;
 }
 
 if (offsetof<Slot>() > SLOT_BYTES) {

@@ -1,20 +1,28 @@
 // A message that came from a link, or that a link wants: who may have it says the table of hops. Of a queue group one
 // member gets it, if possible one nearby. Each link is sent the message once, with the names of all groups it was chosen for.
 
-import { FLAG_OPEN, FLAG_STUCK, LINK_IS_ISOLATED, Slot } from "../connection/slot";
+import {
+  FLAG_OPEN,
+  FLAG_STUCK,
+  LINK_IS_ISOLATED,
+  LINK_IS_NATS_SERVER,
+  Slot,
+} from "../connection/slot";
 import { alloc, free } from "../memory/arena";
-import { removeSpent } from "../subject/interest";
+import { Account } from "../subject/account";
+import { primaryOf, removeSpent } from "../subject/interest";
 import { tellLinksNow } from "../subject/interest-feed";
+import { isOfCluster } from "../subject/interest-weight";
 import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from "../subject/match";
 import { QueueName, queueBytes } from "../subject/queue-name";
-import { Extension } from "../subject/shadow";
+import { Extension, writeShown } from "../subject/shadow";
 import { Match } from "../subject/subject-table";
-import { SUB_FILTERS_DENIED, SUB_LINK, Subscription } from "../subject/subscription";
-import { deliverTo, isDeniedToSlot, nextRandom, stallLimit } from "./deliver";
+import { SUB_FILTERS_DENIED, SUB_LINK, SUB_SHADOW, Subscription } from "../subject/subscription";
+import { deliverTo, fitsShown, isDeniedToSlot, nextRandom, stallLimit } from "./deliver";
 import { KIND_CLIENT, KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE, mayGo } from "./hops";
 import { noteSent, wasAskedFor } from "./link-answers";
 import { beginFrame, endFrame, putQueue, putReply, writtenWhole } from "./link-frame";
-import { message } from "./message";
+import { message, shownPrefix } from "./message";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
 
@@ -26,6 +34,8 @@ export class Source {
   cluster: QueueName | null;
   /** A route says that it came from a leaf node, of whose cluster nothing need be known here. */
   isOfFarLeaf: u32;
+  /** The hub that it came from, if an import or a mapping of this server has changed it since. */
+  hub: Slot | null;
   /** Numbers each message that came from a link. */
   count: u32;
   // The subscriptions of links that were chosen.
@@ -36,8 +46,47 @@ export class Source {
 
 export const source: Source = changetype<Source>(memory.data(offsetof<Source>()));
 
-/** `_R_.`: the answer to a service import. */
-const R_REPLY: u32 = 0x2e5f525f;
+/** `$IMPORT.` as a little-endian word: the prefix of import groups. */
+const IMPORT_GROUP: u64 = 0x2e54524f504d4924;
+
+/**
+ * Whether service imports apply to the current message. They apply once per cluster, on the server where the message
+ * enters it. A hub sends to every server of a leaf cluster, and names the import group to one of them.
+ */
+export function appliesImports(): bool {
+  if (source.kind == KIND_HUB) {
+    const origin = message.origin;
+    const group: QueueName | null = origin == null ? null : origin.importGroup;
+    return group == null || group.namedBy == source.count;
+  }
+  return source.kind != KIND_ROUTE && source.kind != KIND_GATEWAY;
+}
+
+/**
+ * Until `endSource`, the message is one from this hub that an import or a mapping has changed. It is delivered like a
+ * local publish, except that it does not return to the hub, nor go to servers that have their own copy.
+ */
+export function beginChangedFromHub(hub: Slot): void {
+  source.kind = KIND_CLIENT;
+  source.cluster = hub.cluster;
+  source.hub = hub;
+}
+
+export function endSource(): void {
+  source.kind = KIND_CLIENT;
+  source.cluster = null;
+  source.hub = null;
+}
+
+/** Whether the server behind this route gets its own copy from the hub, and changes that itself. */
+function hasOwnCopy(slot: Slot): bool {
+  const hub = source.hub;
+  return (
+    hub != null &&
+    slot.kind == KIND_ROUTE &&
+    (hub.importGroup == null || (slot.linkFlags & LINK_IS_NATS_SERVER) != 0)
+  );
+}
 
 function choose(subscription: Subscription): bool {
   if (source.chosenCount == source.capacity) {
@@ -75,7 +124,10 @@ function clusterOf(subscription: Subscription): QueueName | null {
 /** Whether it would go back to the cluster it came from. */
 function goesBack(subscription: Subscription, slot: Slot): bool {
   const cluster = source.cluster;
-  return cluster != null && (clusterOf(subscription) == cluster || slot.cluster == cluster);
+  return (
+    cluster != null &&
+    (clusterOf(subscription) == cluster || isOfCluster(subscription, slot, cluster))
+  );
 }
 
 function isOfLeaf(): bool {
@@ -83,27 +135,55 @@ function isOfLeaf(): bool {
   return source.isOfFarLeaf != 0 || (origin != null && origin.kind == KIND_LEAF);
 }
 
+/** Gives the message the subject that it has in the importing account. False if that is too long. */
+function renameFor(shadow: Subscription): bool {
+  const extension = changetype<Extension>(<usize>shadow.extension);
+  if (extension.show == 0) {
+    return true;
+  }
+  if (!fitsShown(extension)) {
+    return false;
+  }
+  message.subjectLength = writeShown(
+    extension,
+    message.subject,
+    message.subjectLength,
+    shownPrefix,
+  );
+  message.subject = shownPrefix;
+  message.isAsWritten = 0;
+  return true;
+}
+
+function isDenied(slot: Slot): bool {
+  return isDeniedToSlot(slot, message.subject, message.subjectLength) && !wasAskedFor(slot);
+}
+
+/** A link's permissions apply to the subject in its own account. */
+function isDeniedToShadow(shadow: Subscription, slot: Slot): bool {
+  const subject = message.subject;
+  const subjectLength = message.subjectLength;
+  const isWithheld = !renameFor(shadow) || isDenied(slot);
+  message.subject = subject;
+  message.subjectLength = subjectLength;
+  return isWithheld;
+}
+
 function mayHave(subscription: Subscription, slot: Slot): bool {
   if (!(slot.flags & FLAG_OPEN) || slot == message.origin || goesBack(subscription, slot)) {
     return false;
   }
-  if (slot.linkFlags & LINK_IS_ISOLATED && isOfLeaf()) {
+  const isShadow = (subscription.flags & SUB_SHADOW) != 0;
+  if (hasOwnCopy(slot) || (slot.linkFlags & LINK_IS_ISOLATED && !isShadow && isOfLeaf())) {
     return false;
   }
   if (
     subscription.flags & SUB_FILTERS_DENIED &&
-    isDeniedToSlot(slot, message.subject, message.subjectLength) &&
-    !wasAskedFor(slot)
+    (isShadow ? isDeniedToShadow(subscription, slot) : isDenied(slot))
   ) {
     return false;
   }
-  return (
-    mayGo(source.kind, slot.kind) ||
-    (source.kind == KIND_ROUTE &&
-      slot.kind == KIND_HUB &&
-      message.subjectLength > 4 &&
-      load<u32>(message.subject) == R_REPLY)
-  );
+  return mayGo(source.kind, slot.kind);
 }
 
 const NEVER: u32 = 0;
@@ -141,6 +221,11 @@ function memberAt(items: usize, index: u32): Subscription {
   return changetype<Subscription>(<usize>load<u32>(items + ((<usize>index) << 2)));
 }
 
+/** An import group always uses its oldest member, so that a publisher's messages stay in order. */
+function isImportGroup(name: QueueName | null): bool {
+  return name != null && name.length > 8 && load<u64>(queueBytes(name)) == IMPORT_GROUP;
+}
+
 /** Tries the members of one choice, from a random one on, each as likely as it has members. */
 function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): bool {
   let total: u64 = 0;
@@ -151,7 +236,8 @@ function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): boo
   if (total == 0) {
     return false;
   }
-  let left: u64 = total == 1 ? 0 : <u64>nextRandom() % total;
+  let left: u64 =
+    total == 1 || isImportGroup(memberAt(items, start).queue) ? 0 : <u64>nextRandom() % total;
   let first = start;
   while (true) {
     const member = memberAt(items, first);
@@ -247,14 +333,20 @@ function deliverToGroup(items: usize, start: u32, count: u32): bool {
   return deliverFar(items, start, count);
 }
 
-/** One frame for all that was chosen of the link of the subscription at `first`. */
+/** A link gets one frame per message, or one per stream import that brings the message into its account. */
+function sharesFrame(one: Subscription, other: Subscription): bool {
+  return one.slot == other.slot && (!(one.flags & SUB_SHADOW) || one.sid == other.sid);
+}
+
+/** Writes the frame for the chosen subscription at `first` and all that share it. */
 function sendTo(slot: Slot, first: u32): bool {
+  const leader = chosenAt(first);
   const origin = source.kind == KIND_LEAF || source.kind == KIND_HUB ? source.cluster : null;
   let queues = 0;
   let queue: QueueName | null = null;
   for (let index = first; index < source.chosenCount; index++) {
     const subscription = chosenAt(index);
-    if (subscription.slot == slot && subscription.queue != null) {
+    if (subscription.queue != null && sharesFrame(subscription, leader)) {
       queue = subscription.queue;
       queues++;
     }
@@ -269,29 +361,28 @@ function sendTo(slot: Slot, first: u32): bool {
   for (let index = first; index < source.chosenCount; index++) {
     const subscription = chosenAt(index);
     const named = subscription.queue;
-    if (subscription.slot == slot && named != null) {
+    if (named != null && sharesFrame(subscription, leader)) {
       putQueue(slot, named);
     }
   }
   return endFrame(slot, origin);
 }
 
-function isFirstOfLink(slot: Slot, index: u32): bool {
+function isFirstOfFrame(subscription: Subscription, index: u32): bool {
   for (let earlier: u32 = 0; earlier < index; earlier++) {
-    if (chosenAt(earlier).slot == slot) {
+    if (sharesFrame(chosenAt(earlier), subscription)) {
       return false;
     }
   }
   return true;
 }
 
-function countSent(subscription: Subscription, slot: Slot): void {
+function countSent(subscription: Subscription, slot: Slot, account: Account): void {
   const payload: u64 = message.payloadLength;
   subscription.delivered++;
   slot.outMessages++;
   slot.outBytes += payload;
   noteSent(slot);
-  const account = message.account;
   account.outMessages++;
   account.outBytes += payload;
   if (slot.pending > stallLimit() && !(slot.flags & FLAG_STUCK) && message.stalledBy == 0) {
@@ -315,14 +406,31 @@ function sendOneTo(slot: Slot, first: u32): bool {
   return isSent;
 }
 
-/** Gives how many links were sent it. */
+function sendImported(shadow: Subscription, slot: Slot, index: u32): bool {
+  const subject = message.subject;
+  const subjectLength = message.subjectLength;
+  const isSent = renameFor(shadow) && sendOneTo(slot, index);
+  if (isSent) {
+    countSent(primaryOf(shadow), slot, slot.account);
+  }
+  message.subject = subject;
+  message.subjectLength = subjectLength;
+  return isSent;
+}
+
+/** Returns the number of frames written. */
 function sendToChosen(): u32 {
   let sent: u32 = 0;
   for (let index: u32 = 0; index < source.chosenCount; index++) {
     const subscription = chosenAt(index);
     const slot = subscription.slot;
-    if (slot != null && isFirstOfLink(slot, index) && sendOneTo(slot, index)) {
-      countSent(subscription, slot);
+    if (slot == null || !isFirstOfFrame(subscription, index)) {
+      continue;
+    }
+    if (subscription.flags & SUB_SHADOW) {
+      sent += sendImported(subscription, slot, index) ? 1 : 0;
+    } else if (sendOneTo(slot, index)) {
+      countSent(subscription, slot, message.account);
       sent++;
     }
   }

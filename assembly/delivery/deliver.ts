@@ -14,12 +14,13 @@ import {
   SUB_INTERNAL,
   SUB_LONG_SID,
   SUB_OWN_DENIALS,
+  SUB_SERVICE_IMPORT,
   SUB_SHADOW,
   SUB_SPENT,
   Subscription,
   sidBytes,
 } from "../subject/subscription";
-import { deliverWithLinks, isNamed } from "./deliver-links";
+import { appliesImports, deliverWithLinks, isNamed } from "./deliver-links";
 import { addRow } from "./handoff";
 import {
   composeStripped,
@@ -123,10 +124,14 @@ function isDenied(subscription: Subscription, slot: Slot, subject: usize, length
   );
 }
 
+/** Whether the subject that a shadow's template produces is certain to fit the buffer at `shownPrefix`. */
+export function fitsShown(extension: Extension): bool {
+  return <u64>extension.showBytes * (<u64>message.subjectLength + 1) + 64 <= <u64>COMPOSE_BYTES;
+}
+
 // What a shadow with a template shows: a prefix of its own.
 function deliverShown(subscription: Subscription, slot: Slot, extension: Extension): bool {
-  const worst = <u64>extension.showBytes * (<u64>message.subjectLength + 1) + 64;
-  if (worst > <u64>COMPOSE_BYTES) {
+  if (!fitsShown(extension)) {
     return false;
   }
   const isHeader = message.headerLength > 0 && (slot.flags & FLAG_HEADERS) != 0;
@@ -184,7 +189,7 @@ function deliverSlowly(subscription: Subscription): bool {
   }
   const slot = subscription.slot;
   if (slot == null) {
-    if (!addRow(subscription)) {
+    if ((subscription.flags & SUB_SERVICE_IMPORT && !appliesImports()) || !addRow(subscription)) {
       return false;
     }
     subscription.delivered++;

@@ -13,7 +13,7 @@ import { isAcknowledgement } from "../subject/prefix-match";
 import { accountNamed } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { BLANK, blankAt, countIn, fillMessage, isWhole, NOT_TAKEN, sizeAt } from "./fast-publish";
-import { GATEWAY_REPLY, hasGateways, WRAP_BYTES } from "./gateway-wrap";
+import { GATEWAY_REPLY, hasGateways } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
 import { comesFreely } from "./link-answers";
 import { deliverMatch } from "./links";
@@ -30,11 +30,6 @@ function isWordStop(stop: usize, start: usize, end: usize): bool {
   return stop < end && stop > start && load<u8>(stop) == BLANK;
 }
 
-/** Behind the way back across gateways may stand a reply below `$JS.`, or another way back. */
-function mayHideStreams(reply: usize): bool {
-  return load<u8>(reply, WRAP_BYTES) == DOLLAR || load<u32>(reply, WRAP_BYTES) == GATEWAY_REPLY;
-}
-
 /** Where the groups stand that the message names; both are 0 without. */
 let queues: usize = 0;
 let queuesStop: usize = 0;
@@ -48,11 +43,7 @@ function targetsStop(start: usize, end: usize): usize {
     return start;
   }
   const first = load<u8>(start);
-  if (
-    first == PLUS ||
-    first == DOLLAR ||
-    (load<u32>(start) == GATEWAY_REPLY && mayHideStreams(start))
-  ) {
+  if (first == PLUS || first == DOLLAR || load<u32>(start) == GATEWAY_REPLY) {
     return 0;
   }
   const stop = blankAt(start, end);

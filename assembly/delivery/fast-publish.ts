@@ -136,7 +136,7 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
     read = sizeAt(number);
   }
   // Replies may have to carry the way back, and what is published here may be an answer.
-  if (hasGateways() && (replyLength > 0 || slot.account.gatewayReplies != 0)) {
+  if (slot.account.gatewayReplies != 0 || (replyLength > 0 && hasGateways())) {
     return NOT_TAKEN;
   }
   const stop = <usize>(read >> 32);

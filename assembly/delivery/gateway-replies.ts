@@ -3,19 +3,30 @@
 //
 //   _GR_.<cluster>.<server>.<reply>       six letters each: hashes of the cluster's name and the server's id that asked
 //
-// The server of who answers shows the bare reply, and remembers for a while where an answer to it goes.
+// The server of who answers shows the bare reply, and remembers for a while where an answer to it goes. A leaf
+// node has no gateways itself: it sends the wrapped response to the link that advertises `_GR_.>`.
 
-import { LINK_NAMES_ACCOUNT, Slot, slotAt } from "../connection/slot";
+import { FLAG_OPEN, LINK_NAMES_ACCOUNT, Slot, slotAt } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
 import { Account } from "../subject/account";
+import { firstOf } from "../subject/interest-weight";
 import { findListeners, matchItems, releaseMatch } from "../subject/match";
 import { Match } from "../subject/subject-table";
-import { nextOrder, Subscription } from "../subject/subscription";
-import { CLUSTER, HASH_BYTES, isWrapped, own, SERVER, WRAP_BYTES } from "./gateway-wrap";
-import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
+import { nextOrder, SUB_SHADOW, Subscription } from "../subject/subscription";
+import { isDeniedToSlot } from "./deliver";
+import {
+  CLUSTER,
+  HASH_BYTES,
+  hasGateways,
+  own,
+  SERVER,
+  WRAP_BYTES,
+  wrapLength,
+} from "./gateway-wrap";
+import { KIND_GATEWAY, KIND_HUB, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { beginFrame, endFrame, putReply } from "./link-frame";
 import { message, shownPrefix } from "./message";
 import { beginHop, endHop, isFollowed } from "./traced-links";
@@ -36,6 +47,8 @@ class Remembered {
   // 24: the oldest first
   previousOld: u32;
   nextOld: u32;
+  /** The slot that the request arrived on. It may have been closed since. */
+  origin: Slot | null;
   // then the wrap and the reply
 }
 
@@ -154,6 +167,7 @@ function remember(account: Account, wrapped: usize, length: usize): void {
   record.hash = hash;
   record.account = account;
   record.length = <u32>length;
+  record.origin = message.origin;
   record.until = cursor.nowMillis + LATELY_MILLIS;
   memory.copy(addressOf(record), wrapped, WRAP_BYTES + length);
   record.previousOld = newest;
@@ -173,7 +187,7 @@ function remember(account: Account, wrapped: usize, length: usize): void {
 /** A message came from a link: receivers here are shown its bare reply. */
 export function unwrapReply(): void {
   message.wrapped = 0;
-  if (!isWrapped(message.reply, message.replyLength)) {
+  if (wrapLength(message.reply, message.replyLength) == 0) {
     return;
   }
   message.wrapped = message.reply;
@@ -236,19 +250,50 @@ function peerWith(hash: usize, kind: u32, account: Account): Slot | null {
   return null;
 }
 
+/** `_GR_.>` */
+const allWrapped: usize = memory.data<u8>([95, 71, 82, 95, 46, 62]);
+
+/** The leaf node link that leads to gateways: the one that the request came from, or else a hub. */
+function linkToGateways(account: Account, origin: Slot | null): Slot | null {
+  let found: Slot | null = null;
+  let record = firstOf(account, allWrapped, 6);
+  while (record != 0) {
+    const subscription = changetype<Subscription>(record);
+    const slot = subscription.slot;
+    if (slot != null && slot.flags & FLAG_OPEN && !(subscription.flags & SUB_SHADOW)) {
+      if (slot == origin && (slot.kind == KIND_HUB || slot.kind == KIND_LEAF)) {
+        return slot;
+      }
+      if (found == null && slot.kind == KIND_HUB) {
+        found = slot;
+      }
+    }
+    record = subscription.next;
+  }
+  return found;
+}
+
+/** The link that a remembered response is sent to, or null if it has to follow ordinary interest. */
+function linkFor(known: Remembered): Slot | null {
+  if (hasGateways()) {
+    return peerWith(addressOf(known) + CLUSTER, KIND_GATEWAY, known.account);
+  }
+  const slot = linkToGateways(known.account, known.origin);
+  return slot == null || isDeniedToSlot(slot, message.subject, message.subjectLength) ? null : slot;
+}
+
 /** Before a message from here is matched: an answer that is awaited behind a gateway goes there, and nowhere else. */
 export function answerByGateway(): bool {
   const account = message.account;
-  if (account.gatewayReplies == 0) {
-    return false;
-  }
   const start = message.subject;
   const length = message.subjectLength;
   const known = find(account, start, length, hashBytes(start, length, account.id));
   if (known == null || known.until <= cursor.nowMillis) {
+    // Publishes take the fast path again once the account has no remembered replies.
+    forgetOld();
     return false;
   }
-  const slot = peerWith(addressOf(known) + CLUSTER, KIND_GATEWAY, account);
+  const slot = linkFor(known);
   if (slot == null) {
     return false;
   }

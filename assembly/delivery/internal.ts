@@ -7,8 +7,9 @@ import { insertCount, removeCount } from "../subject/interest";
 import { hitCount, matchCount } from "../subject/match";
 import { cachedSubjects } from "../subject/subject-table";
 import { maxFanoutSeen, averageFanout as meanFanout } from "./deliver";
+import { beginChangedFromHub, endSource } from "./deliver-links";
 import { rowAt } from "./handoff";
-import { KIND_ROUTE } from "./hops";
+import { KIND_HUB, KIND_ROUTE } from "./hops";
 import { compose, message } from "./message";
 import {
   beginInternal,
@@ -30,6 +31,17 @@ function finish(receivers: u32): u32 {
   return receivers;
 }
 
+/** Routes a message that a service import took from slot `via` (0: none). */
+function routeImported(via: u32): u32 {
+  if (via == 0 || slotAt(via).kind != KIND_HUB) {
+    return route();
+  }
+  beginChangedFromHub(slotAt(via));
+  const receivers = route();
+  endSource();
+  return receivers;
+}
+
 /** All parts are staged; the payload has CRLF behind it. Gives the number of receivers. */
 export function publishInternal(
   account: Account,
@@ -42,6 +54,7 @@ export function publishInternal(
   headerLength: u32,
   payloadLength: u32,
   skipsShadows: u32,
+  via: u32,
 ): u32 {
   // A route is no publisher: a message that is republished here may be wanted on the server that it came from.
   const isOwn = origin == 0 || slotAt(origin).kind == KIND_ROUTE;
@@ -55,7 +68,7 @@ export function publishInternal(
   message.headerLength = headerLength;
   message.payloadLength = payloadLength;
   compose();
-  return finish(route());
+  return finish(routeImported(via));
 }
 
 /**
@@ -106,6 +119,7 @@ export function forward(
   subjectLength: u32,
   reply: usize,
   replyLength: u32,
+  via: u32,
 ): u32 {
   const from = rowAt(row);
   beginInternal(account, origin == 0 ? null : slotAt(origin), cursor.nowMillis);
@@ -120,7 +134,7 @@ export function forward(
   message.shown = from.shown;
   message.shownLength = from.shownLength;
   compose();
-  const receivers = finish(route());
+  const receivers = finish(routeImported(via));
   message.shownLength = 0;
   return receivers;
 }

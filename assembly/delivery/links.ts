@@ -12,7 +12,13 @@ import { Match } from "../subject/subject-table";
 import { beginWalk } from "../subject/telling";
 import { beginTelling, endTelling } from "../subject/told-links";
 import { deliver } from "./deliver";
-import { chosenAt, deliverWithLinks, source } from "./deliver-links";
+import {
+  beginChangedFromHub,
+  chosenAt,
+  deliverWithLinks,
+  endSource,
+  source,
+} from "./deliver-links";
 import { countIn } from "./fast-publish";
 import { isForged } from "./forged-replies";
 import {
@@ -67,6 +73,16 @@ export function namePeer(index: u32, hash: usize, length: u32): void {
   setPeer(slotAt(index), hash, length);
 }
 
+/** Sets the queue group in which the hub is told of service imports and mappings. Length 0: they are plain interest. */
+export function nameImportGroup(index: u32, name: usize, length: u32): void {
+  const slot = slotAt(index);
+  const before = slot.importGroup;
+  if (before != null) {
+    giveQueueName(before);
+  }
+  slot.importGroup = nameOf(name, length);
+}
+
 /** Among several clusters with members of a queue group the nearest gets the message. */
 export function setDistance(index: u32, microseconds: u32): void {
   slotAt(index).distance = microseconds;
@@ -76,6 +92,7 @@ export function setDistance(index: u32, microseconds: u32): void {
 export function leaveLinks(slot: Slot): void {
   endTelling(slot);
   forgetPeer(slot);
+  nameImportGroup(slot.index, 0, 0);
   const cluster = slot.cluster;
   if (cluster != null) {
     giveQueueName(cluster);
@@ -184,6 +201,13 @@ export function deliverMatch(
   return receivers;
 }
 
+function deliverMappedFromHub(hub: Slot, match: usize): u32 {
+  beginChangedFromHub(hub);
+  const receivers = deliver(match);
+  endSource();
+  return receivers;
+}
+
 /** `message` came from this link, its parts and account are filled in. Gives how many receivers and links got it. */
 export function deliverFromLink(
   slot: Slot,
@@ -191,6 +215,7 @@ export function deliverFromLink(
   queuesLength: usize,
   cluster: usize,
   clusterLength: usize,
+  isMappedFromHub: bool = false,
 ): u32 {
   const account = message.account;
   countIn(slot, account, message.payloadLength);
@@ -215,7 +240,9 @@ export function deliverFromLink(
   compose();
   const origin = findQueueName(cluster, clusterLength);
   source.isOfFarLeaf = slot.kind == KIND_ROUTE && clusterLength > 0 ? 1 : 0;
-  const receivers = deliverMatch(slot, changetype<Match>(match), queues, queuesLength, origin);
+  const receivers = isMappedFromHub
+    ? deliverMappedFromHub(slot, match)
+    : deliverMatch(slot, changetype<Match>(match), queues, queuesLength, origin);
   source.isOfFarLeaf = 0;
   message.shownLength = 0;
   message.wrapped = 0;
@@ -261,6 +288,7 @@ export function publishFromLink(
   payload: usize,
   headerLength: u32,
   payloadLength: u32,
+  isMappedFromHub: u32,
 ): u32 {
   const slot = slotAt(index);
   beginInternal(account, slot, cursor.nowMillis);
@@ -271,7 +299,14 @@ export function publishFromLink(
   message.payload = payload;
   message.headerLength = headerLength;
   message.payloadLength = payloadLength;
-  const receivers = deliverFromLink(slot, queues, queuesLength, cluster, clusterLength);
+  const receivers = deliverFromLink(
+    slot,
+    queues,
+    queuesLength,
+    cluster,
+    clusterLength,
+    isMappedFromHub != 0,
+  );
   if (cursor.internalStall == 0) {
     cursor.internalStall = message.stalledBy;
   }

@@ -123,10 +123,10 @@ export function handUpTraced(): i32 {
 
 /** Everybody who wants `message` gets it; gives how many. */
 export function route(): u32 {
+  if (message.account.gatewayReplies != 0 && answerByGateway()) {
+    return 1;
+  }
   if (hasGateways()) {
-    if (answerByGateway()) {
-      return 1;
-    }
     judgeReply();
   }
   const subject = message.subject;

@@ -9,14 +9,22 @@ import { Account } from "./account";
 import {
   accountOf,
   denyAlso,
+  firstShadowOf,
   insert,
+  nextShadowOf,
   primaryOf,
   removeSubscription,
   subscribe as subscribeSlot,
   tieShadow,
   writeSubject,
 } from "./interest";
-import { clusterBehind, firstOf, SOURCE_SERVICE_IMPORT, SOURCE_UNSHARED } from "./interest-weight";
+import {
+  clusterBehind,
+  firstOf,
+  SOURCE_LEAF_ONLY,
+  SOURCE_SERVICE_IMPORT,
+  SOURCE_UNSHARED,
+} from "./interest-weight";
 import {
   anyInterest,
   clearCollector,
@@ -35,6 +43,7 @@ import {
   newSubscription,
   SUB_FILTERS_DENIED,
   SUB_INTERNAL,
+  SUB_LEAF_ONLY,
   SUB_LINK,
   SUB_OWN_DENIALS,
   SUB_SERVICE_IMPORT,
@@ -109,6 +118,8 @@ export function subscribeInternal(
     made.flags |= SUB_SERVICE_IMPORT;
   } else if (source == SOURCE_UNSHARED) {
     made.flags |= SUB_UNSHARED;
+  } else if (source == SOURCE_LEAF_ONLY) {
+    made.flags |= SUB_LEAF_ONLY;
   }
   made.sid = receiver;
   return insert(account, made, subject, subjectLength, queue, queueLength)
@@ -116,7 +127,10 @@ export function subscribeInternal(
     : 0;
 }
 
-/** `showLength` 0 shows the published subject. */
+/**
+ * `showLength` 0 shows the published subject. The shadow of a link's interest has the primary's weight, and
+ * `importNumber` in place of a sid; a link has one shadow per import and interest, which a second call returns.
+ */
 export function addShadow(
   primary: Subscription,
   account: Account,
@@ -124,7 +138,13 @@ export function addShadow(
   subjectLength: u32,
   show: usize,
   showLength: u32,
+  importNumber: u32,
 ): usize {
+  const isOfLink = (primary.flags & SUB_LINK) != 0;
+  const known: usize = isOfLink ? findLinkShadow(primary, importNumber) : 0;
+  if (known != 0) {
+    return known;
+  }
   const slot = primary.slot;
   const extension = newExtension();
   if (slot == null || extension == null || !isValidPattern(subject, subjectLength)) {
@@ -135,7 +155,8 @@ export function addShadow(
     return 0;
   }
   const name = primary.queue;
-  const flags: u16 = SUB_SHADOW | (primary.flags & (SUB_FILTERS_DENIED | SUB_OWN_DENIALS));
+  const flags: u16 =
+    SUB_SHADOW | (primary.flags & (SUB_FILTERS_DENIED | SUB_OWN_DENIALS | SUB_LINK));
   const made = subscribeSlot(
     slot,
     account,
@@ -146,10 +167,14 @@ export function addShadow(
     sidBytes(primary),
     primary.sidLength,
     flags,
+    isOfLink ? primary.max : 0,
   );
   if (made == null) {
     freeExtension(extension);
     return 0;
+  }
+  if (isOfLink) {
+    made.sid = importNumber;
   }
   if (!tieShadow(primary, made, extension)) {
     freeExtension(extension);
@@ -157,6 +182,14 @@ export function addShadow(
     return 0;
   }
   return changetype<usize>(made);
+}
+
+function findLinkShadow(primary: Subscription, importNumber: u32): usize {
+  let shadow = firstShadowOf(primary);
+  while (shadow != null && shadow.sid != importNumber) {
+    shadow = nextShadowOf(shadow);
+  }
+  return shadow == null ? 0 : changetype<usize>(shadow);
 }
 
 export function unsubscribe(subscription: Subscription): void {

@@ -2,10 +2,17 @@
 
 import { LINK_IS_ISOLATED, Slot } from "../connection/slot";
 import { Account } from "./account";
-import { QueueName } from "./queue-name";
+import { QueueName, queueBytes } from "./queue-name";
 import { Extension } from "./shadow";
 import { findEntry, subjectHash } from "./subject-table";
-import { SUB_LINK, SUB_SERVICE_IMPORT, SUB_UNSHARED, Subscription } from "./subscription";
+import {
+  SUB_LEAF_ONLY,
+  SUB_LINK,
+  SUB_SERVICE_IMPORT,
+  SUB_SHADOW,
+  SUB_UNSHARED,
+  Subscription,
+} from "./subscription";
 import { findPattern, hasWildcard } from "./trie";
 
 // As `interestSource` of src/wasm/fabric.ts; those between are the kinds of links.
@@ -16,6 +23,16 @@ export const SOURCE_LEAF: u32 = 3;
 export const SOURCE_HUB: u32 = 4;
 export const SOURCE_SERVICE_IMPORT: u32 = 5;
 export const SOURCE_UNSHARED: u32 = 6;
+export const SOURCE_LEAF_ONLY: u32 = 7;
+
+/**
+ * The origin `_`, which routes use for a leaf node outside any cluster. Interest that reaches an account through a
+ * stream import is advertised with it: it ranks as a leaf node's in queue groups, but is withheld from no cluster.
+ */
+const noCluster: QueueName = changetype<QueueName>(memory.data(offsetof<QueueName>() + 1));
+noCluster.users = 1;
+noCluster.length = 1;
+store<u8>(queueBytes(noCluster), 95);
 
 export function sourceOf(subscription: Subscription): u32 {
   if (subscription.flags & SUB_SERVICE_IMPORT) {
@@ -23,6 +40,9 @@ export function sourceOf(subscription: Subscription): u32 {
   }
   if (subscription.flags & SUB_UNSHARED) {
     return SOURCE_UNSHARED;
+  }
+  if (subscription.flags & SUB_LEAF_ONLY) {
+    return SOURCE_LEAF_ONLY;
   }
   const slot = subscription.slot;
   return slot == null ? SOURCE_LOCAL : slot.kind;
@@ -38,7 +58,18 @@ export function clusterBehind(subscription: Subscription): QueueName | null {
 /** The cluster of the leaf node whose interest it is, or null: routes are told of each apart. */
 export function originOf(subscription: Subscription): QueueName | null {
   const slot = subscription.slot;
-  return slot != null && slot.kind == SOURCE_LEAF ? slot.cluster : null;
+  if (slot == null || slot.kind != SOURCE_LEAF) {
+    return null;
+  }
+  return subscription.flags & SUB_SHADOW ? noCluster : slot.cluster;
+}
+
+/**
+ * Whether the link of this subscription is excluded from traffic of its own cluster. A hub's stream import does
+ * connect two accounts of one leaf cluster; a leaf node's import never connects two accounts of its hub.
+ */
+export function isOfCluster(subscription: Subscription, slot: Slot, cluster: QueueName): bool {
+  return slot.cluster == cluster && !(subscription.flags & SUB_SHADOW && slot.kind == SOURCE_LEAF);
 }
 
 /** The first subscription to this very subject, or 0. */
@@ -92,7 +123,10 @@ export function isFor(subscription: Subscription, slot: Slot, sources: u32): boo
     return false;
   }
   const cluster = slot.cluster;
-  return cluster == null || (behind != cluster && (other == null || other.cluster != cluster));
+  return (
+    cluster == null ||
+    (behind != cluster && (other == null || !isOfCluster(subscription, other, cluster)))
+  );
 }
 
 /** From `first` on: those of that group that the link may hear of; stops at `most`. */

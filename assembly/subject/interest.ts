@@ -67,6 +67,17 @@ export function primaryOf(subscription: Subscription): Subscription {
   return subscription;
 }
 
+export function firstShadowOf(primary: Subscription): Subscription | null {
+  const extension: usize = primary.extension;
+  const shadow: usize = extension == 0 ? 0 : changetype<Extension>(extension).firstShadow;
+  return changetype<Subscription | null>(shadow);
+}
+
+export function nextShadowOf(shadow: Subscription): Subscription | null {
+  const next: usize = changetype<Extension>(<usize>shadow.extension).nextShadow;
+  return changetype<Subscription | null>(next);
+}
+
 /** The subject entry of a literal subscription. */
 export function entryOf(subscription: Subscription): SubjectEntry {
   return changetype<SubjectEntry>(subscription.list - offsetof<SubjectEntry>("first"));

@@ -5,7 +5,14 @@ import { Slot, slotAt } from "../connection/slot";
 import { hashBytes } from "../memory/copy";
 import { subjectScratch } from "../memory/layout";
 import { Account } from "./account";
-import { removeSubscription, subscribe, writeSubject } from "./interest";
+import {
+  accountOf,
+  firstShadowOf,
+  nextShadowOf,
+  removeSubscription,
+  subscribe,
+  writeSubject,
+} from "./interest";
 import { isFollowed, noteDeparture } from "./interest-feed";
 import { clusterBehind, firstOf } from "./interest-weight";
 import { hidesAny } from "./permission";
@@ -52,15 +59,25 @@ function find(
   return null;
 }
 
-/** The group has another size there now. */
-function weigh(account: Account, subscription: Subscription, weight: u32): void {
-  if (subscription.max == weight) {
-    return;
-  }
+function setWeight(subscription: Subscription, weight: u32): void {
+  const account = accountOf(subscription);
   if (isFollowed(account)) {
     noteDeparture(account, subscription, subjectScratch, writeSubject(subscription));
   }
   subscription.max = weight;
+}
+
+/** Changes the number of queue members behind a link, also in the accounts that the interest imports from. */
+function weigh(subscription: Subscription, weight: u32): void {
+  if (subscription.max == weight) {
+    return;
+  }
+  setWeight(subscription, weight);
+  let shadow = firstShadowOf(subscription);
+  while (shadow != null) {
+    setWeight(shadow, weight);
+    shadow = nextShadowOf(shadow);
+  }
 }
 
 /** 0 when memory is out or the subject is not valid. The same again with another weight replaces what was said. */
@@ -85,7 +102,7 @@ export function subscribeLink(
   const known = find(slot, account, subject, length, group, behind);
   let made = known;
   if (known != null) {
-    weigh(account, known, weight);
+    weigh(known, weight);
   } else {
     made = make(slot, account, subject, length, group, weight, behind);
   }

@@ -31,6 +31,8 @@ export const SUB_LINK: u16 = 512;
 
 /** A receiver inside that is for this server alone: no link is told of it. */
 export const SUB_UNSHARED: u16 = 1024;
+/** An internal subscription that is advertised on leaf node links only. */
+export const SUB_LEAF_ONLY: u16 = 2048;
 
 const SHORT_SID: u32 = 8;
 

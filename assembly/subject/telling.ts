@@ -6,7 +6,15 @@ import { headOf } from "../memory/buckets";
 import { subjectScratch } from "../memory/layout";
 import { Account, firstAccount } from "./account";
 import { writeSubject } from "./interest";
-import { countFor, countOf, isFor, originOf, SOURCE_LEAF, SOURCE_LOCAL } from "./interest-weight";
+import {
+  countFor,
+  countOf,
+  isFor,
+  originOf,
+  SOURCE_LEAF,
+  SOURCE_LOCAL,
+  SOURCE_SERVICE_IMPORT,
+} from "./interest-weight";
 import { QueueName } from "./queue-name";
 import { allEntries, SubjectEntry } from "./subject-table";
 import { Subscription } from "./subscription";
@@ -33,6 +41,13 @@ function concerns(slot: Slot, account: Account): bool {
   return isOfAll(slot) ? carries(slot, account) : slot.account == account;
 }
 
+/** Advertises a service import among the subscriptions from `first` on, whose subject is in `subjectScratch`. */
+function tellImportGroup(slot: Slot, account: Account, first: usize, length: usize): void {
+  if (slot.importGroup != null && countOf(first, null, SOURCE_SERVICE_IMPORT, null, 1) > 0) {
+    writeLine(slot, account, subjectScratch, length, slot.importGroup, 1, null);
+  }
+}
+
 /** All there is to tell of one subject: its subscriptions from `first` on. */
 function tellList(slot: Slot, account: Account, first: usize): void {
   if (first == 0) {
@@ -43,6 +58,7 @@ function tellList(slot: Slot, account: Account, first: usize): void {
   const isApart = tellsApart(slot);
   let isPlainTold = false;
   lists++;
+  tellImportGroup(slot, account, first, length);
   for (let record = first; record != 0; record = changetype<Subscription>(record).next) {
     const subscription = changetype<Subscription>(record);
     const queue = subscription.queue;

@@ -18,10 +18,12 @@ import { writeDecimal } from "../memory/copy";
 import { Account } from "./account";
 import {
   countFor,
+  countOf,
   firstOf,
   SOURCE_GATEWAY,
   SOURCE_HUB,
   SOURCE_LEAF,
+  SOURCE_LEAF_ONLY,
   SOURCE_LOCAL,
   SOURCE_ROUTE,
   SOURCE_SERVICE_IMPORT,
@@ -110,7 +112,9 @@ export function endTelling(slot: Slot): void {
 export function sourcesFor(slot: Slot): u32 {
   const local: u32 = 1 << SOURCE_LOCAL;
   const leaf: u32 = 1 << SOURCE_LEAF;
-  const imports: u32 = 1 << SOURCE_SERVICE_IMPORT;
+  // With an import group, service imports are advertised separately, as members of that group.
+  const plainImports: u32 = slot.importGroup == null ? 1 << SOURCE_SERVICE_IMPORT : 0;
+  const imports: u32 = plainImports | (1 << SOURCE_LEAF_ONLY);
   if (slot.kind == SOURCE_ROUTE) {
     return local | leaf;
   }
@@ -170,7 +174,7 @@ function mayTell(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** What an account maps its leaf nodes are asked for whoever listens; their sessions said so when they came. */
+/** Whether the subject is the source of a mapping. Leaf node links are asked for it even without a subscriber. */
 function isAlwaysWanted(slot: Slot, account: Account, subject: usize, length: usize): bool {
   const mapped = changetype<PatternSet | null>(<usize>account.mapped);
   const isOfLeaf = slot.kind == SOURCE_LEAF || slot.kind == SOURCE_HUB;
@@ -198,7 +202,7 @@ export function writeLine(
   if (!mayTell(slot, subject, length)) {
     return;
   }
-  if (weight == 0 && queue == null && isAlwaysWanted(slot, account, subject, length)) {
+  if (weight == 0 && queue == slot.importGroup && isAlwaysWanted(slot, account, subject, length)) {
     return;
   }
   if (slot.kind == SOURCE_GATEWAY) {
@@ -228,6 +232,22 @@ export function writeLine(
   noteAppended(slot, written + put(slot, lineEnd, 2));
 }
 
+/** Advertises a subject that has become the source of a mapping, or withdraws one that nothing else needs any more. */
+export function advertiseMapping(index: u32, subject: usize, length: u32): void {
+  const slot = slotAt(index);
+  const account = slot.account;
+  const group = slot.importGroup;
+  const first = firstOf(account, subject, length);
+  let weight: u32 = 1;
+  if (!isAlwaysWanted(slot, account, subject, length)) {
+    weight =
+      group == null
+        ? countFor(first, null, slot, sourcesFor(slot), 1)
+        : countOf(first, null, SOURCE_SERVICE_IMPORT, null, 1);
+  }
+  writeLine(slot, account, subject, length, group, weight, null);
+}
+
 /** One change of one source; the subscriptions are as they are now. */
 function tellLink(
   slot: Slot,
@@ -240,6 +260,10 @@ function tellLink(
   before: u32,
   weight: u32,
 ): void {
+  if (source == SOURCE_SERVICE_IMPORT && slot.importGroup != null) {
+    writeLine(slot, account, subject, length, slot.importGroup, weight, null);
+    return;
+  }
   const sources = sourcesFor(slot);
   if (((sources >> source) & 1) == 0 || (origin != null && isKeptFrom(slot, origin))) {
     return;

@@ -136,7 +136,7 @@ export class InternalClient implements SubscriptionHome, Disposable {
 
   /** The other servers of the cluster are not told: they have somebody of their own, or ask in another account. */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable {
-    return this.subscribe(subject, subscriber, "", interestSource.serviceImport);
+    return this.subscribe(subject, subscriber, "", interestSource.leafOnly);
   }
 
   /** Disposing ends the subscription. It gets what stream imports bring, too. Other servers are told of it, unless `source` says no. */

@@ -73,6 +73,8 @@ export interface LinkInfo {
   readonly gatewayInterestOnly: boolean;
   /** An INFO answers the CONNECT of a leaf node. */
   readonly infoOnConnect: boolean;
+  /** A Midge hub that understands `IMPORT` lines and import groups. */
+  readonly negotiatesImports: boolean;
   readonly connectInfo: boolean;
   readonly remoteAccount: string;
   readonly isSystemAccount: boolean;
@@ -130,6 +132,7 @@ const table: WireTable<LinkInfo> = {
   gatewayNewReply: ["gateway_nrp", false],
   gatewayInterestOnly: ["gateway_iom", false],
   infoOnConnect: ["info_on_connect", false],
+  negotiatesImports: ["midge_imports", false],
   connectInfo: ["connect_info", false],
   remoteAccount: ["remote_account", ""],
   isSystemAccount: ["acc_is_sys", false],

@@ -20,7 +20,6 @@ import { LinkCompression } from "../links/compression/link-compression.ts";
 import { DialSecurity } from "../links/dial-security.ts";
 import { type AcceptedDeps, AcceptedLeafnode } from "../links/leafnode/accepted-leafnode.ts";
 import { ConfiguredHub, type HubDeps, uncompressed } from "../links/leafnode/configured-hub.ts";
-import { ImportedStreams } from "../links/leafnode/imported-streams.ts";
 import type { LeafnodeDeps, LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { Leafnodes } from "../links/leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "../links/leafnode/stream-extension.ts";
@@ -49,7 +48,6 @@ export class LeafnodeService implements Disposable {
   readonly #server: Server;
   readonly #deps: LeafnodeDeps;
   readonly #listener: LinkListener;
-  readonly #imports: Map<Account, ImportedStreams> = new Map();
   /** As leaf nodes were told them last. */
   #lastUrls = "";
   #lastGroup = "";
@@ -75,6 +73,7 @@ export class LeafnodeService implements Disposable {
       info: () => this.#info(),
       isSystemAccount: (account) => accounts.isSystem(account),
       hasGateways: server.options.gateway !== null,
+      isClustered: server.options.cluster !== null,
       streamsOf: (account) => this.#streamsOf(account),
       joined: (session) => this.#onJoined(session),
       left: (session) => this.#onCountChanged(session),
@@ -92,22 +91,7 @@ export class LeafnodeService implements Disposable {
   /** The account has one more, or one less. */
   #onCountChanged({ account }: LeafnodeSession): void {
     if (account !== null) {
-      this.#renewImports(account);
       this.#server.system?.counts.announceChange(account.name);
-    }
-  }
-
-  #renewImports(account: Account): void {
-    const known = this.#imports.get(account);
-    const isWanted = account.streamImports.length > 0 && this.leafnodes.countOf(account) > 0;
-    if (isWanted && known === undefined) {
-      const { broker } = this.#server;
-      this.#imports.set(account, new ImportedStreams(broker, this.leafnodes, account));
-    } else if (isWanted) {
-      known?.renew();
-    } else {
-      known?.[Symbol.dispose]();
-      this.#imports.delete(account);
     }
   }
 
@@ -270,15 +254,6 @@ export class LeafnodeService implements Disposable {
     }
   }
 
-  /** A reload may have changed what accounts import. */
-  applyImports(): void {
-    for (const { account } of [...this.leafnodes.joined]) {
-      if (account !== null) {
-        this.#renewImports(account);
-      }
-    }
-  }
-
   #sessions(): SessionFactory {
     const { host } = this.#server;
     const { minVersion, isolatesInterest } = this.#options;
@@ -381,6 +356,7 @@ export class LeafnodeService implements Disposable {
       cluster: clusterName.text,
       compression: "off",
       infoOnConnect: true,
+      negotiatesImports: true,
       leafnodeUrls: this.#allUrls,
       websocketConnectUrls: ownUrls(this.#server).websockets,
     };

@@ -116,7 +116,6 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
       authenticator,
       accountChanges && { ...accountChanges, rerouted: [] },
     );
-    server.leafnodes.applyImports();
   }
   if (accountChanges !== null) {
     server.system?.importIntoAccounts(accountChanges.added);

@@ -260,14 +260,19 @@ export const interestSource = {
   gateway: 2,
   leaf: 3,
   hub: 4,
-  /** A service import, in the importing account: told to leaf nodes; other servers of the cluster import it themselves. */
+  /**
+   * A service import, in the importing account. It is advertised on leaf node links only, and receives nothing from routes
+   * and gateways: the server where a message enters the cluster has applied the import already.
+   */
   serviceImport: 5,
   /** Receivers inside that are for this server alone: told to nobody. */
   unshared: 6,
+  /** Other internal subscriptions that are advertised on leaf node links only. */
+  leafOnly: 7,
 } as const;
 export type InterestSource = (typeof interestSource)[keyof typeof interestSource];
 /** Of receivers inside the server. */
-export type InternalSource = 0 | 5 | 6;
+export type InternalSource = 0 | 5 | 6 | 7;
 
 /** The present state of what changed: several changes of one subject in a turn are one, or none. */
 export interface InterestChange {
@@ -396,6 +401,8 @@ export interface Fabric {
     account: AccountIndex,
     subject: string,
     show: string | null,
+    /** For a link's interest: identifies the import. A link gets one frame per import, and adding one twice has no effect. */
+    importNumber?: number,
   ): SubscriptionRef;
   unsubscribe(subscription: SubscriptionRef): void;
   /** The slot's own subscription of that sid, or 0. */
@@ -433,7 +440,8 @@ export interface Fabric {
    * Publishes the message of a row again, elsewhere: its header block and body are taken where they lie. What the row is
    * to show is shown again.
    * `headers` replaces the header block when given (empty removes it). Shadows do not get it: what came through a
-   * service import is carried on by no stream import.
+   * service import is carried on by no stream import. `via` is the connection that a request arrived on; if that is a
+   * hub, the request does not return there.
    */
   forward(
     row: number,
@@ -442,6 +450,7 @@ export interface Fabric {
     subject: string,
     reply: string,
     headers?: Uint8Array,
+    via?: SlotIndex,
   ): number;
   /** Sends the slot the 503 for a request on `subject` with this reply, if it asked for those and listens on reply. */
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void;

@@ -2,7 +2,7 @@
 // module's handles only.
 
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
-import type { PublishOptions, SlotIndex } from "./fabric.ts";
+import { noSlot, type PublishOptions, type SlotIndex } from "./fabric.ts";
 import type { FabricExports } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 
@@ -15,7 +15,12 @@ export class InternalMessages {
     this.#stage = stage;
   }
 
-  publish(account: number, options: PublishOptions, skipsShadows: boolean): number {
+  publish(
+    account: number,
+    options: PublishOptions,
+    skipsShadows: boolean,
+    via: SlotIndex = noSlot,
+  ): number {
     const { headers, body } = options;
     const subject = this.#stage.text(options.subject);
     const reply = this.#stage.text(options.reply);
@@ -31,6 +36,7 @@ export class InternalMessages {
       headers.length,
       headers.length + body.length,
       skipsShadows ? 1 : 0,
+      via,
     );
     this.#stage.clear();
     return receivers;
@@ -51,7 +57,14 @@ export class InternalMessages {
     return receivers;
   }
 
-  forward(row: number, account: number, origin: SlotIndex, subject: string, reply: string): number {
+  forward(
+    row: number,
+    account: number,
+    origin: SlotIndex,
+    subject: string,
+    reply: string,
+    via: SlotIndex,
+  ): number {
     const subjectText = this.#stage.text(subject);
     const replyText = this.#stage.text(reply);
     return this.#exports.forward(
@@ -62,6 +75,7 @@ export class InternalMessages {
       subjectText.length,
       replyText.start | 0,
       replyText.length,
+      via,
     );
   }
 

@@ -17,6 +17,9 @@ export type LinkKind = (typeof linkKind)[keyof typeof linkKind];
 /** A queue group with more members on another server counts as this: sums of weights stay small numbers. */
 export const weightMost: number = 1 << 20;
 
+/** A queue group with this prefix and a name after it always delivers to its oldest link, which keeps messages in order. */
+export const importGroupPrefix = "$IMPORT.";
+
 export interface LinkOptions {
   readonly kind: LinkKind;
   /** The cluster of a leaf node or hub, which has one always: what came from there does not go back there. Else "". */
@@ -36,6 +39,13 @@ export interface LinkOptions {
   readonly isOnly?: boolean;
   /** The other server tells of traced messages itself. */
   readonly takesTraces?: boolean;
+  /**
+   * For a leaf cluster's link to its hub: service imports and mappings are advertised as members of this queue group, so
+   * that the hub picks one server of the cluster to apply them. Without it, each server applies them for its own subscribers.
+   */
+  readonly importGroup?: string;
+  /** A route to a nats-server, which applies imports and mappings to its own copy of each message from the hub. */
+  readonly isNatsServer?: boolean;
 }
 
 /** How links are sent a message that somebody follows. */
@@ -89,6 +99,8 @@ export interface LinkMessage {
   /** A whole header block, or empty. */
   readonly headers: Uint8Array;
   readonly body: Uint8Array;
+  /** This server mapped a message from its hub: every queue group gets it, and with an import group so do the routes. */
+  readonly isMappedFromHub?: boolean;
 }
 
 /** The line by which gateways hear of an account, up to its name in base64. */
@@ -120,6 +132,8 @@ export interface Links {
   tell(slot: SlotIndex, share?: AccountShare): void;
   /** A part of what stood there; false when it was all. Only when takeInterestChange has just given null. */
   tellMore(slot: SlotIndex): boolean;
+  /** Tells a leaf node link whether a subject is wanted, after it became the source of a mapping or ceased to be one. */
+  advertiseMapping(slot: SlotIndex, subject: string): void;
   /** What a line of interest says, where the fabric leaves that to the session. 0 when memory is out. */
   subscribe(interest: LinkInterest): SubscriptionRef;
   /** Takes back what was said, if it was. */

@@ -91,6 +91,7 @@ export interface FabricExports {
     headerLength: number,
     payloadLength: number,
     skipsShadows: number,
+    via: number,
   ): number;
   deliverInternal(
     account: number,
@@ -110,6 +111,7 @@ export interface FabricExports {
     subjectLength: number,
     reply: number,
     replyLength: number,
+    via: number,
   ): number;
   openAnswers(): number;
   closeAnswers(answers: number): void;
@@ -145,6 +147,8 @@ export interface FabricExports {
   makeLink(slot: number, kind: number, flags: number, cluster: number, clusterLength: number): void;
   nameAccount(account: number, name: number, length: number): void;
   takePassedTo(): number;
+  nameImportGroup(slot: number, name: number, length: number): void;
+  advertiseMapping(slot: number, subject: number, length: number): void;
   nameBeyond(account: number, name: number, length: number): void;
   subscribeLink(
     slot: number,
@@ -190,6 +194,7 @@ export interface FabricExports {
     payload: number,
     headerLength: number,
     payloadLength: number,
+    isMappedFromHub: number,
   ): number;
   sendNoResponders(
     slot: number,
@@ -233,6 +238,7 @@ export interface FabricExports {
     subjectLength: number,
     show: number,
     showLength: number,
+    importNumber: number,
   ): number;
   unsubscribe(subscription: number): void;
   findSubscription(slot: number, sid: number, sidLength: number): number;

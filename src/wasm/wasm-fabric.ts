@@ -325,6 +325,7 @@ export class WasmFabric implements Fabric {
     account: AccountIndex,
     subject: string,
     show: string | null,
+    importNumber = 0,
   ): SubscriptionRef {
     const subjectText = this.#stage.text(subject);
     const showText = this.#stage.text(show ?? "");
@@ -335,6 +336,7 @@ export class WasmFabric implements Fabric {
       subjectText.length,
       showText.start | 0,
       showText.length,
+      importNumber,
     );
     this.#stage.clear();
     return unsigned(handle) as SubscriptionRef;
@@ -419,14 +421,20 @@ export class WasmFabric implements Fabric {
     subject: string,
     reply: string,
     headers?: Uint8Array,
+    via: SlotIndex = noSlot,
   ): number {
     const handle = this.#account(account);
     if (headers === undefined) {
-      return this.#inside.forward(row, handle, origin, subject, reply);
+      return this.#inside.forward(row, handle, origin, subject, reply, via);
     }
     const bodyStart = this.rows.bodyStart(row);
     const body = this.#bytes.subarray(bodyStart, bodyStart + this.rows.bodyLength(row));
-    return this.#inside.publish(handle, { account, origin, subject, reply, headers, body }, true);
+    return this.#inside.publish(
+      handle,
+      { account, origin, subject, reply, headers, body },
+      true,
+      via,
+    );
   }
 
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void {

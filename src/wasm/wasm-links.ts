@@ -26,6 +26,7 @@ const flagTakesOrigin = 2;
 const flagIsIsolated = 4;
 const flagIsOnly = 8;
 const flagTakesTraces = 16;
+const flagIsNatsServer = 32;
 
 export class WasmLinks implements Links {
   readonly #exports: FabricExports;
@@ -55,10 +56,13 @@ export class WasmLinks implements Links {
       (options.takesOrigin ? flagTakesOrigin : 0) |
       (options.isIsolated ? flagIsIsolated : 0) |
       (options.isOnly ? flagIsOnly : 0) |
-      (options.takesTraces ? flagTakesTraces : 0);
+      (options.takesTraces ? flagTakesTraces : 0) |
+      (options.isNatsServer ? flagIsNatsServer : 0);
     this.#exports.makeLink(slot, options.kind, flags, start | 0, length);
     const peer = this.#stage.text(options.peer ?? "");
     this.#exports.namePeer(slot, peer.start | 0, peer.length);
+    const group = this.#stage.text(options.importGroup ?? "");
+    this.#exports.nameImportGroup(slot, group.start | 0, group.length);
     this.#stage.clear();
   }
 
@@ -96,6 +100,12 @@ export class WasmLinks implements Links {
 
   tellMore(slot: SlotIndex): boolean {
     return this.#exports.tellMore(slot) !== 0;
+  }
+
+  advertiseMapping(slot: SlotIndex, subject: string): void {
+    const { start, length } = this.#stage.text(subject);
+    this.#exports.advertiseMapping(slot, start | 0, length);
+    this.#stage.clear();
   }
 
   unsubscribe(interest: Omit<LinkInterest, "weight">): void {
@@ -176,6 +186,7 @@ export class WasmLinks implements Links {
       payload | 0,
       headers.length,
       headers.length + body.length,
+      message.isMappedFromHub ? 1 : 0,
     );
     this.#stage.clear();
     return receivers;

@@ -10,8 +10,9 @@ import {
   type PermissionsRef,
   type PermissionsSpec,
   type SlotIndex,
+  type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
-import { type LinkKind, linkKind } from "../../src/wasm/links.ts";
+import { importGroupPrefix, type LinkKind, linkKind } from "../../src/wasm/links.ts";
 import { bytes, opText, text } from "../contract/fabric/fabric-stage.ts";
 import type { Dice } from "./delivery-dice.ts";
 import { plainOptions } from "./delivery-options.ts";
@@ -30,6 +31,7 @@ import {
 } from "./delivery-vocabulary.ts";
 
 const linkCount = 4;
+const importGroup = `${importGroupPrefix}lc`;
 const ofStreams = ["$JS.API.a", "$JS.d.API.a", "$JS.FC.API.a", "_GR_.cluste.server.$JS.API.a"];
 const interestLine = /(?:[RL]S[+-] |INFO \{"gateway_cmd")[^\r\n]*\r\n/g;
 
@@ -49,6 +51,8 @@ export interface LinkStep {
         readonly subject: string;
         readonly queue: string;
         readonly weight: number;
+        /** A stream import that a leaf node link's interest matches. */
+        readonly shadow?: Shadow;
       }
     | {
         readonly does: "arrive";
@@ -59,9 +63,16 @@ export interface LinkStep {
         readonly body: string;
         /** 0: nobody follows it. */
         readonly hops: number;
+        readonly isMappedFromHub?: boolean;
       }
     | { readonly does: "say"; readonly bytes: string; readonly cuts: readonly number[] }
+    | { readonly does: "map"; readonly subject: string }
     | { readonly does: "go" };
+}
+
+interface Shadow {
+  readonly subject: string;
+  readonly importNumber: number;
 }
 
 /** Interest, and what is no message either. */
@@ -107,7 +118,16 @@ function action(dice: Dice): LinkStep["act"] {
   }
   if (dice.onceIn(2)) {
     const weight = dice.pick([1, 1, 2, 7, 0x7fffffff]);
-    return { does: "want", subject: validPattern(dice), queue: queueName(dice), weight };
+    const shadow = dice.onceIn(2) && { subject: validPattern(dice), importNumber: dice.below(3) };
+    const interest = {
+      subject: validPattern(dice),
+      queue: dice.onceIn(6) ? importGroup : queueName(dice),
+      weight,
+    };
+    return { does: "want", ...interest, ...(shadow && { shadow }) };
+  }
+  if (dice.onceIn(8)) {
+    return { does: "map", subject: validPattern(dice) };
   }
   const reply = replySubject(dice);
   return {
@@ -116,10 +136,11 @@ function action(dice: Dice): LinkStep["act"] {
     reply: dice.onceIn(4)
       ? dice.pick(["$JS.ACK.S.C.1.2.3.4.5@a.b", "$JS.ACK.S@.1.2.3@a", "x@y", ...ofStreams])
       : reply,
-    queues: dice.many(0, 2, () => queueName(dice) || "q"),
+    queues: dice.many(0, 2, () => queueName(dice) || importGroup),
     headers: dice.onceIn(3) ? headerBlock(dice) : "",
     body: body(dice),
     hops: dice.onceIn(4) ? dice.pick([1, 9]) : 0,
+    isMappedFromHub: dice.onceIn(4),
   };
 }
 
@@ -141,6 +162,7 @@ export class DeliveryLinks {
   readonly #transcript: Transcript;
   readonly #slots: Map<number, SlotIndex> = new Map();
   readonly #permissions: Map<number, PermissionsRef> = new Map();
+  readonly #opened: Map<number, readonly [LinkKind, AccountIndex]> = new Map();
   readonly #routeRows: () => void;
 
   constructor(fabric: Fabric, transcript: Transcript, routeRows: () => void) {
@@ -153,13 +175,24 @@ export class DeliveryLinks {
     const account = this.#transcript.account(options.account);
     const slot = this.#slots.get(link) ?? this.#open(link, account, { ...options, cluster });
     const { links } = this.#fabric;
+    const [kind, ownAccount] = this.#opened.get(link) ?? [];
+    const isLeafLink = kind === linkKind.leaf || kind === linkKind.hub;
     if (act.does === "want") {
       const { subject, queue, weight } = act;
-      links.subscribe({ link: slot, account, subject, queue, weight, cluster });
+      const home = isLeafLink && ownAccount !== undefined ? ownAccount : account;
+      const ref = links.subscribe({ link: slot, account: home, subject, queue, weight, cluster });
+      if (act.shadow !== undefined && isLeafLink && ref !== 0) {
+        this.#addShadow(ref, home, act.shadow);
+      }
+    } else if (act.does === "map") {
+      if (isLeafLink) {
+        links.advertiseMapping(slot, act.subject);
+      }
     } else if (act.does === "arrive") {
       const { subject, reply, queues } = act;
       const parts = { headers: bytes(act.headers), body: bytes(act.body) };
-      const told = { link: slot, account, subject, reply, queues, cluster };
+      const isMappedFromHub = kind === linkKind.hub && act.isMappedFromHub === true;
+      const told = { link: slot, account, subject, reply, queues, cluster, isMappedFromHub };
       const send = (): number => links.publish({ ...told, ...parts });
       if (act.hops === 0) {
         this.#transcript.note(`link reached ${send()}`);
@@ -174,6 +207,17 @@ export class DeliveryLinks {
     } else {
       this.#close(link, slot);
     }
+  }
+
+  /** All shadows of one import show the same subject, as those of a real import do. */
+  #addShadow(
+    primary: SubscriptionRef,
+    home: AccountIndex,
+    { subject, importNumber }: Shadow,
+  ): void {
+    const exporter = this.#transcript.account(this.#transcript.accounts.indexOf(home) + 1);
+    const show = [null, "a.b", "b"][importNumber] ?? null;
+    this.#fabric.addShadow(primary, exporter, subject, show, importNumber);
   }
 
   #say(link: number, slot: SlotIndex, all: string, places: readonly number[]): void {
@@ -216,9 +260,12 @@ export class DeliveryLinks {
       cluster: isRouted ? "" : cluster,
       takesOrigin,
       isIsolated: !isRouted && link === 0,
+      isNatsServer: of === linkKind.route && link === 1,
+      importGroup: of === linkKind.hub && link >= 2 ? importGroup : "",
     };
     this.#fabric.links.open(slot, { ...options, namesAccount: isRouted });
     this.#slots.set(link, slot);
+    this.#opened.set(link, [of, account]);
     this.#permissions.set(link, permissions);
     this.#fabric.links.tell(slot, isRouted ? { index: link % 2, of: 2 } : undefined);
     noteInterestChanges(this.#fabric, this.#transcript);

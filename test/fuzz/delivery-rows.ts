@@ -119,7 +119,15 @@ export class DeliveryRows {
     reply: string,
     headers?: Uint8Array,
   ): void {
-    const count = this.#fabric.forward(row.index, account, origin, subject, reply, headers);
+    const count = this.#fabric.forward(
+      row.index,
+      account,
+      origin,
+      subject,
+      reply,
+      headers,
+      row.origin,
+    );
     this.#transcript.note(`forwarded to ${count}`);
   }
 

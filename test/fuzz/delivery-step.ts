@@ -149,7 +149,11 @@ function publishStep(dice: Dice): Step {
 function internalStep(dice: Dice): Step {
   return {
     ...{ kind: "inside", receiver: dice.below(receiverCount), account: account(dice) },
-    ...{ subject: validPattern(dice), queue: queueName(dice), source: dice.pick([0, 0, 5, 6]) },
+    subject: validPattern(dice),
+    // A service import is never a queue member.
+    ...(dice.onceIn(3)
+      ? { queue: "", source: 5 }
+      : { queue: queueName(dice), source: dice.pick([0, 0, 6, 7] as const) }),
   };
 }
 

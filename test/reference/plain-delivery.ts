@@ -2,10 +2,10 @@
 // It knows no parsing and asks no publish permissions.
 
 import type { SlotIndex } from "../../src/wasm/fabric.ts";
-import { type PlainSubscription, primaryOf } from "./plain-interest.ts";
+import { type PlainSubscription, primaryOf, shownSubject } from "./plain-interest.ts";
 import { answersByGateway, fromHere, LinkDelivery, type Source } from "./plain-links.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
-import { captures, fillTemplate, matches } from "./plain-subject.ts";
+import { matches } from "./plain-subject.ts";
 
 /** The slots that took the message and now hold more than the stall limit, in the order of delivery. */
 export interface Delivery {
@@ -17,7 +17,7 @@ export interface Delivery {
 export function deliver(state: PlainState, given: Message, from: Source = fromHere): Delivery {
   const full: SlotIndex[] = [];
   let message = given;
-  if (from.kind === 0) {
+  if (from.kind === 0 && from.isMapped !== true) {
     if (answersByGateway(state, message)) {
       return { receivers: 1, full };
     }
@@ -65,14 +65,6 @@ function deliverHere(
     }
   }
   return receivers;
-}
-
-/** What the receiver sees as the subject. */
-function shownSubject(subscription: PlainSubscription, published: string): string {
-  if (subscription.show === null) {
-    return published;
-  }
-  return fillTemplate(subscription.show, captures(subscription.subject, published));
 }
 
 /** False when this subscription does not take the message. */

@@ -38,10 +38,11 @@ import { PlainIngress } from "./plain-ingress.ts";
 import {
   detailOf,
   type NewSubscription,
+  noCluster,
   type PlainSubscription,
   pageOf,
 } from "./plain-interest.ts";
-import { PlainLinks, type Source } from "./plain-links.ts";
+import { changedFromHub, PlainLinks, type Source } from "./plain-links.ts";
 import { PlainPermissions } from "./plain-permissions.ts";
 import { type Message, PlainAccount, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable } from "./plain-subject.ts";
@@ -269,11 +270,18 @@ export class PlainFabric implements Fabric {
     account: AccountIndex,
     subject: string,
     show: string | null,
+    importNumber = 0,
   ): SubscriptionRef {
     const original = this.#state.interest.get(primary);
     assert(original.primary === null, "a shadow has no shadows");
-    const { slot, queue, sid, filtersDenied, alsoDenied, receiver, source } = original;
+    const { slot, queue, sid, filtersDenied, alsoDenied, receiver, source, link } = original;
+    const known = link && original.shadows.find((one) => one.importNumber === importNumber);
+    if (known !== undefined) {
+      return known.ref;
+    }
+    const origin = source === interestSource.leaf ? noCluster : "";
     return this.#add({
+      ...(link && { link: { weight: link.weight, cluster: "" }, origin, importNumber }),
       ...{ slot, account, subject, queue, sid, filtersDenied, alsoDenied },
       ...{ receiver, show: show === null ? null : checkedText(show), primary: original, source },
     }).ref;
@@ -367,13 +375,16 @@ export class PlainFabric implements Fabric {
     subject: string,
     reply: string,
     headers?: Uint8Array,
+    via: SlotIndex = noSlot,
   ): number {
     const original = this.#state.rows.row(row);
     const block = headers === undefined ? original.headers : textOf(headers);
     const isShown =
       headers === undefined && original.shown !== undefined ? { shown: original.shown } : {};
     const address = { account, origin, subject, reply, skipsShadows: true, ...isShown };
-    return this.#deliver(address, block, original.body);
+    const link = this.#state.slots.get(via)?.link;
+    const from = link?.kind === linkKind.hub ? changedFromHub(link) : undefined;
+    return this.#deliver(address, block, original.body, from);
   }
 
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void {
@@ -467,13 +478,13 @@ export class PlainFabric implements Fabric {
     return this.#state.interest.add(fields);
   }
 
-  #deliver(address: Address, headers: string, body: string): number {
+  #deliver(address: Address, headers: string, body: string, from?: Source): number {
     this.#state.account(address.account);
     checkedText(address.subject + address.reply);
     const headerText = `${headers.length}`;
     const sizeText = `${headers.length + body.length}`;
     const message = { ...address, headers, body, headerText, sizeText };
-    return this.#deliverFrom(message);
+    return this.#deliverFrom(message, from);
   }
 
   #deliverFrom(message: Message, from?: Source): number {

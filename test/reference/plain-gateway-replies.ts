@@ -1,6 +1,6 @@
 // Answers across gateways: replies that carry where they go back to, and what is remembered of them.
 
-import type { AccountIndex } from "../../src/wasm/fabric.ts";
+import type { AccountIndex, SlotIndex } from "../../src/wasm/fabric.ts";
 import { linkKind } from "../../src/wasm/links.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 
@@ -10,6 +10,7 @@ const wrapped = /^_GR_\.(.{6})\.(.{6})\.(.+)$/s;
 interface Remembered {
   readonly wrap: string;
   readonly until: number;
+  readonly origin: SlotIndex;
 }
 
 export class PlainGatewayReplies {
@@ -25,12 +26,12 @@ export class PlainGatewayReplies {
     this.#state = state;
   }
 
-  /** Null: the subject is no such one, or nobody here knows of gateways. */
+  /** Null if the subject is not a wrapped reply. */
   read(
     subject: string,
   ): { readonly cluster: string; readonly server: string; readonly bare: string } | null {
     const [, cluster, server, bare] = wrapped.exec(subject) ?? [];
-    return this.name === null || cluster === undefined || server === undefined || bare === undefined
+    return cluster === undefined || server === undefined || bare === undefined
       ? null
       : { cluster, server, bare };
   }
@@ -50,9 +51,10 @@ export class PlainGatewayReplies {
     return isLate ? `_GR_.${this.name.join(".")}.` : "";
   }
 
-  remember(account: AccountIndex, reply: string, wrap: string): void {
+  remember(account: AccountIndex, reply: string, wrap: string, origin: SlotIndex): void {
     this.#remembered.set(JSON.stringify([account, reply]), {
       wrap,
+      origin,
       until: this.#state.now + latelyMillis,
     });
   }
@@ -66,8 +68,24 @@ export class PlainGatewayReplies {
     if (known === undefined || known.until <= this.#state.now) {
       return null;
     }
-    const to = this.peer(known.wrap.slice(5, 11), linkKind.gateway, account);
+    const to =
+      this.name === null
+        ? this.#linkToGateways(account, known.origin, subject)
+        : this.peer(known.wrap.slice(5, 11), linkKind.gateway, account);
     return to && { to, subject: `${known.wrap}${subject}` };
+  }
+
+  /** A leaf node's link that advertises `_GR_.>`: the one that the request came from, or else a hub. */
+  #linkToGateways(account: AccountIndex, origin: SlotIndex, subject: string): PlainSlot | null {
+    const links = this.#state.interest
+      .ofAccount(account)
+      .filter((one) => one.subject === "_GR_.>" && one.primary === null)
+      .filter(({ source }) => source === linkKind.hub || source === linkKind.leaf);
+    const found =
+      links.find((one) => one.slot === origin) ??
+      links.find(({ source }) => source === linkKind.hub);
+    const slot = found === undefined ? null : this.#state.slot(found.slot);
+    return slot === null || this.#state.permissionsOf(slot)?.deniesDelivery(subject) ? null : slot;
   }
 
   /** The newest link of that kind to whom this hash belongs. */

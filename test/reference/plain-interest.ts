@@ -2,16 +2,20 @@
 // It looks at every subscription for every subject; it delivers nothing and knows no slots but by their number.
 
 import { assert } from "../../src/base/assert.ts";
-import type {
-  AccountIndex,
-  InterestSource,
-  SlotIndex,
-  SubscriptionDetail,
-  SubscriptionPage,
-  SubscriptionRef,
+import {
+  type AccountIndex,
+  type InterestSource,
+  interestSource,
+  type SlotIndex,
+  type SubscriptionDetail,
+  type SubscriptionPage,
+  type SubscriptionRef,
 } from "../../src/wasm/fabric.ts";
 import { type Interest, PlainInterestFeed } from "./plain-interest-feed.ts";
-import { matches } from "./plain-subject.ts";
+import { captures, fillTemplate, matches } from "./plain-subject.ts";
+
+/** The origin of interest that came from a leaf node through a stream import. */
+export const noCluster = "_";
 
 export interface PlainSubscription {
   readonly ref: SubscriptionRef;
@@ -31,6 +35,8 @@ export interface PlainSubscription {
   readonly show: string | null;
   /** Of what another server wants: members of the group there, and the cluster of leaf nodes it stands for, or "". */
   readonly link?: { weight: number; readonly cluster: string };
+  /** Of a link's shadow: the stream import that it belongs to. */
+  readonly importNumber?: number;
   /** Itself, unless it is a shadow: delivered and max are counted there. */
   readonly primary: PlainSubscription | null;
   readonly shadows: PlainSubscription[];
@@ -53,12 +59,26 @@ export type NewSubscription = Pick<
   | "show"
   | "primary"
   | "link"
+  | "importNumber"
 > &
   Partial<Pick<PlainSubscription, "origin">>;
 
 /** Where delivered and max of a subscription are counted. */
 export function primaryOf(subscription: PlainSubscription): PlainSubscription {
   return subscription.primary ?? subscription;
+}
+
+/** What the receiver sees as the subject. */
+export function shownSubject(subscription: PlainSubscription, published: string): string {
+  if (subscription.show === null) {
+    return published;
+  }
+  return fillTemplate(subscription.show, captures(subscription.subject, published));
+}
+
+/** A hub's stream import connects two accounts of one leaf cluster: no cluster is excluded from such a shadow. */
+export function isLeafShadow({ primary, source }: PlainSubscription): boolean {
+  return primary !== null && source === interestSource.leaf;
 }
 
 export function detailOf(subscription: PlainSubscription): SubscriptionDetail {

@@ -1,9 +1,11 @@
 // Messages from links and to them: who may get what came from whom, one member of each queue group, one line a link.
 
-import { noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
+import { assert } from "../../src/base/assert.ts";
+import { interestSource, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
 import {
   type AccountShare,
   accountIntroduction,
+  importGroupPrefix,
   type LinkedDelivery,
   type LinkInterest,
   type LinkMessage,
@@ -14,7 +16,13 @@ import {
   weightMost,
 } from "../../src/wasm/links.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
-import { detailOf, type PlainSubscription } from "./plain-interest.ts";
+import {
+  detailOf,
+  isLeafShadow,
+  type PlainSubscription,
+  primaryOf,
+  shownSubject,
+} from "./plain-interest.ts";
 import { isForged, noteAsked, noteSent, wasAskedFor } from "./plain-link-answers.ts";
 import type { RoutedMessage } from "./plain-link-parser.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
@@ -39,6 +47,14 @@ export interface Source {
   readonly cluster: string;
   /** Null: all groups, as it came from here. */
   readonly queues: readonly string[] | null;
+  /** The hub that it came from, if an import or a mapping of this server changed it. */
+  readonly changedFrom?: LinkOptions;
+  /** A mapping did, so its reply was already examined as that of a link's message. */
+  readonly isMapped?: boolean;
+}
+
+export function changedFromHub(link: LinkOptions): Source {
+  return { kind: 0, cluster: link.cluster, queues: null, changedFrom: link };
 }
 
 export const fromHere: Source = { kind: 0, cluster: "", queues: null };
@@ -56,7 +72,24 @@ export class LinkDelivery {
     this.#state = state;
     this.#message = message;
     this.#from = from;
-    this.#offer = (one) => state.followed?.isOnly === true || offer(one);
+    this.#offer = (one) =>
+      state.followed?.isOnly === true ||
+      ((one.source !== interestSource.serviceImport || this.#appliesImports) && offer(one));
+  }
+
+  /** Service imports apply once per cluster, on the server where the message enters it. */
+  get #appliesImports(): boolean {
+    const { kind, queues } = this.#from;
+    if (kind !== hub) {
+      return kind !== route && kind !== gateway;
+    }
+    const group = this.#state.slot(this.#message.origin).link?.importGroup ?? "";
+    return group === "" || queues?.includes(group) === true;
+  }
+
+  /** The message as the link of this subscription receives it. */
+  #messageFor(one: PlainSubscription): Message {
+    return { ...this.#message, subject: shownSubject(one, this.#message.subject) };
   }
 
   /** Gives how many receivers and links got it. */
@@ -105,7 +138,11 @@ export class LinkDelivery {
 
   #goesBack(one: PlainSubscription): boolean {
     const { cluster } = this.#from;
-    return cluster !== "" && [one.link?.cluster, this.#link(one).cluster].includes(cluster);
+    return (
+      cluster !== "" &&
+      !isLeafShadow(one) &&
+      [one.link?.cluster, this.#link(one).cluster].includes(cluster)
+    );
   }
 
   get #isOfLeaf(): boolean {
@@ -116,20 +153,28 @@ export class LinkDelivery {
     );
   }
 
+  /** Whether the server behind this route gets its own copy from the hub. */
+  #hasOwnCopy({ kind, isNatsServer }: LinkOptions): boolean {
+    const { changedFrom } = this.#from;
+    const isSentToAll = changedFrom !== undefined && (changedFrom.importGroup ?? "") === "";
+    return kind === route && (isSentToAll || (changedFrom !== undefined && isNatsServer === true));
+  }
+
   #mayHave(one: PlainSubscription): boolean {
     const to = this.#link(one).kind;
-    const isAnswer = this.#message.subject.startsWith("_R_.") && this.#message.subject.length > 4;
     const permissions = this.#state.permissionsOf(this.#state.slot(one.slot));
+    const { subject } = this.#messageFor(one);
     const isDenied =
       one.filtersDenied &&
-      permissions?.deniesDelivery(this.#message.subject) &&
-      !wasAskedFor(this.#state, this.#state.slot(one.slot), this.#message.subject);
+      permissions?.deniesDelivery(subject) &&
+      !wasAskedFor(this.#state, this.#state.slot(one.slot), subject);
     return (
       one.slot !== this.#message.origin &&
       !this.#goesBack(one) &&
       !isDenied &&
-      !(this.#link(one).isIsolated === true && this.#isOfLeaf) &&
-      (hops[this.#from.kind].includes(to) || (this.#from.kind === route && to === hub && isAnswer))
+      !this.#hasOwnCopy(this.#link(one)) &&
+      !(this.#link(one).isIsolated === true && one.primary === null && this.#isOfLeaf) &&
+      hops[this.#from.kind].includes(to)
     );
   }
 
@@ -164,7 +209,8 @@ export class LinkDelivery {
     // Each as often as it has members there.
     const candidates = members.filter((one) => this.#choiceOf(one) === choice);
     const total = candidates.reduce((sum, one) => sum + (one.link?.weight ?? 1), 0);
-    let left = this.#state.random.below(total);
+    const isImportGroup = members[0]?.queue.startsWith(importGroupPrefix) === true;
+    let left = isImportGroup ? 0 : this.#state.random.below(total);
     const first = candidates.findIndex((one) => {
       left -= one.link?.weight ?? 1;
       return left < 0;
@@ -204,14 +250,16 @@ export class LinkDelivery {
   #send(full: SlotIndex[]): number {
     let sent = 0;
     this.#state.chosen = this.#chosen;
-    for (const index of new Set(this.#chosen.map(({ slot }) => slot))) {
+    const frames = Map.groupBy(this.#chosen, ({ slot, importNumber }) => `${slot} ${importNumber}`);
+    for (const [first, ...others] of frames.values()) {
+      assert(first !== undefined, "a frame has a subscription");
+      const index = first.slot;
       const slot = this.#state.slot(index);
-      const chosen = this.#chosen.filter((one) => one.slot === index);
       const headers = this.#headersFor(slot);
       if (headers !== null && !this.#state.refusesFrames(slot)) {
-        const queues = chosen.map(({ queue }) => queue).filter((queue) => queue !== "");
-        this.#state.write(slot, this.#frame(slot, queues, headers));
-        this.#count(slot, chosen[0]);
+        const queues = [first, ...others].map(({ queue }) => queue).filter((queue) => queue !== "");
+        this.#state.write(slot, this.#frame(slot, this.#messageFor(first), queues, headers));
+        this.#count(slot, first);
         sent += 1;
         if (slot.outbox.pending > this.#state.stallBytes && !slot.isStuck) {
           full.push(index);
@@ -225,7 +273,7 @@ export class LinkDelivery {
   sendTo(slot: PlainSlot): void {
     const headers = this.#headersFor(slot);
     if (headers !== null && !this.#state.refusesFrames(slot)) {
-      this.#state.write(slot, this.#frame(slot, [], headers));
+      this.#state.write(slot, this.#frame(slot, this.#message, [], headers));
     }
     if (this.#state.followed !== null) {
       this.#state.passedTo = slot.index;
@@ -233,15 +281,14 @@ export class LinkDelivery {
     slot.counters.countOut(this.#message.headers.length + this.#message.body.length);
   }
 
-  #count(slot: PlainSlot, first: PlainSubscription | undefined): void {
+  #count(slot: PlainSlot, first: PlainSubscription): void {
     const size = this.#message.headers.length + this.#message.body.length;
+    const primary = primaryOf(first);
     slot.counters.countOut(size);
-    this.#state.account(this.#message.account).counters.countOut(size);
+    this.#state.account(primary.account).counters.countOut(size);
     this.#state.totals.countOut(size);
-    if (first !== undefined) {
-      first.delivered += 1;
-    }
-    noteSent(this.#state, slot, this.#message);
+    primary.delivered += 1;
+    noteSent(this.#state, slot, this.#messageFor(first));
   }
 
   #replyFor(link: LinkOptions | null): string {
@@ -253,8 +300,12 @@ export class LinkDelivery {
     return `${isWrapped ? wrap : ""}${reply}${shown === "" ? "" : `@${shown}`}`;
   }
 
-  #frame({ link, options }: PlainSlot, queues: readonly string[], headers: string): string {
-    const { subject, reply, body, account } = this.#message;
+  #frame(
+    { link, options }: PlainSlot,
+    { subject, reply, body, account }: Message,
+    queues: readonly string[],
+    headers: string,
+  ): string {
     const { kind, cluster } = this.#from;
     const isRouted = link?.kind === route || link?.kind === gateway;
     const isFromLeaf = (kind === leaf || kind === hub) && cluster !== "";
@@ -371,6 +422,10 @@ export class PlainLinks implements Links {
     return this.telling.tellMore(slot);
   }
 
+  advertiseMapping(slot: SlotIndex, subject: string): void {
+    this.telling.advertiseMapping(slot, checkedText(subject));
+  }
+
   #linkAt(slot: SlotIndex): LinkOptions {
     const { link } = this.#state.slot(slot);
     if (link === null) {
@@ -385,6 +440,7 @@ export class PlainLinks implements Links {
       .ofSlot(link)
       .find(
         (one) =>
+          one.primary === null &&
           one.account === account &&
           one.subject === subject &&
           one.queue === queue &&
@@ -398,10 +454,12 @@ export class PlainLinks implements Links {
     const link = this.#linkAt(slot);
     const known = this.#find(interest);
     if (known?.link !== undefined) {
-      const { link: told } = known;
-      this.#state.interest.feed.around(known, () => {
-        told.weight = weight;
-      });
+      for (const one of [known, ...known.shadows]) {
+        this.#state.interest.feed.around(one, () => {
+          assert(one.link !== undefined, "a link's shadow has a weight");
+          one.link.weight = weight;
+        });
+      }
       return known.ref;
     }
     const filtersDenied = this.#state.permissionsOf(this.#state.slot(slot)) !== null;
@@ -435,11 +493,16 @@ export class PlainLinks implements Links {
     return { result, chosen: state.chosen.map(detailOf), passedTo };
   }
 
-  publish({ link, account, headers, body, ...told }: LinkMessage): number {
+  publish({ link, account, headers, body, isMappedFromHub, ...told }: LinkMessage): number {
     const texts = { headers: textOf(headers), body: textOf(body) };
     const slot = this.#state.slot(link);
     const found = arrived(this.#state, slot, account, { ...told, ...texts });
-    return found === null ? 0 : this.#deliver(found.message, found.from);
+    if (found === null) {
+      return 0;
+    }
+    const isMapped = isMappedFromHub === true && found.from !== fromHere;
+    const from = isMapped ? { ...changedFromHub(this.#linkAt(link)), isMapped } : found.from;
+    return this.#deliver(found.message, from);
   }
 }
 
@@ -464,7 +527,7 @@ export function arrived(
     ...{ account, origin: slot.index, subject, headers, body, reply },
     ...{ headerText: `${headers.length}`, sizeText: `${size}` },
   };
-  const answer = state.gatewayReplies.read(subject);
+  const answer = state.gatewayReplies.name === null ? null : state.gatewayReplies.read(subject);
   const bare = answer === null ? subject : takeWrapped(state, slot, plain, answer);
   if (bare === null) {
     return null;
@@ -478,7 +541,7 @@ export function arrived(
     isWrapped: asked !== null,
   };
   if (asked !== null && (answer !== null || state.interest.match(account, subject).length > 0)) {
-    state.gatewayReplies.remember(account, message.reply, message.wrap);
+    state.gatewayReplies.remember(account, message.reply, message.wrap, slot.index);
   }
   if (answer !== null) {
     return { message, from: fromHere };

@@ -1,19 +1,20 @@
 // Links hear who listens here: what changed, and what stood there when they came.
 
+import { assert } from "../../src/base/assert.ts";
 import { type AccountIndex, interestSource, type SlotIndex } from "../../src/wasm/fabric.ts";
 import { type AccountShare, type LinkOptions, linkKind } from "../../src/wasm/links.ts";
-import type { PlainSubscription } from "./plain-interest.ts";
+import { isLeafShadow, type PlainSubscription } from "./plain-interest.ts";
 import type { Interest } from "./plain-interest-feed.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 
-const { local, route, gateway, leaf, hub, serviceImport } = interestSource;
+const { local, route, gateway, leaf, hub, serviceImport, leafOnly } = interestSource;
 
 /** Whose interest each kind hears of; a route that takes origins hears of leaf nodes apart. */
 const hears = {
   [linkKind.route]: [local, leaf],
   [linkKind.gateway]: [local, leaf, route, hub],
-  [linkKind.leaf]: [local, leaf, route, hub, gateway, serviceImport],
-  [linkKind.hub]: [local, leaf, serviceImport],
+  [linkKind.leaf]: [local, leaf, route, hub, gateway, serviceImport, leafOnly],
+  [linkKind.hub]: [local, leaf, serviceImport, leafOnly],
 } as const;
 
 /** No permission keeps these from leaf nodes. */
@@ -74,10 +75,12 @@ export class PlainTelling {
   /** Whether the link may hear of it: nothing goes back to where it came from. */
   #isFor({ slot, link }: ToldLink, one: PlainSubscription): boolean {
     const behind = one.link?.cluster ?? "";
-    const near = one.slot === 0 ? "" : (this.#state.slot(one.slot).link?.cluster ?? "");
+    const near =
+      one.slot === 0 || isLeafShadow(one) ? "" : (this.#state.slot(one.slot).link?.cluster ?? "");
     const isBehind = one.source === leaf || behind !== "";
     return (
       (hears[link.kind] as readonly number[]).includes(one.source) &&
+      !isInImportGroup(link, one) &&
       one.slot !== slot.index &&
       !(link.isIsolated && isBehind) &&
       (link.cluster === "" || ![behind, near].includes(link.cluster))
@@ -95,6 +98,10 @@ export class PlainTelling {
   #tellChange(told: ToldLink, interest: Interest, before: number, weight: number): void {
     const { link } = told;
     const { account, subject, queue, source, origin } = interest;
+    if (isInImportGroup(link, interest)) {
+      this.#write(told, account, { subject, queue: groupOf(link), weight, origin: "" });
+      return;
+    }
     const isKept = origin !== "" && (link.cluster === origin || link.isIsolated);
     if (!(hears[link.kind] as readonly number[]).includes(source) || isKept) {
       return;
@@ -118,6 +125,27 @@ export class PlainTelling {
       .reduce((sum, one) => sum + (queue === "" ? 1 : (one.link?.weight ?? 1)), 0);
   }
 
+  advertiseMapping(slot: SlotIndex, subject: string): void {
+    const told = this.#told.get(slot);
+    assert(told !== undefined, "the link is told of interest");
+    const { account } = told.slot.options;
+    const queue = groupOf(told.link);
+    const isWanted =
+      this.#state.account(account).mappedSubjects.includes(subject) ||
+      (queue === ""
+        ? this.#weightFor(told, account, subject, "") > 0
+        : this.#importedSubjects(told, account).has(subject));
+    this.#write(told, account, { subject, queue, weight: isWanted ? 1 : 0, origin: "" });
+  }
+
+  /** The subjects of the service imports that are advertised in the link's import group. */
+  #importedSubjects({ link }: ToldLink, account: AccountIndex): ReadonlySet<string> {
+    const imports = this.#state.interest
+      .ofAccount(account)
+      .filter((one) => isInImportGroup(link, one));
+    return new Set(imports.map(({ subject }) => subject));
+  }
+
   tellMore(slot: SlotIndex): boolean {
     const told = this.#told.get(slot);
     if (told?.hasMore) {
@@ -134,6 +162,9 @@ export class PlainTelling {
   #tellAll(told: ToldLink, account: AccountIndex): void {
     const { link } = told;
     const isApart = link.kind === linkKind.route && link.takesOrigin;
+    for (const subject of this.#importedSubjects(told, account)) {
+      this.#write(told, account, { subject, queue: groupOf(link), weight: 1, origin: "" });
+    }
     const lines = new Map<string, PlainSubscription>();
     for (const one of this.#state.interest.ofAccount(account)) {
       if (this.#isFor(told, one)) {
@@ -185,7 +216,12 @@ export class PlainTelling {
       return;
     }
     const { mappedSubjects } = this.#state.account(account);
-    if (isOfLeaf(link) && weight === 0 && queue === "" && mappedSubjects.includes(subject)) {
+    if (
+      isOfLeaf(link) &&
+      weight === 0 &&
+      queue === groupOf(link) &&
+      mappedSubjects.includes(subject)
+    ) {
       return;
     }
     const isKnown = this.#told.get(slot.index)?.introduced.has(account) === true;
@@ -200,6 +236,14 @@ export class PlainTelling {
     const words = [verb, origin, name, subject, queue, last].filter((word) => word !== "");
     this.#state.write(slot, `${words.join(" ")}\r\n`);
   }
+}
+
+function groupOf({ importGroup = "" }: LinkOptions): string {
+  return importGroup;
+}
+
+function isInImportGroup(link: LinkOptions, { source }: Pick<Interest, "source">): boolean {
+  return source === serviceImport && groupOf(link) !== "";
 }
 
 export function isOfLeaf({ kind }: LinkOptions): boolean {

@@ -25,6 +25,7 @@ export class AccountImports implements ImportRouting {
   readonly #registry: AccountRegistry;
   /** Filled when an index is asked for that is not there yet. */
   readonly #byIndex: Map<AccountIndex, Account> = new Map();
+  readonly #watchers: Map<Account, Set<() => void>> = new Map();
   #lastMappedSubject = nowhere;
 
   constructor(deps: ImportDeps, registry: AccountRegistry) {
@@ -65,6 +66,28 @@ export class AccountImports implements ImportRouting {
     for (const slot of slots) {
       this.#renewShadows(slot, renewed);
     }
+    for (const account of renewed) {
+      this.#notify(account);
+    }
+  }
+
+  /** Calls `onChanged` whenever the account's imports or mappings may have changed, before a removed exporter is closed. */
+  watch(account: Account, onChanged: () => void): Disposable {
+    const watchers = this.#watchers.get(account) ?? new Set();
+    this.#watchers.set(account, watchers.add(onChanged));
+    return {
+      [Symbol.dispose]: (): void => {
+        if (watchers.delete(onChanged) && watchers.size === 0) {
+          this.#watchers.delete(account);
+        }
+      },
+    };
+  }
+
+  #notify(account: Account): void {
+    for (const onChanged of this.#watchers.get(account) ?? []) {
+      onChanged();
+    }
   }
 
   /** What the account maps, and the services it takes, are as it says now, whatever they were before. */
@@ -74,6 +97,7 @@ export class AccountImports implements ImportRouting {
       this.services.close(account);
       this.#mapSubjects(account);
       this.services.open(account);
+      this.#notify(account);
     }
   }
 
@@ -183,7 +207,8 @@ export class AccountImports implements ImportRouting {
     const subscriptions = this.#fabric.subscriptionsOf(slot);
     const primaries = subscriptions.filter(({ isShadow }) => !isShadow);
     const [first] = primaries;
-    const account = first === undefined ? null : this.#accountAt(first.account);
+    // A link's interest has no sid. Leaf node links renew their own shadows; routes have none.
+    const account = first === undefined || first.sid === "" ? null : this.#accountAt(first.account);
     if (account === null || !accounts.has(account)) {
       return;
     }

@@ -12,10 +12,17 @@ import type { PassingMessage } from "../message.ts";
 import { mappedSubject, nowhere } from "../session/mapped-publish.ts";
 import type { Subscriber } from "../subscriber.ts";
 import { actsOnStreams, isBorrowed } from "./borrowed-requests.ts";
+import { importKey } from "./import-key.ts";
 import type { LatencyReporter, Measurement } from "./latency-reporter.ts";
+import { isPullRequest } from "./pull-replies.ts";
 import type { Disclosure, Publisher, RequestInfo } from "./request-info.ts";
 import { latencyStatus } from "./service-latency.ts";
-import type { PendingResponse, PendingResponses, ResponseQueue } from "./service-response.ts";
+import {
+  type PendingResponse,
+  type PendingResponses,
+  type ResponseQueue,
+  tokenLength,
+} from "./service-response.ts";
 
 /** Rewritten subjects remembered per import. */
 const maxRememberedSubjects = 4096;
@@ -89,6 +96,10 @@ export interface ServiceDesk {
   traceOf(row: number, previous: Hop | null): ImportTrace | null;
   /** An `_R_` subject in this account that was never given to anybody. */
   deadEnd(account: Account): string;
+  /** Whether the request came over a leaf node link whose other end has applied this import already. */
+  isAppliedByPeer(origin: SlotIndex, forwarder: ServiceImportForwarder): boolean;
+  /** Makes the interest in the response's `_R_` subject end when the response is dropped. */
+  markAsPull(response: PendingResponse): void;
   /** The `_R_` subject of a pending answer. */
   replySubjectOf(response: PendingResponse): string;
   /** Gives whether anybody may have got it; a null subject reaches nobody. */
@@ -128,6 +139,7 @@ export class ServiceImportForwarder implements Subscriber {
   #furtherDisclosures: Map<Disclosure, Disclosure> | null = null;
   /** Made when they are needed: every account has imports of the system, and few use them. */
   #rewritten: Map<string, string> | null = null;
+  #key: string | null = null;
 
   constructor(
     desk: ServiceDesk,
@@ -148,11 +160,22 @@ export class ServiceImportForwarder implements Subscriber {
     this.#disclosure = { isDetailed: taken.share, namesServer, service: "" };
   }
 
+  get key(): string {
+    this.#key ??= importKey("service", this.taken);
+    return this.#key;
+  }
+
   deliver(message: PassingMessage): void {
+    const previous = this.#desk.takeHop(message.row);
+    if (previous !== null || !this.#desk.isAppliedByPeer(message.origin, this)) {
+      this.#forward(message, previous);
+    }
+  }
+
+  #forward(message: PassingMessage, previous: Hop | null): void {
     const desk = this.#desk;
     const { rows } = desk.fabric;
     const row = message.row;
-    const previous = desk.takeHop(row);
     const origin = previous === null ? message.origin : previous.origin;
     const disclosure = this.#disclosureAfter(previous);
     const subject =
@@ -164,8 +187,8 @@ export class ServiceImportForwarder implements Subscriber {
     const isKept = wentRound || reply === "" || reply.startsWith(ackPrefix);
     const target = wentRound ? null : this.#allowedTarget(subject, reply, origin, previous);
     const pending = isKept ? null : this.#openPending(reply, origin, previous, measurement);
-    if (pending !== null && target !== null && directGet.test(target)) {
-      pending.mayBeEmpty();
+    if (pending !== null && target?.startsWith("$JS.")) {
+      this.#adaptToJetStream(pending, target);
     }
     const block = rows.headerLength(row) === 0 ? noBytes : message.headers;
     const told = toldReply(previous === null ? reply : firstReply(previous));
@@ -201,6 +224,14 @@ export class ServiceImportForwarder implements Subscriber {
     }
     if (reply === "" && measurement !== null) {
       desk.latency.failed(measurement, latencyStatus.badRequest);
+    }
+  }
+
+  #adaptToJetStream(pending: PendingResponse, target: string): void {
+    if (directGet.test(target)) {
+      pending.mayBeEmpty();
+    } else if (isPullRequest(target)) {
+      this.#desk.markAsPull(pending);
     }
   }
 
@@ -384,8 +415,10 @@ export class ReplyForwarder implements Subscriber {
     const desk = this.#desk;
     const { rows } = desk.fabric;
     const row = message.row;
-    const start = rows.subjectStart(row) + this.prefix.length;
-    const length = rows.subjectLength(row) - this.prefix.length;
+    // The prefix of a pull request's reply is longer than `this.prefix`.
+    const skipped = Math.max(this.prefix.length, rows.subjectLength(row) - tokenLength);
+    const start = rows.subjectStart(row) + skipped;
+    const length = rows.subjectLength(row) - skipped;
     const previous = desk.takeHop(row);
     const answered = desk.pending.find(rows.bytes, start, length);
     if (answered === null || answered.host !== this.account) {

@@ -16,6 +16,7 @@ import {
 import type { InternalDelivery } from "../internal-client.ts";
 import type { Subscriber } from "../subscriber.ts";
 import { LatencyReporter } from "./latency-reporter.ts";
+import { PullReplies } from "./pull-replies.ts";
 import { type Publisher, type Requesters, RequestInfo, type ServerNames } from "./request-info.ts";
 import {
   type Hop,
@@ -46,6 +47,7 @@ interface OpenAccount {
   readonly account: Account;
   readonly forwarders: ServiceImportForwarder[];
   replies: ReplyForwarder | null;
+  pulls: PullReplies | null;
 }
 
 export class ServiceImports implements ServiceDesk {
@@ -62,6 +64,8 @@ export class ServiceImports implements ServiceDesk {
   readonly #queues: Map<ServiceExport | null, ResponseQueue> = new Map();
   /** By row, for rows in this pass of the router that our forwarding caused. */
   readonly #hops: Map<number, Hop> = new Map();
+  /** By leaf node link: the keys of the imports that its peer applies to a request before sending it here. */
+  readonly #appliedByPeer: Map<SlotIndex, ReadonlySet<string>> = new Map();
   /** Who follows the rows below a number. */
   #traced: { readonly trace: ImportTrace; readonly below: number } | null = null;
 
@@ -142,6 +146,19 @@ export class ServiceImports implements ServiceDesk {
   onSlotClosing(slot: SlotIndex): void {
     this.info.forget(slot);
     this.pending.onSlotClosing(slot);
+    this.#appliedByPeer.delete(slot);
+  }
+
+  setAppliedByPeer(link: SlotIndex, keys: ReadonlySet<string>): void {
+    if (keys.size === 0) {
+      this.#appliedByPeer.delete(link);
+    } else {
+      this.#appliedByPeer.set(link, keys);
+    }
+  }
+
+  isAppliedByPeer(origin: SlotIndex, forwarder: ServiceImportForwarder): boolean {
+    return this.#appliedByPeer.get(origin)?.has(forwarder.key) ?? false;
   }
 
   /** All exports are new objects: what waits for answers to the old ones keeps its threshold. */
@@ -155,9 +172,20 @@ export class ServiceImports implements ServiceDesk {
 
   /** The `_R_` subject of a pending answer. */
   replySubjectOf(response: PendingResponse): string {
+    const prefix = response.pullPrefix ?? this.#repliesIn(response.host).prefix;
+    return prefix + this.pending.token(response);
+  }
+
+  markAsPull(response: PendingResponse): void {
     const opened = this.#opened(response.host);
-    opened.replies ??= this.#openReplies(response.host);
-    return opened.replies.prefix + this.pending.token(response);
+    opened.pulls ??= new PullReplies(this.fabric, this.#repliesIn(response.host));
+    response.pullPrefix = opened.pulls.acquire(response);
+  }
+
+  #repliesIn(account: Account): ReplyForwarder {
+    const opened = this.#opened(account);
+    opened.replies ??= this.#openReplies(account);
+    return opened.replies;
   }
 
   /** What this row came through, if our own forwarding caused it. To be asked once per row. */
@@ -185,9 +213,7 @@ export class ServiceImports implements ServiceDesk {
   }
 
   deadEnd(account: Account): string {
-    const opened = this.#opened(account);
-    opened.replies ??= this.#openReplies(account);
-    return opened.replies.prefix + this.pending.unusedToken();
+    return this.#repliesIn(account).prefix + this.pending.unusedToken();
   }
 
   /** The import, or the way back of answers, that stands behind this subscription of an account; null is none. */
@@ -220,8 +246,9 @@ export class ServiceImports implements ServiceDesk {
     const { rows } = fabric;
     // Only within its own account can the origin meet its own subscriptions; elsewhere it stands for nothing.
     const origin = to === hop.importer ? hop.origin : noSlot;
+    const via = hop.forwarder === null ? noSlot : hop.origin;
     const before = rows.count;
-    const send = (): number => fabric.forward(row, to.index, origin, subject, reply, headers);
+    const send = (): number => fabric.forward(row, to.index, origin, subject, reply, headers, via);
     const receivers = hop.trace === null ? send() : hop.trace.watch(to, subject, send);
     const after = rows.count;
     if (after > before) {
@@ -284,6 +311,9 @@ export class ServiceImports implements ServiceDesk {
   }
 
   #onDropped(response: PendingResponse, reason: DropReason): void {
+    if (response.pullPrefix !== null) {
+      this.#open.get(response.host)?.pulls?.release(response);
+    }
     const { measurement } = response;
     if (measurement === null || reason === "answered") {
       return;
@@ -304,7 +334,7 @@ export class ServiceImports implements ServiceDesk {
   #opened(account: Account): OpenAccount {
     let opened = this.#open.get(account);
     if (opened === undefined) {
-      opened = { account, forwarders: [], replies: null };
+      opened = { account, forwarders: [], replies: null, pulls: null };
       this.#open.set(account, opened);
     }
     return opened;

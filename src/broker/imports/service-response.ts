@@ -68,6 +68,8 @@ export class PendingResponse {
   /** Whether an empty answer is the last one. */
   endsByEmpty = true;
   measurement: Measurement | null = null;
+  /** For a pull request: the prefix of its `_R_` subject, which has a subscription of its own. */
+  pullPrefix: string | null = null;
   usedAtMillis: number;
   isLive = true;
   /** How many live ones have this as their upstream. */

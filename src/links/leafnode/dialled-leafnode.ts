@@ -172,6 +172,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.remoteName = info.serverName === "" ? info.serverId : info.serverName;
     this.remoteCluster = info.cluster;
     this.remoteDomain = info.domain;
+    this.peerNegotiatesImports = info.negotiatesImports;
     this.hasStreamsBeyond = info.jetstream;
     this.#hear(info);
     const connect = this.#parts.introduce(info);

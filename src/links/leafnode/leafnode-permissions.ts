@@ -76,12 +76,21 @@ export function mayCome({ incoming }: LeafnodePermissions, pattern: string): boo
   );
 }
 
-/** Whether what is on this subject may be sent to the other side. */
+/** Whether a message on this subject, which is byte text, may be sent to the other side. */
 export function mayGo({ outgoing }: LeafnodePermissions, subject: string): boolean {
   const { allow, deny } = outgoing;
-  return (
-    (allow === null || allow.some((pattern) => matches(pattern, subject))) &&
-    !deny.some((pattern) => matches(pattern, subject))
+  const includes = (entries: readonly string[]): boolean =>
+    subjectsOf(entries).some((pattern) => matches(pattern, subject));
+  return (allow === null || includes(allow)) && !includes(deny);
+}
+
+/** Whether every subject that the pattern matches may cross the link in both directions. */
+export function carriesAll({ incoming, outgoing }: LeafnodePermissions, pattern: string): boolean {
+  const wanted = byteTextOf(pattern);
+  return [incoming, outgoing].every(
+    ({ allow, deny }) =>
+      (allow === null || subjectsOf(allow).some((allowed) => isSubset(wanted, allowed))) &&
+      !subjectsOf(deny).some((denied) => collide(denied, wanted)),
   );
 }
 

@@ -5,12 +5,10 @@ import type { Account } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
 import { makeNonce } from "../../auth/authenticator.ts";
 import { byteTextOf, readableText } from "../../base/byte-text.ts";
-import { concatBytes } from "../../base/bytes.ts";
 import type { Admission, AdmittedSession } from "../../broker/admission/admission.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
 import { type ConnectionRecord, wallNanos } from "../../broker/connection/connection-record.ts";
 import type { Requester } from "../../broker/imports/request-info.ts";
-import type { PassingMessage } from "../../broker/message.ts";
 import { mappedSubject } from "../../broker/session/mapped-publish.ts";
 import type { ConnectionType } from "../../config/options.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
@@ -21,11 +19,12 @@ import { violation } from "../../protocol/violation.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { calloutSubjects } from "../../subjects/reserved.ts";
 import { noPermissions, type PermissionsRef, type SlotOptions } from "../../wasm/fabric.ts";
-import { type LinkMessage, linkKind } from "../../wasm/links.ts";
+import { importGroupPrefix, type LinkMessage, linkKind } from "../../wasm/links.ts";
 import type { LinkInfo } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 import { withAccountOfLink } from "./claimed-requester.ts";
 import {
+  carriesAll,
   denying,
   fabricPermissions,
   type LeafnodePermissions,
@@ -34,6 +33,8 @@ import {
   unrestricted,
 } from "./leafnode-permissions.ts";
 import type { Leafnodes } from "./leafnodes.ts";
+import { LinkImports } from "./link-imports.ts";
+import { isImportLine } from "./shared-imports.ts";
 import type { Extension } from "./stream-extension.ts";
 import {
   areShared,
@@ -56,8 +57,6 @@ const askedByAll = /^(?:\$LDS|_GR_|\$GR)\./;
 const mqttPrefix = "$MQTT.";
 
 const encoder: TextEncoder = new TextEncoder();
-const nothing: Uint8Array = new Uint8Array(0);
-const lineEnd: Uint8Array = encoder.encode("\r\n");
 
 export interface LeafnodeDeps extends LinkDeps {
   readonly leafnodes: Leafnodes;
@@ -67,6 +66,8 @@ export interface LeafnodeDeps extends LinkDeps {
   streamsOf(account: Account): StreamsLinked;
   /** Answers go to other clusters from here. */
   readonly hasGateways: boolean;
+  /** The server may have routes, so it may be one of several that are linked to the same hub. */
+  readonly isClustered: boolean;
   /** A link of the account stands. */
   joined(session: LeafnodeSession): void;
   left(session: LeafnodeSession): void;
@@ -102,6 +103,12 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   isIsolated = false;
   permissions: LeafnodePermissions = unrestricted;
   #takesHeaders = false;
+  /** The peer announced `midge_imports`. Only the dialling side knows this. */
+  protected peerNegotiatesImports = false;
+  /** Null until the link is joined to its account. */
+  #imports: LinkImports | null = null;
+  /** See `LinkOptions.importGroup`. Empty for none. */
+  #importGroup = "";
   /** With what is denied in any case. */
   #inForce: LeafnodePermissions = unrestricted;
   protected readonly own: LeafnodeDeps;
@@ -157,6 +164,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       ...this.admission.slotLimitsIn(account),
       permissions: this.#permissionsRef,
       headers: this.#takesHeaders,
+      decidesSubscriptions: account.streamImports.length > 0,
       isSystem: this.own.isSystemAccount(account),
     };
   }
@@ -177,6 +185,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       takesOrigin: false,
       isIsolated: this.isIsolated,
       takesTraces: this.takesTraces,
+      importGroup: this.#importGroup,
     });
   }
 
@@ -190,6 +199,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.#takesHeaders = headers;
     this.remoteProtocol = protocol;
     this.permissions = permissions;
+    // Only a Midge hub always picks the same member of the group; any other would reorder messages.
+    if (this.isSpoke && this.own.isClustered && this.peerNegotiatesImports) {
+      this.#importGroup = byteTextOf(`${importGroupPrefix}${this.own.info().cluster}`);
+    }
     this.#openLink();
     this.account = account;
     this.#compile(account);
@@ -200,7 +213,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       this.say(`LS+ ${acrossGateways}`);
     }
     broker.interests.tellLink(this.connection.slot);
-    this.#tellMapped(account);
+    this.#imports = this.#openImports(account);
+    this.#imports.renew();
+    this.#renegotiateOthers();
     if (this.isDialled) {
       const beyond = this.remoteAccount === account.name ? "" : byteTextOf(this.remoteAccount);
       broker.fabric.links.nameBeyond(account.index, beyond);
@@ -208,12 +223,37 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.own.joined(this);
   }
 
-  /** Nobody may listen on what the account maps, and still it is wanted. */
-  #tellMapped({ mappings }: Account): void {
-    for (const source of mappings.sources) {
-      if (mayCome(this.#inForce, source)) {
-        this.say(`LS+ ${source}`);
-      }
+  #openImports(account: Account): LinkImports {
+    return new LinkImports(this.deps.broker, {
+      slot: this.connection.slot,
+      account,
+      isDialled: this.isDialled,
+      send: (line) => this.say(line),
+      exporterAtPeer: (exporter, subject) => this.#exporterAtPeer(exporter, subject),
+      onChanged: () => this.applySlotOptions(this.#slotOptions(account)),
+    });
+  }
+
+  /** The other links that this server has dialled to the same cluster. */
+  get #siblings(): readonly LeafnodeSession[] {
+    const peerOf = ({ remoteCluster, remoteName }: LeafnodeSession): string =>
+      remoteCluster || remoteName;
+    return [...this.own.leafnodes.dialled].filter(
+      (other) => other !== this && peerOf(other) === peerOf(this),
+    );
+  }
+
+  #exporterAtPeer(exporter: string, subject: string): string | null {
+    const link = this.#siblings.find(
+      (other) => other.account?.name === exporter && carriesAll(other.#inForce, subject),
+    );
+    return this.peerNegotiatesImports && link !== undefined ? link.remoteAccount : null;
+  }
+
+  /** This link may carry the exporting account of their imports. */
+  #renegotiateOthers(): void {
+    for (const other of this.isDialled ? this.#siblings : []) {
+      other.#imports?.negotiate();
     }
   }
 
@@ -276,24 +316,6 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     }
   }
 
-  /** A message that came another way than by the account's own interest. Texts are byte texts. */
-  pass(subject: string, queues: readonly string[], message: PassingMessage): void {
-    if (!mayGo(this.#inForce, readableText(subject))) {
-      return;
-    }
-    const { reply, body } = message;
-    const headers = this.#takesHeaders ? message.headers : nothing;
-    const mark = queues.length === 0 ? [] : [reply === "" ? "|" : "+"];
-    const size = headers.length + body.length;
-    const words = [
-      ...[headers.length > 0 ? "HMSG" : "LMSG", subject, ...mark],
-      ...[reply === "" ? [] : reply, queues, headers.length > 0 ? `${headers.length}` : []].flat(),
-      size,
-    ];
-    const line = Uint8Array.from(`${words.join(" ")}\r\n`, (letter) => letter.charCodeAt(0));
-    this.connection.write(concatBytes([line, headers, body, lineEnd]));
-  }
-
   /** What the other side says of itself who asks is not believed: it is the link that asks. */
   override get requester(): Requester | null {
     const { account, connection } = this;
@@ -321,6 +343,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   // --- what the other side wants
 
   protected onLine(line: string): boolean {
+    if (this.#imports !== null && isImportLine(line)) {
+      this.#imports.receive(line);
+      return true;
+    }
     const [verb = "", subject = "", queue = "", weight = "1"] = line.trim().split(/[ \t]+/);
     if (!/^LS[+-]$/i.test(verb)) {
       return false;
@@ -333,16 +359,26 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       this.endLoop(true);
     } else if (this.admission.isAtSubscriptionLimit(this.account)) {
       this.admission.exceed(this.account, violation.tooManySubscriptions);
-    } else if (!/[*>]/.test(subject) && !this.isSpoke && !askedByAll.test(subject)) {
+    } else if (this.#isForbiddenInterest(subject)) {
       this.#violate("Subscription", subject);
     } else if (!this.keptBeyond(this.account).some((kept) => isSubset(subject, kept))) {
       // Otherwise servers that decide about other streams would look as if they could be reached.
       const { index } = this.account;
       const link = this.connection.slot;
       const interest = { link, account: index, subject, queue, cluster: "" };
-      this.deps.broker.fabric.links.subscribe({ ...interest, weight: Number(weight) || 1 });
+      const { links } = this.deps.broker.fabric;
+      const subscription = links.subscribe({ ...interest, weight: Number(weight) || 1 });
+      if (subscription !== 0) {
+        this.#imports?.addShadows(subscription, subject);
+      }
     }
     return true;
+  }
+
+  /** A leaf node knows its permissions, so it must not ask for a denied subject. A wildcard is filtered per message. */
+  #isForbiddenInterest(subject: string): boolean {
+    const isChecked = !this.isSpoke && !/[*>]/.test(subject) && !askedByAll.test(subject);
+    return isChecked && !mayGo(this.#inForce, subject);
   }
 
   protected override onEarly(): void {
@@ -361,19 +397,23 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     if (!mappings.maps(message.subject)) {
       return message;
     }
+    if (this.#importGroup !== "" && !message.queues.includes(this.#importGroup)) {
+      // The hub has chosen another server of this cluster to map the message.
+      return null;
+    }
     const subject = readableText(message.subject);
     const mapped = mappedSubject(account, subject, this.own.info().cluster);
     if (mapped === null) {
       return null;
     }
     const to = byteTextOf(mapped);
-    // The other side knows no groups of a subject that it did not ask for.
+    if (to === message.subject && this.#importGroup === "") {
+      return message;
+    }
+    // The peer has not chosen among the queue groups of the new subject, so all of them get the message.
     const groups = this.deps.broker.fabric.match(account.index, to).map(({ queue }) => queue);
-    const { queues } = message;
-    return {
-      ...{ ...message, subject: to },
-      queues: queues.length > 0 ? queues : [...new Set(groups.filter((queue) => queue !== ""))],
-    };
+    const queues = [...new Set(groups.filter((queue) => queue !== ""))];
+    return { ...message, subject: to, queues, isMappedFromHub: this.isSpoke };
   }
 
   protected override mayAskFor(subject: string): boolean {
@@ -428,7 +468,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
 
   onClosed(_reason: ClosedReason): void {
     if (this.isRegistered) {
+      this.#imports?.[Symbol.dispose]();
       this.own.leafnodes.leave(this);
+      this.#renegotiateOthers();
       this.own.left(this);
     }
     if (this.#permissionsRef !== noPermissions) {

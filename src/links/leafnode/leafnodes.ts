@@ -10,6 +10,7 @@ const loopSubjectBytes = 16;
 export class Leafnodes {
   readonly #random: Random;
   readonly #joined: Set<LeafnodeSession> = new Set();
+  readonly #dialled: Set<LeafnodeSession> = new Set();
   readonly #loopSubjects: WeakMap<Account, string> = new WeakMap();
 
   constructor(random: Random) {
@@ -20,12 +21,21 @@ export class Leafnodes {
     return this.#joined;
   }
 
+  /** The joined links that this server has dialled. */
+  get dialled(): Iterable<LeafnodeSession> {
+    return this.#dialled;
+  }
+
   join(session: LeafnodeSession): void {
     this.#joined.add(session);
+    if (session.isDialled) {
+      this.#dialled.add(session);
+    }
   }
 
   leave(session: LeafnodeSession): void {
     this.#joined.delete(session);
+    this.#dialled.delete(session);
   }
 
   countOf(account: Account): number {

@@ -109,6 +109,7 @@ export class RouteSession extends LinkSession {
       ...{ kind: linkKind.route, cluster: "", namesAccount, takesOrigin, isOnly },
       peer: this.place?.hash ?? "",
       takesTraces: this.takesTraces,
+      isNatsServer: this.info?.go.startsWith("go") ?? false,
     };
     this.deps.broker.fabric.links.open(this.connection.slot, options);
   }

@@ -145,6 +145,19 @@ describeFabrics("answers across gateways", ({ create }) => {
     ]);
   });
 
+  test("a leaf node shows the bare reply, and sends the response to its hub wrapped", () => {
+    const edge = new Stage(create(1));
+    const hub = edge.client({ echo: false, noResponders: false });
+    const options = { kind: linkKind.hub, cluster: "h", namesAccount: false, takesOrigin: false };
+    edge.fabric.links.open(hub.slot, options);
+    const responder = edge.client();
+    responder.send("SUB q 1\r\n");
+    hub.send("LS+ _GR_.>\r\nLMSG q _GR_.farclu.farsrv.in.1 2\r\nhi\r\n");
+    expect(responder.received()).toBe("MSG q 1 in.1 2\r\nhi\r\n");
+    responder.send("PUB in.1 3\r\nyes\r\n");
+    expect(hub.received()).toBe("LMSG _GR_.farclu.farsrv.in.1 3\r\nyes\r\n");
+  });
+
   test("without gateways such subjects are like others", () => {
     const alone = new Stage(create(1));
     const client = alone.client();

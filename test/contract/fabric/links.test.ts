@@ -139,11 +139,11 @@ describeFabrics("links", ({ create }) => {
     ]);
   });
 
-  test("an answer to a service import goes on from a route to the hub", () => {
+  test("a response from a route does not go to the hub, to which its own server has sent it", () => {
     const [from, other] = [link(route), link(hub)];
     want(other, "_R_.>");
     arrive(from, "_R_.x.y", "x");
-    expect(other.received()).toBe("LMSG _R_.x.y 1\r\nx\r\n");
+    expect(other.received()).toBe("");
   });
 
   test("nothing goes back to the cluster of the leaf node it came from", () => {

@@ -33,12 +33,22 @@ export class ConfiguredServers {
   /** Starts the server named `s<index>`. Without `config`, it restarts with its previous configuration. */
   start(index: number, config: string = this.#configs.get(index) ?? ""): Server {
     const host = this.simulation.machine(ip(index)).begin();
-    const server = new Server(optionsFrom(`server_name: s${index}\n${config}`, host), host);
     this.#configs.set(index, config);
+    const read = (): Options =>
+      optionsFrom(`server_name: s${index}\n${this.#configs.get(index)}`, host);
+    const server = new Server(read(), host, function* () {
+      yield;
+      return read();
+    });
     this.#servers.set(index, server);
     this.#hosts.set(index, host);
     void server.start();
     return server;
+  }
+
+  reload(index: number, config: string): void {
+    this.#configs.set(index, config);
+    this.at(index).reloads.now();
   }
 
   kill(index: number): void {

@@ -1,0 +1,14 @@
+// Names an import by what it does, so that two servers can find out whether they define the same one.
+
+import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
+
+export type ImportKind = "stream" | "service";
+
+/** `exporter` replaces the exporting account's name, which may differ between a leaf node and its hub. */
+export function importKey(
+  kind: ImportKind,
+  one: StreamImport | ServiceImport,
+  exporter: string = one.exporter,
+): string {
+  return JSON.stringify([kind, exporter, one.from, one.to, one.transform?.destination ?? ""]);
+}
