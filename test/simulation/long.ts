@@ -1,4 +1,4 @@
-// Simulated runs for as long as one likes: bun test/simulation/long.ts --minutes 60 [--seed 1] [--only raft,replication]. Each kind gets
+// Simulated runs for as long as one likes: bun test/simulation/long.ts --minutes 60 [--runs 10000] [--seed 1] [--only raft,replication]. Each kind gets
 // its share of the time. What failed is told with its seed, and the rest goes on; the end code is then 1.
 
 import { runCluster } from "./cluster/cluster-run.ts";
@@ -6,6 +6,7 @@ import { MetaRun } from "./meta/meta-run.ts";
 import { RaftRun } from "./raft/raft-run.ts";
 import { ReplicatedRun } from "./replication/replicated-run.ts";
 import { ClusterRun } from "./streams/stream-cluster-run.ts";
+import { TopologyRun } from "./topology/topology-run.ts";
 
 const reportMillis = 60_000;
 const grownBytes = 512 * 1024 * 1024;
@@ -27,6 +28,7 @@ const kinds: readonly Kind[] = [
   { name: "replication", share: 8, make: (seed) => new ReplicatedRun(seed) },
   { name: "meta", share: 3, make: (seed) => new MetaRun(seed) },
   { name: "streams", share: 15, make: streamsRun },
+  { name: "topology", share: 3, make: (seed) => new TopologyRun(seed) },
   { name: "cluster", share: 1, make: (seed) => ({ history: [], play: () => runCluster(seed) }) },
 ];
 
@@ -89,6 +91,7 @@ class Played {
 }
 
 const end: number = performance.now() + Number(argument("minutes") ?? 10) * 60_000;
+const maxRuns: number = Number(argument("runs") ?? Number.POSITIVE_INFINITY);
 const firstSeed: number = Number(argument("seed") ?? 1);
 const only: readonly string[] | undefined = argument("only")?.split(",");
 const played: readonly Played[] = kinds
@@ -101,7 +104,7 @@ function report(): void {
   tell(played.map(({ told }) => told).join("\n"));
 }
 
-while (performance.now() < end) {
+for (let runs = 0; runs < maxRuns && performance.now() < end; runs++) {
   await played.toSorted((one, other) => one.spent - other.spent)[0]?.next();
   if (performance.now() > reported + reportMillis) {
     reported = performance.now();

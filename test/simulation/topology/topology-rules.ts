@@ -1,0 +1,47 @@
+// States where a topology is allowed to differ from a single server. These are the rules under "Imports and mappings across
+// links" in docs/clustering.md; everywhere else the oracle decides.
+
+import { secretKey } from "./topology-config.ts";
+import type { Site, Topic } from "./topology-plan.ts";
+
+export interface Endpoint {
+  readonly site: Site;
+  readonly account: string;
+}
+
+/** `unmapped`: no site on the way has the mapping, so the subscriber sees the original subject, unlike on the oracle. */
+export type Reach = "as-oracle" | "blocked" | "unmapped";
+
+export function reachOf(topic: Topic, key: string, from: Endpoint, to: Endpoint): Reach {
+  const [top = from.site] = topic.sites;
+  const isImported = from.account !== to.account;
+  const legs = isImported
+    ? [
+        [from.site, top],
+        [top, to.site],
+      ]
+    : [[from.site, to.site]];
+  const crossed = legs.flatMap(([start = top, end = top]) => linksBetween(start, end));
+  if (key === secretKey && topic.deniedAt !== null && crossed.includes(topic.deniedAt)) {
+    return "blocked";
+  }
+  // A leaf node's import does not connect two accounts of its hub.
+  if (isImported && ![from, to].some(({ site }) => lineage(site).includes(top))) {
+    return "blocked";
+  }
+  const visited = [from.site, ...crossed.flatMap((site) => [site, site.parent])];
+  const isMapping = topic.kind === "mapping" && topic.naming !== null;
+  return isMapping && !topic.sites.some((site) => visited.includes(site))
+    ? "unmapped"
+    : "as-oracle";
+}
+
+/** The site and its ancestors. */
+function lineage(site: Site | null): readonly Site[] {
+  return site === null ? [] : [site, ...lineage(site.parent)];
+}
+
+/** The links on the way from one site to another, each named by its lower site. */
+function linksBetween(one: Site, other: Site): readonly Site[] {
+  return [...new Set(lineage(one)).symmetricDifference(new Set(lineage(other)))];
+}
