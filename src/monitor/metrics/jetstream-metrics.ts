@@ -138,7 +138,7 @@ function* scrubMetrics(
   { stores }: JetStreamView,
 ): Generator<string> {
   const counter = (name: string, help: string, field: keyof ScrubStatus): Column<void> => ({
-    name: `midge_scrub_${name}_total`,
+    name: `midge_scrub_${name}`,
     help,
     type: "counter",
     value: () => stores.status.scrub?.[field] ?? null,
@@ -158,7 +158,7 @@ function integrityColumn(
   field: keyof IntegrityCounts,
 ): Column<StreamRow> {
   return {
-    name: `midge_stream_${name}_total`,
+    name: `midge_stream_${name}`,
     help,
     type: "counter",
     value: ({ stream }) => stream.access.store.integrity?.counts[field] ?? 0,

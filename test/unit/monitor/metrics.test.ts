@@ -115,6 +115,7 @@ describe("/metrics", () => {
     ]);
     expect(value(families, "jetstream_account_max_memory")).toBe(100);
     expect(families.get("midge_storage_sync_duration_seconds")?.type).toBe("histogram");
+    expect(families.get("midge_stream_damaged_segments")?.type).toBe("counter");
   });
 
   test("no more rows of a kind than the limit, and the rest is counted", () => {
