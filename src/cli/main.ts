@@ -132,6 +132,9 @@ async function serve(flags: Flags): Promise<number> {
   }
   const server = makeServer(loaded, () => readAgain(flags));
   openLog(loaded.options.log);
+  for (const note of loaded.notes) {
+    host.log.warn(note);
+  }
   handleSignals(process, server, host.log);
   try {
     await server.start();

@@ -38,6 +38,7 @@ export class Findings {
   onKeys?: (entries: ConfigEntries, keys: Readonly<Record<string, unknown>>) => void;
   readonly #errors: FoundError[] = [];
   readonly #warnings: string[] = [];
+  readonly #notes: string[] = [];
 
   get errors(): readonly FoundError[] {
     return this.#errors;
@@ -45,6 +46,11 @@ export class Findings {
 
   get warnings(): readonly string[] {
     return this.#warnings;
+  }
+
+  /** Keys that are accepted only for compatibility with nats-server. Unlike warnings, they do not make `-t` fail. */
+  get notes(): readonly string[] {
+    return this.#notes;
   }
 
   get hasErrors(): boolean {
@@ -68,6 +74,11 @@ export class Findings {
   /** Of the whole file, without a place. */
   warning(text: string): void {
     this.#warnings.push(text);
+  }
+
+  /** `reason` completes the sentence `"key" has no effect: ...`. */
+  noEffect(node: ConfigNode, reason: string): void {
+    this.#notes.push(`${placeOf(node)}: ${quote(node.key)} has no effect: ${reason}`);
   }
 
   doubtfulUse(node: ConfigNode, field: string, reason: string): void {

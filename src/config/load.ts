@@ -26,6 +26,8 @@ export interface LoadedOptions {
   readonly options: Options;
   /** Whole lines for the operator. With -t, the reference takes any as a failure. */
   readonly warnings: readonly string[];
+  /** Whole lines about keys that are accepted for compatibility and have no effect. */
+  readonly notes: readonly string[];
   /** file:line:column of the accounts block, for faults that only building the accounts finds. */
   readonly accountsPlace: string | null;
   /** Whether it says where clients connect; else that is the default. */
@@ -52,7 +54,13 @@ export function configure(flags: Flags, ports: ConfigPorts): LoadedOptions {
 export function* configureGradually(flags: Flags, ports: ConfigPorts): Gradual<LoadedOptions> {
   const loaded =
     flags.config === undefined || flags.config === ""
-      ? { options: defaultOptions, warnings: [], accountsPlace: null, namesClientAddress: false }
+      ? {
+          options: defaultOptions,
+          warnings: [],
+          notes: [],
+          accountsPlace: null,
+          namesClientAddress: false,
+        }
       : yield* readFile(flags.config, ports);
   yield;
   const options = applyFlags(loaded.options, flags);
@@ -79,6 +87,7 @@ function* decoded(
   return {
     options: yield* optionsOf(path, entries, draft, ports),
     warnings: findings.warnings,
+    notes: findings.notes,
     accountsPlace: draft.accountsNode === null ? null : placeOf(draft.accountsNode),
     namesClientAddress: draft.client !== defaultOptions.client,
   };

@@ -1,14 +1,17 @@
-// Dials through an HTTP proxy: it is asked to connect, and is then no more than a part of the line.
+// Dials through an HTTP proxy with a CONNECT request. After the response, the proxy only relays bytes.
 
 import { parseOrigin } from "../base/http-origin.ts";
 import { NetworkError } from "../base/server-error.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
+import type { Timers } from "../ports/timers.ts";
 
 export interface ProxyAddress {
   readonly url: string;
   /** "" is none. */
   readonly user: string;
   readonly password: string;
+  /** For connecting to the proxy, and again for its response. 0 uses the dial timeout. */
+  readonly timeoutMillis: number;
 }
 
 const headBytesMax = 64 * 1024;
@@ -19,6 +22,7 @@ const encoder: TextEncoder = new TextEncoder();
 export function throughProxy(
   network: Pick<Network, "dial">,
   proxy: ProxyAddress,
+  timers: Timers,
 ): Pick<Network, "dial"> {
   const origin = parseOrigin(proxy.url);
   if (!origin.ok) {
@@ -28,10 +32,14 @@ export function throughProxy(
   return {
     dial: (address, open, fail) => {
       const target = `${address.host.includes(":") ? `[${address.host}]` : address.host}:${address.port}`;
-      const timeoutMillis = address.timeoutMillis;
+      const timeoutMillis = proxy.timeoutMillis || address.timeoutMillis;
       return network.dial(
         { host, port: Number(port), timeoutMillis },
-        (socket) => new Tunnel(socket, requestFor(target, proxy), open, fail),
+        (socket) => {
+          const tunnel = new Tunnel(socket, requestFor(target, proxy), open, fail);
+          tunnel.expireAfter(timers, timeoutMillis);
+          return tunnel;
+        },
         fail,
       );
     },
@@ -48,6 +56,7 @@ class Tunnel implements SocketHandlers {
   readonly #socket: Socket;
   readonly #open: (socket: Socket) => SocketHandlers;
   readonly #fail: (error: NetworkError) => void;
+  #deadline: Disposable | null = null;
   #text = "";
   #isOver = false;
 
@@ -61,6 +70,12 @@ class Tunnel implements SocketHandlers {
     this.#open = open;
     this.#fail = fail;
     socket.write(request, 0, request.length);
+  }
+
+  expireAfter(timers: Timers, millis: number): void {
+    this.#deadline = timers.after(millis, () =>
+      this.#giveUp("failed to read proxy response: i/o timeout"),
+    );
   }
 
   data(chunk: Uint8Array): void {
@@ -81,6 +96,7 @@ class Tunnel implements SocketHandlers {
       return;
     }
     this.#isOver = true;
+    this.#deadline?.[Symbol.dispose]();
     const handlers = this.#open(this.#socket);
     this.#socket.redirect(handlers);
     const rest = this.#text.slice(end + headEnd.length);
@@ -100,6 +116,7 @@ class Tunnel implements SocketHandlers {
   #giveUp(reason: string): void {
     if (!this.#isOver) {
       this.#isOver = true;
+      this.#deadline?.[Symbol.dispose]();
       this.#socket.terminate();
       this.#fail(new NetworkError("EPROTO", reason));
     }

@@ -54,7 +54,9 @@ function examine(
   const entries = parsed(path, ports, remarks);
   const findings = new Findings();
   const draft = atOnce(draftOf(entries, findings, ports));
-  remarks.push(...findings.warnings.map((text) => remarkIn("warning", text, path)));
+  remarks.push(
+    ...[...findings.warnings, ...findings.notes].map((text) => remarkIn("warning", text, path)),
+  );
   remarks.push(...findings.errors.map(remarkOf));
   // Behind a value that could not be read, rules would find faults that are none.
   const accountsPlace = draft.accountsNode && placeOf(draft.accountsNode);

@@ -38,8 +38,11 @@ const keys: BlockKeys<AccountJetStreamOptions> = {
       limits.maxBytesRequired = booleanOf(node);
     },
   ),
-  cluster_traffic: (limits, node) => {
+  cluster_traffic: (limits, node, findings) => {
     limits.clusterTraffic = choiceOf(node, ["system", "owner", ""]) || "system";
+    if (limits.clusterTraffic === "owner") {
+      findings.noEffect(node, "replication traffic always uses the system account");
+    }
   },
 };
 

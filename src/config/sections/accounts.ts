@@ -35,8 +35,9 @@ const reservedAccount = "$G";
 type AccountKeys = LongBlockKeys<AccountOptions>;
 
 const accountKeys: AccountKeys = {
-  nkey: (account, node) => {
+  nkey: (account, node, findings) => {
     account.nkey = publicKeyOf(node, "account");
+    findings.noEffect(node, "a configured account is identified by its name");
   },
   *users(account, node, findings): Gradual<void> {
     account.users = (yield* decodeUsers(node, findings)) ?? [];

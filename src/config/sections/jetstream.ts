@@ -62,6 +62,14 @@ const enabled: Reader = field("isEnabled", booleanOf);
 const encryptionKey: Reader = field("key", stringOrNull);
 const previousKey: Reader = field("previousKey", stringOrNull);
 
+/** These keys are validated as nats-server does it, and otherwise ignored. */
+function metaCompaction(validate: (node: ConfigNode) => unknown): Reader {
+  return (_, node, findings) => {
+    validate(node);
+    findings.noEffect(node, "the meta log is compacted automatically");
+  };
+}
+
 const readers: BlockKeys<JetStreamOptions> = {
   strict: field("isStrict", booleanOf),
   store: storeDir,
@@ -97,15 +105,13 @@ const readers: BlockKeys<JetStreamOptions> = {
   unique_tag: (options, node) => {
     options.uniqueTag = stringOf(node).trim().toLowerCase();
   },
-  // Taken without effect: what they limit has limits of its own here.
-  max_outstanding_catchup: (_, node) => {
+  max_outstanding_catchup: (_, node, findings) => {
     sizeOf(node);
+    findings.noEffect(node, "catch-up traffic has its own flow control");
   },
-  meta_compact: (_, node) => refuseNegative(node, integerOf(node)),
-  meta_compact_size: (_, node) => refuseNegative(node, sizeOf(node)),
-  meta_compact_sync: (_, node) => {
-    booleanOf(node);
-  },
+  meta_compact: metaCompaction((node) => refuseNegative(node, integerOf(node))),
+  meta_compact_size: metaCompaction((node) => refuseNegative(node, sizeOf(node))),
+  meta_compact_sync: metaCompaction(booleanOf),
   max_buffered_size: field("maxBufferedBytes", sizeOf),
   max_buffered_msgs: field("maxBufferedMessages", integerOf),
   request_queue_limit: field("requestQueueLimit", integerOf),

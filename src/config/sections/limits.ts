@@ -95,7 +95,10 @@ export const limitKeys: KeyTable = {
   no_fast_producer_stall: (node, draft) => {
     draft.noFastProducerStall = booleanOf(node);
   },
-  ...named(["disable_sublist_cache", "no_sublist_cache"], (node, draft) => {
+  ...named(["disable_sublist_cache", "no_sublist_cache"], (node, draft, findings) => {
     draft.disableSublistCache = booleanOf(node);
+    if (draft.disableSublistCache) {
+      findings.noEffect(node, "the match cache has a fixed size and is always on");
+    }
   }),
 };

@@ -2,7 +2,7 @@
 // dialled.
 
 import { atOnce } from "../../base/gradual.ts";
-import { booleanOf, durationOf, integerOf, stringOrNull } from "../expect.ts";
+import { booleanOf, durationOf, entriesOf, integerOf, stringOrNull } from "../expect.ts";
 import type { Findings } from "../findings.ts";
 import type { MeshOptions } from "../link-options.ts";
 import type { PermissionOptions } from "../options.ts";
@@ -76,6 +76,14 @@ export function readLogin(
   }
   if (user === null && password !== null) {
     findings.warning(`${placeOf(node)}: "authorization" has no user, so it keeps nobody out`);
+  }
+  for (const entry of entriesOf(node)) {
+    const key = entry.key.toLowerCase();
+    if (key === "proxy_required" && booleanOf(entry)) {
+      findings.noEffect(entry, "servers do not connect through trusted proxies");
+    } else if (what === "Gateway" && key.includes("permission")) {
+      findings.noEffect(entry, "gateways have no permissions");
+    }
   }
   reading.login = user === null ? null : { user, password: password ?? "" };
   reading.authTimeoutMillis = timeoutMillis;

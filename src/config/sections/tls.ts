@@ -40,6 +40,22 @@ const pinnedKey = /^[0-9a-f]{64}$/;
 const ocspReason = "is not supported: this runtime has no OCSP";
 const storeReason = "is not supported: there is a certificate store on Windows only";
 
+const plainValue = { blockKeys: null, isOffWhenEmpty: false };
+
+/** The keys that do not apply to each kind of block, and why. */
+const ignoredKeys: Readonly<Record<TlsPeers, readonly [keys: readonly string[], reason: string]>> =
+  {
+    clients: [["insecure"], "it applies only to servers that this one dials"],
+    servers: [
+      ["handshake_first", "first", "immediate"],
+      "routes and gateways always begin with the TLS handshake",
+    ],
+    dialled: [
+      ["verify_and_map", "connection_rate_limit"],
+      "it applies only to connections that this server accepts",
+    ],
+  };
+
 const handshakeFirst: TlsKey = (reading, node, findings) => {
   const fallback = fallbackOf(node);
   if (fallback === undefined) {
@@ -121,7 +137,7 @@ const pinnedForm =
 
 /** Revoked certificates cannot be told here, so nobody shall think that they are. */
 export function refuseOcsp(node: ConfigNode, findings: Findings): void {
-  if (!isOff(node, { blockKeys: null, isOffWhenEmpty: false })) {
+  if (!isOff(node, plainValue)) {
     findings.error(node, `${quote(node.key)} ${ocspReason}`);
   }
 }
@@ -165,6 +181,12 @@ function readTls(node: ConfigNode, peers: TlsPeers, findings: Findings): Reading
     onlyLaterCiphers: false,
   };
   readBlock(node, readers, reading, findings);
+  for (const entry of entriesOf(node).filter((one) => !isOff(one, plainValue))) {
+    const [keys, reason] = ignoredKeys[peers];
+    if (keys.includes(entry.key.toLowerCase())) {
+      findings.noEffect(entry, reason);
+    }
+  }
   const fault = faultOf(reading);
   if (fault !== null) {
     findings.error(node, fault);

@@ -68,7 +68,8 @@ export class ConfiguredHub implements Disposable {
     this.#lostMillis = deps.sessions.clock.monotonicMillis();
     this.#urls = remote.noRandomize ? remote.urls : shuffled(remote.urls, deps);
     this.#security = deps.securityOf(() => this.#remote);
-    const line = remote.proxy === null ? deps.network : throughProxy(deps.network, remote.proxy);
+    const line =
+      remote.proxy === null ? deps.network : throughProxy(deps.network, remote.proxy, deps.timers);
     const secured = beginsSecured(remote)
       ? securedDialling(line, "leafnode", this.#security)
       : line;
