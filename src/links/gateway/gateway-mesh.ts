@@ -194,6 +194,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
       cluster.connected();
       this.measured();
       this.#learnServers(cluster, info);
+      this.#announce(cluster);
     } else {
       gateway.connection.closeFor(closedReason.wrongGateway);
     }
@@ -229,6 +230,13 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
       if (cluster.name !== info.gateway && cluster.urls.length > 0) {
         gateway.tell(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
       }
+    }
+  }
+
+  /** Clusters that connected before this one was known have not been told of it. */
+  #announce(cluster: RemoteCluster): void {
+    for (const gateway of this.inbound.filter((other) => other.cluster !== cluster.name)) {
+      gateway.tell(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
     }
   }
 

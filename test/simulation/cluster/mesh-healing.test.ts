@@ -258,6 +258,22 @@ describe("gateways", () => {
     }
   });
 
+  test("are learned by clusters that dialled different servers before those had a route", async () => {
+    const servers = new ConfiguredServers();
+    servers.simulation.network.cut(ip(0), ip(1));
+    for (const index of [0, 1]) {
+      servers.start(index, `${clusterOf([ip(0)])}gateway { name: c, port: 7222 }`);
+      const known = `gateways: [{ name: c, url: "nats://${ip(index)}:7222" }]`;
+      servers.start(index + 2, `gateway { name: g${index}, port: 7222, ${known} }`);
+    }
+    await servers.run(500);
+    servers.simulation.network.healAll();
+    await servers.run(healMillis);
+    expect(four.map((index) => servers.at(index).gateways.mesh.outbound.length)).toEqual([
+      2, 2, 2, 2,
+    ]);
+  });
+
   test("that were only learned return after a silent partition", async () => {
     const [servers, isComplete] = await supercluster();
     servers.simulation.network.cut(ip(1), ip(2));

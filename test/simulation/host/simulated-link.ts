@@ -12,7 +12,7 @@ export class SimulatedLink {
   delayMillis = 0;
   jitterMillis = 0;
   #isCut = false;
-  readonly #waiting: SimulatedFlow[] = [];
+  readonly #waiting: Set<SimulatedFlow> = new Set();
   readonly time: SimulatedTime;
   readonly #random: SimulatedRandom;
 
@@ -31,7 +31,9 @@ export class SimulatedLink {
 
   heal(): void {
     this.#isCut = false;
-    for (const flow of this.#waiting.splice(0)) {
+    const flows = [...this.#waiting];
+    this.#waiting.clear();
+    for (const flow of flows) {
       flow.goOn();
     }
   }
@@ -42,7 +44,11 @@ export class SimulatedLink {
   }
 
   hold(flow: SimulatedFlow): void {
-    this.#waiting.push(flow);
+    this.#waiting.add(flow);
+  }
+
+  release(flow: SimulatedFlow): void {
+    this.#waiting.delete(flow);
   }
 }
 
@@ -71,6 +77,17 @@ export class SimulatedFlow {
     if (this.#segments.length === 1) {
       this.#arm(due);
     }
+  }
+
+  /** The sender has given up: a segment that is held back by a cut is never sent again. */
+  abandonIfHeld(): boolean {
+    const isHeld = this.#held !== null;
+    if (isHeld) {
+      this.#held?.[Symbol.dispose]();
+      this.#held = null;
+      this.#link.release(this);
+    }
+    return isHeld;
   }
 
   /** The link is whole again: what waited is sent anew. */

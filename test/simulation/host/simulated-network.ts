@@ -201,6 +201,7 @@ export class ProcessNetwork implements Network {
   dial({ host, ip, port, timeoutMillis }: DialAddress, open: Accept, fail: Fail): Disposable {
     const target = this.#network.find(ip ?? host, this.#station);
     let isOver = false;
+    let abandon = (): void => undefined;
     const once = (act: () => void): void => {
       if (!(isOver || this.#isOver)) {
         isOver = true;
@@ -213,10 +214,11 @@ export class ProcessNetwork implements Network {
         target === null
           ? dialFailure(host, port, systemError("ENOTFOUND"))
           : dialTimeout(host, port);
+      abandon();
       once(() => fail(error));
     });
     if (target !== null) {
-      this.#connect(target, port, (socket) => {
+      abandon = this.#connect(target, port, (socket) => {
         if (socket === null) {
           once(() => fail(dialFailure(host, port, systemError("ECONNREFUSED"))));
         } else if (isOver) {
@@ -233,8 +235,12 @@ export class ProcessNetwork implements Network {
     return [this.#station.address];
   }
 
-  /** Asks the other machine, which answers unless it has no power. Null: nobody listens. */
-  #connect(target: Station, port: number, tell: (socket: SimulatedSocket | null) => void): void {
+  /** Asks the other machine, which answers unless it has no power. Null: nobody listens. Returns a function for a timeout. */
+  #connect(
+    target: Station,
+    port: number,
+    tell: (socket: SimulatedSocket | null) => void,
+  ): () => void {
     const { address } = this.#station;
     const there = new SimulatedFlow(this.#network.link(address, target.address));
     const back = new SimulatedFlow(this.#network.link(target.address, address));
@@ -257,6 +263,12 @@ export class ProcessNetwork implements Network {
       back.send(() => tell(client));
       answer(client, back, remote, local);
     });
+    return () => {
+      if (there.abandonIfHeld()) {
+        client.forget(false);
+        this.#closed(client);
+      }
+    };
   }
 
   #socket(flow: SimulatedFlow, local: SocketAddress, remote: SocketAddress): SimulatedSocket {
