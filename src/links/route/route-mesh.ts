@@ -30,6 +30,8 @@ import { supersedes } from "./tie-break.ts";
 
 /** Ordinary gossip gets this long to connect a listed server, so that both sides do not dial at once. */
 const listedServerDelayMillis = 200;
+/** A server that dialled this one gets this long to dial the rest of its connections. */
+const stalledPoolMillis = 1000;
 const requestIdBytes = 11;
 /** Connections to one server, whatever it asks for. */
 const placesMost = 256;
@@ -62,6 +64,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
   /** The missing servers that have been passed to RouteDials. */
   #dialledMissing: ReadonlySet<string> = new Set();
   #missingTimer: Disposable | null = null;
+  #stalledTimer: Disposable | null = null;
   #isStopped = false;
 
   constructor(deps: MeshDeps) {
@@ -91,18 +94,19 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     return [...this.#servers.keys()];
   }
 
-  /** Servers that are known to be up and lack some or all of their shared connections. */
+  /** Servers that are known to be up and lack some or all of their connections. */
   get missing(): readonly MissingLink[] {
     const unrouted = [...this.#missing.values()].map(({ serverName: name, url }) => ({
       name,
       problem: `No route to server ${goQuote(name)} at ${hostAndPort(url)}, although other servers are connected to it`,
     }));
-    const incomplete = [...this.#servers.values()]
-      .filter(({ isComplete, isLeaving }) => !(isComplete || isLeaving))
-      .map(({ info: { serverName: name }, shared, places }) => ({
-        name,
-        problem: `Only ${shared.length} of ${places} route connections to server ${goQuote(name)} are established`,
-      }));
+    const incomplete = [...this.#servers.values()].flatMap((server) => {
+      const { id, info, shared, routes, places, isLeaving } = server;
+      const dedicated = this.needsOf(id)?.accounts.filter((account) => account !== "") ?? [];
+      const lacking = places - shared.length + dedicated.length;
+      const problem = `Only ${routes.length} of ${routes.length + lacking} route connections to server ${goQuote(info.serverName)} are established`;
+      return lacking > 0 && !isLeaving ? [{ name: info.serverName, problem }] : [];
+    });
     return [...unrouted, ...incomplete].map((link) => ({ kind: "route", ...link }));
   }
 
@@ -154,6 +158,34 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
       this.#missingTimer ??= timers.after(listedServerDelayMillis, () => this.#dialMissing());
     }
     dials.update();
+    const stalled = this.#undialled;
+    if (stalled.length > 0) {
+      this.#stalledTimer ??= timers.after(stalledPoolMillis, () => this.#dialStalled(stalled));
+    }
+  }
+
+  /** Servers that lack connections, and that this one has no address to dial at. */
+  get #undialled(): readonly RoutedServer[] {
+    return [...this.#servers.values()].filter(
+      ({ id, isLeaving }) =>
+        !isLeaving && this.needsOf(id)?.accounts.length !== 0 && this.solicitationOf(id) === null,
+    );
+  }
+
+  /** Older Midge versions may wait 30 s before they redial one of their connections, so this server completes the set. */
+  #dialStalled(earlier: readonly RoutedServer[]): void {
+    this.#stalledTimer = null;
+    for (const { id, info, address } of this.#undialled.filter((one) => earlier.includes(one))) {
+      const url = parseLinkUrl(hostAndPort(address), 0);
+      if (url !== null) {
+        this.#dial(
+          { serverId: id, serverName: info.serverName, url },
+          info.authRequired,
+          gossipMode.normal,
+        );
+      }
+    }
+    this.#update();
   }
 
   #dialMissing(): void {
@@ -548,6 +580,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
   [Symbol.dispose](): void {
     this.#isStopped = true;
     this.#missingTimer?.[Symbol.dispose]();
+    this.#stalledTimer?.[Symbol.dispose]();
     this.#deps.dials[Symbol.dispose]();
   }
 }

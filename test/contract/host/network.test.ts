@@ -12,3 +12,10 @@ networkContract("the network inside the program", () => new InProcessNetwork(new
 test("the addresses of the machine begin with the one that only it reaches", () => {
   expect(new BunNetwork().interfaceAddresses()[0]).toBe("127.0.0.1");
 });
+
+test("a host name is resolved to its addresses", async () => {
+  const addresses = await new Promise<readonly string[]>((resolve, reject) => {
+    new BunNetwork().resolve("localhost", resolve, reject);
+  });
+  expect(addresses).toContain("127.0.0.1");
+});

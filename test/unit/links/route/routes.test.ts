@@ -151,6 +151,20 @@ describe("who comes in", () => {
     expect([lost.isClosed, next.isClosed, rig.others]).toEqual([true, false, ["b"]]);
   });
 
+  test("a server that does not complete its pool is reported, and dialled from here", async () => {
+    const rig = new RouteRig();
+    const listening = new PlayedPeer("b");
+    rig.listen(listening);
+    await rig.join("b", { routePoolSize: 3 });
+    await rig.run(900);
+    expect(listening.connections).toBe(0);
+    expect(rig.server.cluster.mesh.missing.map(({ problem }) => problem)).toEqual([
+      'Only 1 of 4 route connections to server "b" are established',
+    ]);
+    await rig.run(500);
+    expect(listening.connections).toBe(2);
+  });
+
   test("of two servers with streams of their own one stays away", async () => {
     const jetStream = { ...defaultOptions.jetStream, isEnabled: true, storeDir: "/data" };
     const rig = new RouteRig({}, { jetStream });
