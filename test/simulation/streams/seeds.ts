@@ -8,7 +8,7 @@ import { ClusterRun, type Story, storyOf } from "./stream-cluster-run.ts";
 
 /** WASM memories hide the garbage from the collector's heuristics, so it is called by hand. */
 const collectEvery = 8;
-const reportEvery = 500;
+const reportEvery = 100;
 
 const [first = 1, count = 100] = process.argv.slice(2, 4).map(Number);
 const story = process.argv[4] as Story | undefined;

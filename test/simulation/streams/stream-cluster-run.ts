@@ -96,8 +96,8 @@ export class ClusterRun {
   constructor(seed: number, story: Story = storyOf(seed)) {
     this.#plot = plots[story];
     const { layout, workloads } = this.#plot;
-    // Three replicas must be durable whatever the sync interval is. The other layouts scale down to fewer.
-    const isRelaxed = layout === "three" && seed % 3 === 0;
+    // Three replicas must be durable whatever the sync interval is. The other stories have unreplicated streams.
+    const isRelaxed = layout === "three" && story !== "churn" && seed % 3 === 0;
     const jetStream = isRelaxed ? { syncIntervalMillis: relaxedSyncMillis } : {};
     if (layout === "gateways" || layout === "leafnodes") {
       this.#cluster = new StreamCluster(seed, [...regions.keys()], {}, regions, layout);

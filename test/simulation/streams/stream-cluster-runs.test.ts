@@ -8,6 +8,10 @@ const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 test.each([
   ["crashes and partitions", "faults", 3],
+  ["damaged files while a replica lags", "damage", 6],
+  ["wiped disks", "wipes", 3],
+  ["faults of a work queue's servers", "queues", 4],
+  ["stream churn and meta leader changes", "churn", 2],
   ["membership changes", "orders", 2],
   ["faults between two clusters", "regions", 1],
   ["faults between a hub and its leaf nodes", "leafnodes", 1],
