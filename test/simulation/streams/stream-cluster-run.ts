@@ -5,6 +5,7 @@ import { ChurnWorkload } from "./churn-workload.ts";
 import { ClusterFaults, type FaultName } from "./cluster-faults.ts";
 import { LogWorkload } from "./log-workload.ts";
 import { QueueWorkload } from "./queue-workload.ts";
+import { localReplicas } from "./replica-comparison.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 import { Load, type Workload } from "./workload.ts";
 
@@ -130,6 +131,10 @@ export class ClusterRun {
       }
       await Promise.all([this.#workload.run(), this.#injectFaults()]);
       await this.#workload.check();
+      const { size } = localReplicas(this.#cluster, this.#workload.config.name);
+      if (this.#plot.layout === "three" && size !== 3) {
+        throw new Error(`the stream ends with ${size} replicas instead of 3`);
+      }
     });
   }
 
