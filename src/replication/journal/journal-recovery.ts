@@ -91,7 +91,7 @@ class JournalRecovery {
       this.#take(segment, end ?? segment.bytes.length, identity?.salt ?? 0n, next === undefined);
     });
     if (watermark !== null) {
-      this.#compare(watermark, segments[0]?.number);
+      this.#compare(watermark, segments);
     } else if (stored === "damaged" && !this.#goesOn) {
       // A crash tears the last batch but does not damage the watermark, so this is probably a truncation.
       this.#loseBatches(this.#nextBatch + 1);
@@ -124,10 +124,14 @@ class JournalRecovery {
   }
 
   /** Detects batches that are missing at either end of the journal. */
-  #compare({ batch, firstSegment }: Watermark, oldest: number | undefined): void {
-    this.#hasLost ||= batch > 0 && oldest !== firstSegment;
-    if (batch > 0 && this.#nextBatch <= batch) {
-      this.#loseBatches(batch + 1);
+  #compare(watermark: Watermark, segments: readonly ReadSegment[]): void {
+    const { batch, firstSegment, lastSegment, reservedBytes } = watermark;
+    const { number = 0, bytes = [] } = segments.at(-1) ?? {};
+    const isShort =
+      number < lastSegment || (number === lastSegment && bytes.length < reservedBytes);
+    this.#hasLost ||= batch > 0 && segments[0]?.number !== firstSegment;
+    if (isShort || (batch > 0 && this.#nextBatch <= batch)) {
+      this.#loseBatches(Math.max(batch, this.#nextBatch) + 1);
     }
   }
 

@@ -25,6 +25,9 @@ const segmentsMost = 8;
 const bufferBytesMost = 1024 * 1024;
 const busyBytesMost = 16 * 1024 * 1024;
 const ownerLength = 12;
+/** The last segment is extended sparsely by this much beyond its content. The amount doubles with each extension. */
+const minReserveBytes = 32 * 1024;
+const maxReserveBytes = 8 * 1024 * 1024;
 /** How far the term ceiling is raised above the highest term, so that few elections have to wait for its sync. */
 const termHeadroom = 64;
 /** Without a watermark, lost batches are assumed to have held fewer elections than this. */
@@ -60,7 +63,7 @@ export class Journal {
   readonly #sync: LogSync;
   readonly #writer: BatchWriter;
   readonly #watermark: WatermarkFile;
-  readonly #ahead: WriteAhead = new WriteAhead();
+  #ahead: WriteAhead = new WriteAhead();
   readonly #groups: Map<string, JournalGroup> = new Map();
   #touched: Set<JournalGroup> = new Set();
   #segments: number[];
@@ -69,12 +72,17 @@ export class Journal {
   #isEnded: boolean;
   readonly #salt: bigint;
   #end: number;
+  /** The length to which this process extended the last segment. The length found at startup may not be durable. */
+  #reservedBytes = 0;
+  #reserveBytes = minReserveBytes;
   #nextBatch: number;
   #written = 0;
   /** Segments that no group needs. They are deleted when the watermark durably says so. */
   #retired: number[] = [];
   /** The watermark stops saying that groups may be missing when this ticket is durable. */
   #confirmedAt: number = Number.POSITIVE_INFINITY;
+  /** The watermark has a new reserved length that must not wait for the periodic sync. */
+  #isSyncDue = false;
   #failure: string | null = null;
 
   /** Throws ServerError when it cannot be read. */
@@ -264,6 +272,8 @@ export class Journal {
       // After a loss this is above the last batch that is stored, until the next one is written.
       batch: this.#nextBatch - 1,
       firstSegment: this.#segments[0] ?? 0,
+      lastSegment: this.#segments.at(-1) ?? 0,
+      reservedBytes: this.#reservedBytes,
       rewriteBelow: hasLost || hasPlaintext ? this.#nextSegment : (watermark?.rewriteBelow ?? 0),
       termCeiling: Math.max(termCeiling, headroom),
       mayLackGroups: hasLost || watermark?.mayLackGroups === true,
@@ -333,7 +343,8 @@ export class Journal {
     const batch = this.#writer.write(this.#nextBatch, parts, place);
     const path = this.#pathOf(number);
     if (isNew) {
-      this.#cutAhead();
+      this.#ahead = new WriteAhead();
+      this.#reservedBytes = 0;
       this.#sync.makeFolder();
       deps.files.file(path, "create").writeAll([...head, batch], 0);
       this.#sync.madeFile();
@@ -345,6 +356,7 @@ export class Journal {
     }
     this.#sync.wrote(path, number, start + batch.length, false);
     this.#end = start + batch.length;
+    this.#reserve(path, segmentBytes);
     this.#nextBatch++;
     this.#writer.trim(busyBytesMost);
     if (isNew || (this.#segments[0] ?? 0) < this.#watermark.value.rewriteBelow) {
@@ -360,10 +372,21 @@ export class Journal {
     }
   }
 
-  #cutAhead(): void {
-    const last = this.#segments.at(-1);
-    if (last !== undefined) {
-      this.#ahead.cut(this.#options.deps.files.file(this.#pathOf(last)), this.#end);
+  /** Extends the segment well before the batches reach its recorded length, so that a shorter file is always a truncated one. */
+  #reserve(path: string, segmentBytes: number): void {
+    if (this.#end + this.#reserveBytes / 4 <= this.#reservedBytes) {
+      return;
+    }
+    const file = this.#options.deps.files.file(path);
+    const length = Math.max(this.#end + this.#reserveBytes, file.size());
+    // A full disk may refuse, and still have room for batches.
+    if (failureOf(() => file.truncate(length)) === null) {
+      this.#reservedBytes = length;
+      this.#reserveBytes = Math.min(
+        2 * this.#reserveBytes,
+        maxReserveBytes,
+        Math.max(segmentBytes, minReserveBytes),
+      );
     }
   }
 
@@ -397,11 +420,16 @@ export class Journal {
   /** Advances the watermark. This must precede any acknowledgement of the batch. Returns false if the disk failed. */
   #recordDurable(ticket: number): boolean {
     const { value } = this.#watermark;
+    const lastSegment = this.#segments.at(-1) ?? 0;
+    this.#isSyncDue ||=
+      value.lastSegment !== lastSegment || value.reservedBytes !== this.#reservedBytes;
+    value.lastSegment = lastSegment;
+    value.reservedBytes = this.#reservedBytes;
     value.batch = this.#nextBatch - 1;
     value.firstSegment = this.#segments[0] ?? 0;
     value.mayLackGroups &&= ticket < this.#confirmedAt;
     this.#attempt(() => this.#watermark.write());
-    if (this.#retired.length > 0) {
+    if (this.#isSyncDue || this.#retired.length > 0) {
       this.#syncWatermark();
     }
     return this.#failure === null;
@@ -417,6 +445,7 @@ export class Journal {
       }
     };
     if (this.#watermark.needsSync) {
+      this.#isSyncDue = false;
       this.#attempt(() => this.#watermark.sync(onSynced));
     }
   }

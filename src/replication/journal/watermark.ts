@@ -2,7 +2,8 @@
 // that lacks whole segments, looks complete from the inside; recovery detects the loss by comparing it with this file.
 //
 // The file is overwritten in place after every batch and synced about once a second. It is exact after a process crash, and a lower
-// bound after a power failure. It holds the record twice, within one sector.
+// bound after a power failure. To detect truncation then too, the last segment is kept longer than its content, and that length is
+// synced here in advance. The file holds the record twice, within one sector.
 
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { readAll } from "../../storage/file/open-files.ts";
@@ -16,10 +17,12 @@ const batchAt = 16;
 const firstSegmentAt = 24;
 const rewriteBelowAt = 32;
 const termCeilingAt = 40;
-const flagsAt = 48;
-const ownerAt = 56;
-const checksumAt = 80;
-const recordBytes = 88;
+const lastSegmentAt = 48;
+const reservedBytesAt = 56;
+const flagsAt = 64;
+const ownerAt = 72;
+const checksumAt = 96;
+const recordBytes = 104;
 const flag = { mayLackGroups: 1, isReceivingSnapshot: 2 } as const;
 
 export interface Watermark {
@@ -30,6 +33,9 @@ export interface Watermark {
   batch: number;
   /** The oldest segment in use. It is synced before older segments are deleted. */
   firstSegment: number;
+  /** The segment being written, and a file length that it durably has. */
+  lastSegment: number;
+  reservedBytes: number;
   /** Segments below this number must be deleted once their live entries have been rewritten. */
   rewriteBelow: number;
   /** No group has ever stored a higher term. It is synced before a batch with a higher term is written. */
@@ -64,6 +70,8 @@ export function readWatermark(
         salt: view.getBigUint64(saltAt, true),
         batch: readUint64(view, batchAt),
         firstSegment: readUint64(view, firstSegmentAt),
+        lastSegment: readUint64(view, lastSegmentAt),
+        reservedBytes: readUint64(view, reservedBytesAt),
         rewriteBelow: readUint64(view, rewriteBelowAt),
         termCeiling: readUint64(view, termCeilingAt),
         mayLackGroups: (flags & flag.mayLackGroups) !== 0,
@@ -110,6 +118,8 @@ export class WatermarkFile {
     const view = this.#view;
     writeUint64(view, batchAt, value.batch);
     writeUint64(view, firstSegmentAt, value.firstSegment);
+    writeUint64(view, lastSegmentAt, value.lastSegment);
+    writeUint64(view, reservedBytesAt, value.reservedBytes);
     writeUint64(view, rewriteBelowAt, value.rewriteBelow);
     writeUint64(view, termCeilingAt, value.termCeiling);
     bytes[flagsAt] =

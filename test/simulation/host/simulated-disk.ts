@@ -299,6 +299,10 @@ export class SimulatedDisk implements Disk {
 
   truncateTo(file: SimulatedFile, path: string, length: number): void {
     this.#check("write", path);
+    if (length > file.size && this.#used + length - file.size > this.capacity) {
+      // This disk has no sparse files.
+      throw failure("write", path, "ENOSPC");
+    }
     this.#used += length - file.size;
     file.truncate(length);
   }

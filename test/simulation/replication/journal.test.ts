@@ -212,3 +212,20 @@ test("entries stay with their group when one batch loses its tail and the next i
     checkWhole(stage);
   });
 }, 600_000);
+
+test("a truncation is detected although a power failure rolled the watermark back", () => {
+  runAll((stage) => {
+    live(stage);
+    stage.time.advance(1000);
+    stage.disk = stage.disk.losePower(stage.time);
+    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
+    const [path, bytes] = files.sort(([one], [other]) => (one < other ? 1 : -1))[0] ?? [
+      "",
+      new Uint8Array(),
+    ];
+    const heads = recordBoundaries(bytes).filter((at) => bytes[at + 4] === batchKind.head);
+    truncate(stage, path, heads.at(-1) ?? 0);
+    stage.restart(true);
+    expect(checkDamaged(stage)).toBe(stage.versions.size);
+  });
+}, 600_000);

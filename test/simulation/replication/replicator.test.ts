@@ -152,7 +152,8 @@ test("a full disk ends the part of a server, and room gives it back", () => {
   const full = trio.leader();
   const { disk } = full.machine;
   disk.capacity = disk.space().total - disk.space().free;
-  trio.put("one", "1");
+  // The value exceeds the space that the journal has reserved.
+  trio.put("one", "1".repeat(40_000));
   trio.advance(4000);
   expect(full.running?.states.get("numbers")?.fault).toContain("no space");
   trio.put("two", "2");
