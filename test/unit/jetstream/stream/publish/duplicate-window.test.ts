@@ -66,3 +66,15 @@ test("it answers as a plain map would, while entries come and go", () => {
 test("no more than a named number is remembered", () => {
   expect(maxRememberedIds).toBe(8_388_608);
 });
+
+test("ids that a replica learns late or twice are found by their sequence, once each", () => {
+  const window = new DuplicateWindow();
+  const sequences = [5, 6, 2, 5, 1, 9, 3, 2];
+  for (const sequence of sequences) {
+    window.add(`m${sequence}`, sequence, 1000 + sequence);
+  }
+  expect(window.size).toBe(6);
+  const entries = [1, 2, 3, 4, 5, 6, 9].map((sequence) => window.entryOf(sequence));
+  expect(entries).toEqual([1, 2, 3, 0, 4, 5, 6]);
+  expect(sequences.map((sequence) => window.find(`m${sequence}`))).toEqual(sequences);
+});
