@@ -1,10 +1,10 @@
-# Three servers as one, reached from this machine only: docker compose -f deploy/compose.yaml up --detach
+# A three-server cluster, reachable only from this machine: docker compose -f deploy/compose.yaml up --detach
 x-server: &server
   image: midge
   build: { context: .., dockerfile: deploy/Dockerfile }
   command: [-c, /etc/midge.conf]
   restart: unless-stopped
-  # Lame duck: clients go to another server first.
+  # Stop in lame duck mode, so that clients move to another server first.
   stop_signal: SIGUSR2
   stop_grace_period: 2m30s
   healthcheck:

@@ -1,4 +1,4 @@
-// What "midge" offers to programs on Bun. The source takes its types from here, so that both are one.
+// The public API of "midge" for Bun programs. The source imports these types, so the two cannot diverge.
 
 /// <reference lib="esnext.disposable" />
 
@@ -13,28 +13,28 @@ import type {
 export type { CreateServerOptions, JetStreamSettings, JetStreamWishes, TlsFiles };
 
 export interface EmbeddedServer extends ServerFacts, AsyncDisposable {
-  /** A connection without a socket. */
+  /** Opens an in-process client connection, which uses no socket. */
   connect(): InProcessConnection;
-  /** Reads the configuration file again. Throws ServerError when it is refused; the old one stays in force then. */
+  /** Reloads the configuration file. Throws ServerError if it is rejected; the previous configuration then stays in effect. */
   reload(): void;
-  /** The same over several turns of the event loop, so that a long file holds nobody up. Rejects with ServerError. */
+  /** Like `reload`, but spread over several event loop iterations so that a large file does not delay clients. Rejects with ServerError. */
   reloadGradually(): Promise<void>;
-  /** Closes every connection; resolves when nothing is left. */
+  /** Closes every connection; resolves when the server has shut down completely. */
   stop(): Promise<void>;
 }
 
-/** Raw protocol bytes, as over a socket, that never leave the process. */
+/** A client connection that carries the raw NATS protocol, like a socket, within the process. */
 export interface InProcessConnection extends AsyncDisposable {
   readonly readable: ReadableStream<Uint8Array>;
   readonly writable: WritableStream<Uint8Array>;
   close(): void;
 }
 
-/** The server cannot do as asked; the message says what, on what, and why. */
+/** A server operation failed. The message names the operation, its target and the cause. */
 export declare class ServerError extends Error {
   readonly code: string;
   constructor(code: string, message: string, cause?: unknown);
 }
 
-/** Starts a server. Throws ServerError when it cannot serve as asked (a port in use, a wrong configuration...). */
+/** Starts a server. Throws ServerError if it cannot start, for example because a port is in use or the configuration is invalid. */
 export declare function createServer(wanted?: CreateServerOptions): Promise<EmbeddedServer>;

@@ -1,4 +1,4 @@
-// What "midge/node" offers to programs on Node.js.
+// The public API of "midge/node" for Node.js programs.
 
 /// <reference lib="esnext.disposable" />
 
@@ -13,20 +13,20 @@ import type {
 export type { CreateServerOptions, JetStreamSettings, JetStreamWishes, TlsFiles };
 
 export interface ServerProcess extends ServerFacts, AsyncDisposable {
-  /** Reads the configuration file again. Rejects with a ServerError when it is refused; the old one stays in force then. */
+  /** Reloads the configuration file. Rejects with ServerError if it is invalid or cannot be applied; the previous one then stays in effect. */
   reload(): Promise<void>;
-  /** Closes every connection; resolves when the process has ended. */
+  /** Closes every connection; resolves when the process has exited. */
   stop(): Promise<void>;
 }
 
-/** The server cannot do as asked; the message says what, on what, and why. */
+/** A server operation failed. The message names the operation, its target and the cause. */
 export declare class ServerError extends Error {
   private constructor();
   readonly code: string;
 }
 
 /**
- * Starts a server in a process of its own; resolves when clients can connect. Rejects with a ServerError when it cannot serve
- * as asked. The process ends with this program, however that ends, and does not keep it alive.
+ * Starts a server in a child process and resolves when clients can connect. Rejects with ServerError if it cannot start.
+ * The child process exits when this program exits, for any reason, and does not keep this program alive.
  */
 export declare function startServer(options?: CreateServerOptions): Promise<ServerProcess>;

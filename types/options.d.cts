@@ -1,60 +1,60 @@
-// What a server is asked for, by createServer of "midge" and startServer of "midge/node" alike.
+// Types shared by createServer in "midge" and startServer in "midge/node".
 
-/** Everything is optional: without any, a server without authentication on a free port of 127.0.0.1 that logs nothing. */
+/** All options are optional. By default the server listens on a free port of 127.0.0.1, without authentication or logging. */
 export interface CreateServerOptions {
-  /** Default: as configured, else "127.0.0.1". */
+  /** The address to listen on. Default: the configured address, or "127.0.0.1". */
   readonly host?: string;
-  /** 0 is a free port. Default: as configured, else 0. */
+  /** The client port; 0 picks a free port. Default: the configured port, or 0. */
   readonly port?: number;
-  /** Of the monitoring pages; 0 is a free port. Not given: no monitoring over HTTP. */
+  /** The HTTP monitoring port; 0 picks a free port. Default: no HTTP monitoring. */
   readonly httpPort?: number;
   readonly name?: string;
-  /** Configuration text, in the grammar of a configuration file. What stands beside it here wins. */
+  /** Configuration text, in configuration file syntax. The other options in this object override it. */
   readonly config?: string;
-  /** The same from a file. */
+  /** Like `config`, but read from this file. */
   readonly configFile?: string;
-  /** Streams, key-value buckets, object stores. True: in memory, unless the configuration names a folder. */
+  /** Enables JetStream (streams, key-value buckets, object stores). With `true`, data is kept in memory unless the configuration sets a store directory. */
   readonly jetStream?: boolean | JetStreamSettings;
-  /** Clients speak TLS. Default: as configured. */
+  /** Enables TLS for client connections. Default: as configured. */
   readonly tls?: TlsFiles;
   readonly user?: string;
   readonly password?: string;
   readonly token?: string;
-  /** "stderr" logs as the program does. Default "silent". */
+  /** "stderr" logs like the midge executable. Default: "silent". */
   readonly log?: "silent" | "stderr";
 }
 
-/** Paths of files in PEM. */
+/** TLS settings. The files are given as paths and must be in PEM format. */
 export interface TlsFiles {
   readonly certFile: string;
   readonly keyFile: string;
-  /** Who signs the certificates of clients. */
+  /** The CA certificate for verifying clients. */
   readonly caFile?: string;
-  /** Clients must have a certificate. */
+  /** Requires clients to present a certificate. */
   readonly verify?: boolean;
 }
 
-/** What is not said here is as configured. */
+/** JetStream settings. Omitted settings are taken from the configuration. */
 export interface JetStreamSettings {
-  /** The folder where streams are kept. Without one they live in memory and end with the server. */
+  /** The storage directory. Without one, streams are kept in memory and are lost when the server stops. */
   readonly storeDir?: string;
-  /** "always" (the default): what was acknowledged was synced. A duration like "2m": files are synced that often. */
+  /** "always" (the default): messages are synced before they are acknowledged. A duration like "2m": files are synced at that interval. */
   readonly syncInterval?: string;
-  /** Bytes in memory streams. */
+  /** The maximum total size of memory streams, in bytes. */
   readonly maxMemory?: number;
-  /** Bytes in file streams. */
+  /** The maximum total size of file streams, in bytes. */
   readonly maxStore?: number;
-  /** Requests to $JS.<domain>.API.> are answered too. */
+  /** The JetStream domain. The server also handles requests to $JS.<domain>.API.>. */
   readonly domain?: string;
 }
 
-/** Where a server is and who it is. */
+/** The addresses and identity of a running server. */
 export interface ServerFacts {
-  /** For clients: nats://127.0.0.1:PORT; tls:// where they must speak TLS. */
+  /** The client URL, such as nats://127.0.0.1:PORT. The scheme is tls:// if TLS is required. */
   readonly url: string;
   readonly host: string;
   readonly port: number;
-  /** Of the monitoring pages, null without them. */
+  /** The base URL of the monitoring endpoints, or null if monitoring is disabled. */
   readonly monitorUrl: string | null;
   readonly id: string;
   readonly name: string;
