@@ -70,7 +70,7 @@ function App(): JSX.Element {
   return (
     <>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
-        To the content
+        Skip to content
       </button>
       <header>
         <h1>
@@ -93,9 +93,9 @@ function App(): JSX.Element {
         <Who />
       </header>
       <main ref={main} tabIndex={-1}>
-        <Trouble text={error === "" ? "" : `The server does not answer: ${error}`} />
+        <Trouble text={error === "" ? "" : `The server is not responding: ${error}`} />
         {varz === null ? (
-          <p class="quiet">Asking the server…</p>
+          <p class="quiet">Connecting to the server…</p>
         ) : (
           <Content place={place} varz={varz} />
         )}

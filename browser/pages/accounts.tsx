@@ -21,7 +21,7 @@ export function Accounts({ place }: { readonly place: Place }): JSX.Element {
     <Panel title="Accounts" note={value === null ? "" : count(value.total)}>
       <div class="filters">
         <label>
-          Name has
+          Name contains
           <input
             type="search"
             value={search}

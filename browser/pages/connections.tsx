@@ -38,7 +38,7 @@ function columnsOf(
       show: (one) => (one.ip === "" ? "inside" : `${one.ip}:${one.port}`),
     },
     isClosed
-      ? { title: "Why it ended", sort: "reason", show: (one) => one.reason ?? "" }
+      ? { title: "Close reason", sort: "reason", show: (one) => one.reason ?? "" }
       : {
           title: "Pending",
           sort: "pending",
@@ -57,10 +57,10 @@ function columnsOf(
     },
     { title: "Subs", sort: "subs", isNumber: true, show: (one) => count(one.subscriptions) },
     isClosed
-      ? { title: "Ended", sort: "stop", isNumber: true, show: (one) => ago(one.stop) }
+      ? { title: "Closed", sort: "stop", isNumber: true, show: (one) => ago(one.stop) }
       : { title: "Idle", sort: "last", isNumber: true, show: (one) => one.idle },
     {
-      title: "Program",
+      title: "Client library",
       isExtra: true,
       show: (one) => <Name text={[one.lang, one.version].filter(Boolean).join(" ")} />,
     },
@@ -123,7 +123,7 @@ export function Connections({
         keyOf={({ cid }) => cid}
         sort={sort}
         onSort={(next) => settle(place, { sort: next, offset: 0 })}
-        empty={value === null ? "Asking…" : "No such clients."}
+        empty={value === null ? "Loading…" : "No matching clients."}
       />
       <Pager
         offset={offset}
@@ -165,18 +165,18 @@ function Detail({ cid, state, onClose }: DetailProps): JSX.Element {
         Client {cid} <Name text={one?.name ?? ""} />
       </h3>
       {one === undefined ? (
-        <p class="quiet">{value === null ? "Asking…" : "It is gone."}</p>
+        <p class="quiet">{value === null ? "Loading…" : "This connection no longer exists."}</p>
       ) : (
         <>
           <p>
             Since {new Date(one.start).toLocaleString("en-GB")},{" "}
-            {one.tls_version ? `TLS ${one.tls_version}` : "in clear"}
-            {one.stalls ? `, made others wait ${count(one.stalls)} times` : ""}
+            {one.tls_version ? `TLS ${one.tls_version}` : "plaintext"}
+            {one.stalls ? `, stalled publishers ${count(one.stalls)} times` : ""}
           </p>
           {session?.isSystem === true && state === "open" ? (
             <Act
               title="Disconnect"
-              what="Its connection is closed. Most clients connect again."
+              what="Closes this client's connection. Most clients reconnect automatically."
               act={() =>
                 request(`$SYS.REQ.SERVER.${value?.server_id}.KICK`, JSON.stringify({ cid }))
               }

@@ -45,7 +45,7 @@ export function Overview({ varz }: { readonly varz: Varz }): JSX.Element {
         <Figure
           name="Connections"
           value={count(varz.connections)}
-          more={`${count(varz.total_connections)} since the start`}
+          more={`${count(varz.total_connections)} since startup`}
           href={linkTo("connections")}
         />
         <Figure name="Subscriptions" value={count(varz.subscriptions)} />
@@ -61,7 +61,7 @@ export function Overview({ varz }: { readonly varz: Varz }): JSX.Element {
             href={linkTo("streams")}
           />
         )}
-        <Figure name="Memory" value={bytes(varz.mem)} more={`${rate(varz.cpu)} % processor`} />
+        <Figure name="Memory" value={bytes(varz.mem)} more={`${rate(varz.cpu)} % CPU`} />
       </div>
       <div class="pair">
         <Picture name={varz.server_name} cluster={varz.cluster.name ?? ""} />

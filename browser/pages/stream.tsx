@@ -36,7 +36,7 @@ const columns: readonly Column<ConsumerInfo>[] = [
       const most = Number(config["max_ack_pending"] ?? 0);
       const isFull = most > 0 && waiting >= most;
       return isFull ? (
-        <em class="bad" title="It gets no more until some of them are acknowledged.">
+        <em class="bad" title="Delivery is stalled until some of these messages are acknowledged.">
           {count(waiting)}, full
         </em>
       ) : (
@@ -75,7 +75,7 @@ function Facts({ info }: { readonly info: StreamInfo }): JSX.Element {
     ],
     ["Last message", state.last_seq === 0 ? "never" : ago(state.last_ts)],
     [
-      "Kept",
+      "Retention",
       `${config.retention}, in ${config.storage === "file" ? "files" : "memory"}, ${many(config.num_replicas, "replica")}`,
     ],
     ["Leader", <Replicas key="leader" cluster={info.cluster} />],
@@ -106,11 +106,11 @@ function Origins({ info }: { readonly info: StreamInfo }): JSX.Element | null {
         },
         { title: "Lag", isNumber: true, show: ({ lag }) => count(lag) },
         {
-          title: "Heard of it",
+          title: "Last contact",
           isNumber: true,
           show: ({ active }) => (active < 0 ? "never" : ago(Date.now() - active / nanosPerMilli)),
         },
-        { title: "Trouble", show: ({ error }) => visible(error?.description ?? "") },
+        { title: "Error", show: ({ error }) => visible(error?.description ?? "") },
       ]}
     />
   );
@@ -168,7 +168,7 @@ export function Stream({ place }: { readonly place: Place }): JSX.Element {
     <>
       <Panel title={`Stream ${visible(name)}`} note={visible(account)}>
         <Trouble text={error || (value?.offline ?? "")} />
-        {value === null && error === "" ? <p class="quiet">Asking…</p> : null}
+        {value === null && error === "" ? <p class="quiet">Loading…</p> : null}
         {value === null ? null : <Facts info={value} />}
         {value === null ? null : <Origins info={value} />}
         {value === null ? null : (

@@ -21,7 +21,7 @@ export function Replicas({ cluster }: { readonly cluster: Cluster | undefined })
       {others.length === 0 ? null : ` +${others.length}`}
       {behind.map(({ name, offline = false, lag = 0 }) => (
         <em key={name} class="bad">
-          {` ${visible(serverName(name))} ${offline ? "is down" : `lacks ${count(lag)}`}`}
+          {` ${visible(serverName(name))} ${offline ? "is down" : `is ${count(lag)} behind`}`}
         </em>
       ))}
     </>
@@ -83,7 +83,7 @@ const columns: readonly Column<StreamRow>[] = [
     show: ({ redelivered }) => (redelivered === undefined ? unknown : count(redelivered)),
   },
   { title: "Leader", isExtra: true, show: ({ cluster }) => <Replicas cluster={cluster} /> },
-  { title: "Last", sort: "last", isNumber: true, show: ({ last }) => ago(last) },
+  { title: "Last message", sort: "last", isNumber: true, show: ({ last }) => ago(last) },
 ];
 
 /** A server alone leads all that it has. */
@@ -103,7 +103,7 @@ export function Streams({ place }: { readonly place: Place }): JSX.Element {
       <div class="filters">
         {["search", "account"].map((name) => (
           <label key={name}>
-            {name === "search" ? "Name has" : "Account"}
+            {name === "search" ? "Name contains" : "Account"}
             <input
               type="search"
               value={text(name)}
@@ -122,7 +122,7 @@ export function Streams({ place }: { readonly place: Place }): JSX.Element {
         keyOf={({ account, name }) => `${account} ${name}`}
         sort={sort}
         onSort={(next) => settle(place, { sort: next, offset: 0 })}
-        empty={value === null ? "Asking…" : "No such streams."}
+        empty={value === null ? "Loading…" : "No matching streams."}
       />
       <Pager
         offset={offset}

@@ -19,27 +19,27 @@ const renewDays = 14;
 const errorsToAdvice: readonly (readonly [RegExp, string])[] = [
   [
     /could not be recovered/,
-    "The log says which file is damaged. Restore the stream from a backup or a replica; its files are left as they are.",
+    "The server log names the damaged file. Restore the stream from a backup or a replica; its files have not been modified.",
   ],
   [
     /write error|no space/i,
-    "The disk did not take what was written. Free space or replace the disk, then restart the server: what was acknowledged is kept.",
+    "A disk write failed. Free disk space or replace the disk, then restart the server. Acknowledged messages are preserved.",
   ],
   [
     /still recovering/,
-    "Wait: streams are being read from disk, and clients are let in afterwards.",
+    "The server is recovering streams from disk and will accept clients when it has finished.",
   ],
   [
     /not accepting client/,
-    "The server is starting or leaving. If that lasts, look at the end of its log.",
+    "The server is starting or shutting down. If this persists, check the end of its log.",
   ],
   [
     /JetStream not enabled/,
-    "JetStream stopped after a fault. The log says why; restart the server when that is mended.",
+    "JetStream stopped after an error. Find the cause in the log, fix it, then restart the server.",
   ],
   [
     /leader|quorum/i,
-    "More than half of the replicas must be up: start the servers that are missing.",
+    "A quorum (more than half) of the replicas must be running. Start the servers that are down.",
   ],
 ];
 
@@ -48,7 +48,8 @@ function ofHealth(health: Healthz | null): readonly Advice[] {
     level: "bad",
     what: error,
     todo:
-      errorsToAdvice.find(([pattern]) => pattern.test(error))?.[1] ?? "The server's log says more.",
+      errorsToAdvice.find(([pattern]) => pattern.test(error))?.[1] ??
+      "See the server log for details.",
   }));
 }
 
@@ -61,13 +62,13 @@ function ofCluster(jsz: Jsz | null): readonly Advice[] {
   const advice: Advice[] = down.map(({ name }) => ({
     level: "warning",
     what: `${serverName(name)} is down`,
-    todo: "Streams with replicas go on without it. Start it again; if it is gone for good, start another one with its name, or take it out with nats server cluster peer-remove.",
+    todo: "Replicated streams continue without it. Restart it. If it is permanently lost, start a replacement with the same name, or remove it with nats server cluster peer-remove.",
   }));
   if (!cluster.leader) {
     advice.push({
       level: "bad",
-      what: "The servers with streams have no leader",
-      todo: "No stream can be made or changed until more than half of them are up and reach each other.",
+      what: "JetStream has no meta leader",
+      todo: "Streams cannot be created or updated until more than half of the JetStream servers are running and can reach each other.",
     });
   }
   return advice;
@@ -80,7 +81,7 @@ function ofLimits(varz: Varz): readonly Advice[] {
       "connections",
       varz.connections,
       varz.max_connections,
-      "Raise max_connections, or find out who connects so often.",
+      "Raise max_connections, or find out which clients open so many connections.",
     ],
     [
       "stream storage",
@@ -92,7 +93,7 @@ function ofLimits(varz: Varz): readonly Advice[] {
       "stream memory",
       stats?.memory ?? 0,
       config?.max_memory ?? 0,
-      "Raise max_memory_store, or keep streams in files.",
+      "Raise max_memory_store, or use file storage.",
     ],
   ];
   return limits
@@ -109,8 +110,8 @@ function ofServer(varz: Varz): readonly Advice[] {
   if (varz.slow_consumers > 0) {
     advice.push({
       level: "warning",
-      what: `${count(varz.slow_consumers)} slow consumers were cut off since the start`,
-      todo: "Look at Connections, most pending first: these clients read more slowly than they are sent. Spread the work with queue groups, or use a stream.",
+      what: `${count(varz.slow_consumers)} slow consumers were disconnected since the server started`,
+      todo: "Sort Connections by Pending to find the clients that cannot keep up with their messages. Spread the load with queue groups, or use a stream.",
     });
   }
   const expiry = Date.parse(varz.tls_cert_not_after ?? "");
@@ -118,15 +119,15 @@ function ofServer(varz: Varz): readonly Advice[] {
   if (days < renewDays) {
     advice.push({
       level: days < 0 ? "bad" : "warning",
-      what: days < 0 ? "The certificate has run out" : `The certificate runs out in ${days} days`,
-      todo: "Put a new one under the same file name: the server finds it within a minute.",
+      what: days < 0 ? "The certificate has expired" : `The certificate expires in ${days} days`,
+      todo: "Replace the file with a renewed certificate. The server loads it within a minute.",
     });
   }
   if (varz.auth_required !== true && !/^(127\.|localhost$|::1$)/.test(varz.host)) {
     advice.push({
       level: "warning",
-      what: "Anybody who reaches this server may use it",
-      todo: "Add users under authorization or accounts, or listen on 127.0.0.1 alone.",
+      what: "This server does not require authentication",
+      todo: "Add users under authorization or accounts, or listen on 127.0.0.1 only.",
     });
   }
   return advice;
@@ -140,7 +141,7 @@ export function Health({ varz }: { readonly varz: Varz }): JSX.Element {
   return (
     <Panel title="Health">
       {advice.length === 0 ? (
-        <p class="well">All is well.</p>
+        <p class="well">No problems found.</p>
       ) : (
         <ul class="advice">
           {advice.map(({ level, what, todo }) => (

@@ -84,7 +84,7 @@ export function Hour(): JSX.Element {
   return (
     <div class="graphs">
       <Graph
-        title="Messages a second"
+        title="Messages per second"
         times={times}
         show={rate}
         lines={[
@@ -93,7 +93,7 @@ export function Hour(): JSX.Element {
         ]}
       />
       <Graph
-        title="Bytes a second"
+        title="Bytes per second"
         times={times}
         show={bytes}
         lines={[
@@ -106,8 +106,8 @@ export function Hour(): JSX.Element {
         times={times}
         show={(value) => `${rate(value)} ms`}
         lines={[
-          { label: "longest wait for a turn", values: columns.level("delay") },
-          { label: "sync to disk", values: columns.average("sync_time", "syncs") },
+          { label: "longest event loop lag", values: columns.level("delay") },
+          { label: "disk sync", values: columns.average("sync_time", "syncs") },
         ]}
       />
       <Graph
@@ -118,7 +118,7 @@ export function Hour(): JSX.Element {
         lines={[{ label: "open", values: columns.level("connections") }]}
       />
       <Graph
-        title="Processor"
+        title="CPU"
         times={times}
         show={(value) => `${rate(value)} %`}
         lines={[{ label: "of one core", values: columns.level("cpu") }]}

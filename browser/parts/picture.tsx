@@ -70,7 +70,7 @@ function Neighbour(props: {
     x: one.x + aside.x * side,
     y: one.y + aside.y * side,
   });
-  const speeds = `${rate(link.receivedRate)} in, ${rate(link.sentRate)} out a second`;
+  const speeds = `${rate(link.receivedRate)} in, ${rate(link.sentRate)} out per second`;
   return (
     <g class={colors[link.kind]}>
       <title>{`${link.kind} ${visible(link.name)}: ${speeds}`}</title>
@@ -113,9 +113,9 @@ export function Picture({
     };
   };
   const more = links.length - shown.length;
-  const note = links.length === 0 ? "" : `${count(links.length)} of this server`;
+  const note = links.length === 0 ? "" : `${count(links.length)} on this server`;
   return (
-    <Panel title="Links" note={more > 0 ? `${note}, the busiest ${shown.length} drawn` : note}>
+    <Panel title="Links" note={more > 0 ? `${note}, showing the busiest ${shown.length}` : note}>
       <div class="legend">
         {[...new Set(links.map(({ kind }) => kind))].map((kind) => (
           <span key={kind} class={colors[kind]}>
@@ -124,7 +124,7 @@ export function Picture({
         ))}
       </div>
       {links.length === 0 ? (
-        <p class="quiet">This server stands alone: no routes, gateways or leaf nodes.</p>
+        <p class="quiet">This server is standalone: it has no routes, gateways or leaf nodes.</p>
       ) : (
         <svg
           class="picture"

@@ -24,7 +24,7 @@ interface TableProps<Row> {
 }
 
 export function Table<Row>(props: TableProps<Row>): JSX.Element {
-  const { columns, rows, sort = "", keyOf, onSort, label, empty = "Nothing here." } = props;
+  const { columns, rows, sort = "", keyOf, onSort, label, empty = "No entries." } = props;
   const look = ({ isNumber = false, isExtra = false }: Column<Row>): string =>
     `${isNumber ? "number " : ""}${isExtra ? "extra" : ""}`;
   if (rows.length === 0) {

@@ -30,7 +30,7 @@ function fieldsOf(way: Way, form: FormData, nonce: string): Fields {
     case "key": {
       const signed = signedLogin(text("key"), nonce);
       if (signed === null) {
-        throw new Error("This holds no key of a user: its seed begins with SU.");
+        throw new Error("No user nkey found. A user seed begins with SU.");
       }
       return { ...more, ...signed };
     }
@@ -52,7 +52,7 @@ function KeyField(): JSX.Element {
         <input type="file" onChange={(event) => void take(event.currentTarget.files?.[0])} />
       </label>
       <label>
-        or its text
+        or paste its contents
         <textarea
           name="key"
           rows={3}
@@ -61,7 +61,9 @@ function KeyField(): JSX.Element {
           onInput={(event) => setText(event.currentTarget.value)}
         />
       </label>
-      <p class="quiet">The key signs here, in this page. It is not sent.</p>
+      <p class="quiet">
+        The key is used for signing in your browser and is never sent to the server.
+      </p>
     </>
   );
 }
@@ -114,8 +116,8 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
   return (
     <Panel title="Log in">
       <p>
-        As a user of an account you see what its streams hold, and may do what that user may do as a
-        client. As a user of the system account you see all servers, and may disconnect clients.
+        Log in as an account's user to browse its streams, with the permissions that user has as a
+        client. Log in as a system account user to see all servers and to disconnect clients.
       </p>
       <form
         class="login"
@@ -125,7 +127,7 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
         }}
       >
         <label>
-          With
+          Method
           <select value={way} onChange={(event) => setWay(event.currentTarget.value as Way)}>
             {ways.map(([name, title]) => (
               <option key={name} value={name}>
@@ -144,7 +146,8 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
         </details>
         {isInClear && (way === "user" || way === "token") ? (
           <p class="trouble">
-            This page came in clear: others on the way can read what you type. Use https.
+            This page was loaded without TLS, so your credentials can be read on the network. Use
+            HTTPS.
           </p>
         ) : null}
         <Trouble text={trouble} />

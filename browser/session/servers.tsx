@@ -42,7 +42,7 @@ export function Servers(): JSX.Element {
         label="Servers"
         rows={value ?? []}
         keyOf={(one) => one.server_id}
-        empty={value === null ? "Asking…" : "None answered."}
+        empty={value === null ? "Loading…" : "No server responded."}
         columns={[
           { title: "Server", show: (one) => <Name text={serverName(one.server_name)} /> },
           { title: "Cluster", show: (one) => <Name text={one.cluster.name ?? ""} /> },
@@ -52,20 +52,20 @@ export function Servers(): JSX.Element {
           { title: "Out", isNumber: true, show: (one) => count(one.out_msgs) },
           { title: "Slow", isNumber: true, show: (one) => count(one.slow_consumers) },
           {
-            title: "Processor",
+            title: "CPU",
             isNumber: true,
             isExtra: true,
             show: (one) => `${rate(one.cpu)} %`,
           },
           { title: "Memory", isNumber: true, isExtra: true, show: (one) => bytes(one.mem) },
-          { title: "Up", isNumber: true, show: (one) => duration(one.uptime) },
+          { title: "Uptime", isNumber: true, show: (one) => duration(one.uptime) },
         ]}
       />
       {hasStreamCluster(value ?? []) ? (
         <p class="buttons">
           <Act
             title="Move the meta leader"
-            what="Another server decides from now on where streams are. Making and changing streams may wait for a moment."
+            what="Transfers meta leadership to another server. Requests to create or update streams may be delayed briefly."
             act={() => api("META.LEADER.STEPDOWN")}
           />
         </p>

@@ -56,7 +56,7 @@ export function Bucket({ stream }: { readonly stream: string }): JSX.Element {
     <Panel title="Keys" note={value === null ? "" : count(value.total)}>
       <div class="filters">
         <label>
-          Key has
+          Key contains
           <input
             type="search"
             value={search}
@@ -68,7 +68,7 @@ export function Bucket({ stream }: { readonly stream: string }): JSX.Element {
         </label>
         <Act
           title="Put a key"
-          what="The key gets this value; what it was stays in its history."
+          what="Sets the key to this value. Previous values remain in its history."
           act={put}
           onDone={again}
         >
@@ -133,7 +133,7 @@ function Key({ stream, name, message, onChanged }: KeyProps): JSX.Element {
             <KeyHistory stream={stream} message={message} />
             <Act
               title="Delete key"
-              what={`${name} gets a mark that it is deleted; what it was stays in its history.`}
+              what={`Marks ${name} as deleted. Previous values remain in its history.`}
               act={() => request(subject, "", { headers: { "KV-Operation": "DEL" } })}
               onDone={onChanged}
             />

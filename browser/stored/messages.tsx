@@ -51,8 +51,8 @@ function Search({ onSearch }: { onSearch(wanted: Wanted): void }): JSX.Element {
           onChange={(event) => setStart(event.currentTarget.value as Start)}
         >
           <option value="latest">the latest</option>
-          <option value="sequence">from a sequence on</option>
-          <option value="time">from a time on</option>
+          <option value="sequence">from a sequence</option>
+          <option value="time">from a time</option>
         </select>
       </label>
       {start === "latest" ? null : (
@@ -114,8 +114,8 @@ export function Messages({ stream, lastSequence, isEditable }: MessagesProps): J
           <Message key={message.seq} {...{ message, stream, isEditable }} onGone={again} />
         ))}
       </ol>
-      {value === null && trouble === "" ? <p class="quiet">Asking…</p> : null}
-      {value?.length === 0 ? <p class="quiet">No messages here.</p> : null}
+      {value === null && trouble === "" ? <p class="quiet">Loading…</p> : null}
+      {value?.length === 0 ? <p class="quiet">No messages.</p> : null}
       {value === null || value.length < atOnce || (isLatest && last <= 1) ? null : (
         <p class="buttons">
           <button
@@ -158,7 +158,7 @@ function Message({ message, stream, isEditable, onGone }: MessageProps): JSX.Ele
             {isEditable ? (
               <Act
                 title="Delete message"
-                what={`Message ${seq} is removed from ${stream} for good.`}
+                what={`Permanently deletes message ${seq} from ${stream}.`}
                 isFinal
                 act={() => api(`STREAM.MSG.DELETE.${stream}`, { seq })}
                 onDone={onGone}
@@ -198,7 +198,7 @@ function Whole({ message, stream }: Pick<MessageProps, "message" | "stream">): J
       <Trouble text={trouble} />
       {isCut && shown.isCut ? (
         <button type="button" onClick={() => setWanted(true)}>
-          Only the beginning is shown: load all {bytes(size)}
+          Payload truncated: load all {bytes(size)}
         </button>
       ) : null}
     </>

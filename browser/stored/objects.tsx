@@ -47,7 +47,7 @@ export function Objects(props: {
         label="Objects"
         rows={value ?? []}
         keyOf={({ name }) => name}
-        empty={value === null ? "Asking…" : "No objects."}
+        empty={value === null ? "Loading…" : "No objects."}
         columns={[
           { title: "Name", show: ({ name }) => <Name text={name} /> },
           { title: "Size", isNumber: true, show: ({ size = 0 }) => bytes(size) },
@@ -57,7 +57,7 @@ export function Objects(props: {
             isExtra: true,
             show: ({ chunks = 0 }) => count(chunks),
           },
-          { title: "Changed", isNumber: true, show: ({ time }) => ago(time) },
+          { title: "Modified", isNumber: true, show: ({ time }) => ago(time) },
           {
             title: "Digest",
             show: ({ digest = "" }) => (

@@ -79,7 +79,11 @@ export function Payload({ bytes }: { readonly bytes: Uint8Array }): JSX.Element 
   const natural: Form = json === null ? (text === null ? "bytes" : "text") : "json";
   const [chosen, setChosen] = useState<Form | null>(null);
   const form = chosen ?? natural;
-  const shown = { json: json ?? "This is no JSON.", text: text ?? "This is no text.", bytes: "" };
+  const shown = {
+    json: json ?? "The payload is not valid JSON.",
+    text: text ?? "The payload is not valid text.",
+    bytes: "",
+  };
   return (
     <div>
       <fieldset class="forms">

@@ -26,7 +26,7 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
       {subjects.length === 0 ? null : (
         <Act
           title="Publish a message"
-          what={`It is stored in ${name}, and whoever is subscribed gets it.`}
+          what={`The message is stored in ${name} and delivered to any subscribers.`}
           act={(values) =>
             request(String(values.get("subject")).trim(), String(values.get("text")), {
               headers: headersOf(String(values.get("headers"))),
@@ -54,14 +54,14 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
       {(info.cluster?.replicas ?? []).length === 0 ? null : (
         <Act
           title="Move the leader"
-          what="Another replica becomes the leader. Publishers may wait for a moment."
+          what="Another replica becomes the leader. Publishes may be delayed briefly."
           act={() => api(`STREAM.LEADER.STEPDOWN.${name}`)}
         />
       )}
       <Act
         title="Purge"
         isFinal
-        what={`All messages of ${name} are removed for good, or those of one subject.`}
+        what={`Permanently deletes all messages in ${name}, or only those on one subject.`}
         act={(values) => {
           const filter = String(values.get("filter")).trim();
           return api(`STREAM.PURGE.${name}`, filter === "" ? {} : { filter });
@@ -75,7 +75,7 @@ export function StreamActions({ info }: { readonly info: StreamInfo }): JSX.Elem
       <Act
         title="Delete stream"
         isFinal
-        what={`${name} goes for good, with its ${many(info.state.messages, "message")} and ${many(info.state.consumer_count, "consumer")}.`}
+        what={`Permanently deletes the stream ${name} with its ${many(info.state.messages, "message")} and ${many(info.state.consumer_count, "consumer")}.`}
         act={() => api(`STREAM.DELETE.${name}`)}
         onDone={() => {
           location.hash = "#/streams";
@@ -98,11 +98,15 @@ export function ConsumerActions({
   return (
     <span class="buttons">
       {paused ? (
-        <Act title="Resume" what={`${name} delivers again.`} act={() => pause("")} />
+        <Act
+          title="Resume"
+          what={`Resumes delivery for the consumer ${name}.`}
+          act={() => pause("")}
+        />
       ) : (
         <Act
           title="Pause"
-          what={`${name} delivers nothing for a while. Messages wait in the stream.`}
+          what={`Pauses delivery for the consumer ${name}. Messages remain in the stream.`}
           act={(values) =>
             pause(new Date(Date.now() + Number(values.get("minutes")) * minuteMillis).toISOString())
           }
@@ -116,7 +120,7 @@ export function ConsumerActions({
       <Act
         title="Delete"
         isFinal
-        what={`${name} goes for good, and with it how far it has come.`}
+        what={`Permanently deletes the consumer ${name} and its delivery state.`}
         act={() => api(`CONSUMER.DELETE.${stream}.${name}`)}
       />
     </span>

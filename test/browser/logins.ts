@@ -46,7 +46,7 @@ async function checkAccounts(checks: BrowserChecks): Promise<void> {
   });
   await checks.check("a key logs in, and what holds none is refused", async () => {
     await tryLogin(page, "key", { key: "nothing" });
-    await page.getByRole("alert").getByText("holds no key of a user").waitFor();
+    await page.getByRole("alert").getByText("No user nkey found").waitFor();
     await logIn(page, "key", { key: new TextDecoder().decode(key.getSeed()) });
     await isLoggedInAs(page, "APP");
   });

@@ -32,7 +32,7 @@ async function fill(url: string): Promise<void> {
 }
 
 async function reading(checks: BrowserChecks, page: Page): Promise<void> {
-  await page.getByText("All is well.").waitFor();
+  await page.getByText("No problems found.").waitFor();
   await checks.look(page, "overview");
   await goTo(page, "#/connections");
   await page.getByText(attack).first().waitFor();
