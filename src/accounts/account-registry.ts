@@ -110,7 +110,7 @@ export class AccountRegistry {
         return isCurrent();
       },
       commit: () => {
-        assert(isCurrent(), "accounts are as they were when these were prepared");
+        assert(isCurrent(), "the accounts changed after this update was prepared");
         this.#systemName = systemName;
         for (const name of this.#atRuntime) {
           if (!atRuntime.has(name)) {
@@ -184,7 +184,7 @@ export class AccountRegistry {
   #named(name: string): Account {
     const account = this.#accounts.get(name);
     if (account === undefined) {
-      throw new Error(`account ${name} always exists`);
+      throw new Error(`built-in account ${name} is missing`);
     }
     return account;
   }

@@ -78,7 +78,7 @@ export class Account {
 
   /** Given by the broker when it opens the account in the fabric. */
   get index(): AccountNumber {
-    assert(this.#index !== null, `account ${this.name} is open`);
+    assert(this.#index !== null, `account ${this.name} is not open`);
     return this.#index;
   }
 
@@ -138,13 +138,16 @@ export class Account {
   }
 
   removeConnection(): void {
-    assert(this.#connections > 0, `account ${this.name} has a connection to remove`);
+    assert(this.#connections > 0, `account ${this.name} has no connection to remove`);
     this.#connections -= 1;
   }
 
   /** For the registry alone. */
   redefine(compiled: CompiledAccount): void {
-    assert(compiled.options.name === this.name, "an account keeps its name");
+    assert(
+      compiled.options.name === this.name,
+      "an account cannot be redefined under another name",
+    );
     this.#compiled = compiled;
     this.#streamImports = null;
   }

@@ -231,7 +231,7 @@ function checked(
   identity: Identity,
 ): Login {
   const result = (is: boolean): AuthResult =>
-    is ? accepted(identity) : refusal(request, "wrong secret");
+    is ? accepted(identity) : refusal(request, "wrong password or token");
   return typeof isRight === "boolean" ? result(isRight) : isRight.then(result);
 }
 

@@ -27,7 +27,8 @@ export function containedError(error: unknown): string {
   if (isFatal) {
     throw error;
   }
-  const trace = error instanceof Error ? (error.stack ?? error.message) : "a value was thrown";
+  const trace =
+    error instanceof Error ? (error.stack ?? error.message) : "a non-Error value was thrown";
   const lines = trace.split("\n", 4).map((line) => line.trim());
   return `${unexpectedErrorText}: ${loggable(lines.join(" "))}`;
 }

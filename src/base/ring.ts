@@ -9,7 +9,7 @@ export class Ring<T> {
   #size = 0;
 
   constructor(capacity: number) {
-    assert(capacity > 0, "a ring holds at least one item");
+    assert(capacity > 0, "ring capacity must be at least 1");
     this.capacity = capacity;
   }
 

@@ -106,7 +106,10 @@ export class WordArena {
   }
 
   #extend(size: number): number {
-    assert(size > 0 && size <= WordArena.mostWords, `a record of ${size} words fits no page`);
+    assert(
+      size > 0 && size <= WordArena.mostWords,
+      `a record of ${size} words exceeds the arena page size`,
+    );
     const last = this.#words.length - 1;
     const page = this.#words[last];
     if (page !== undefined && this.#end + size <= page.length) {
@@ -119,7 +122,7 @@ export class WordArena {
       this.#bytes = [new Uint8Array(longer.buffer)];
       return this.#take(0, size);
     }
-    assert(this.#words.length < mostPages, "an arena has no more numbers");
+    assert(this.#words.length < mostPages, "the arena has reached its page limit");
     const first = this.#words.length === 0;
     if (!first) {
       this.#freeWords += pageWords - this.#end;

@@ -406,7 +406,7 @@ export class Broker implements AccountIndexes {
   #onClosing(connection: Connection, reason: ClosedReason): () => void {
     const { log } = this.#deps;
     const opened = this.connections.at(connection.slot);
-    assert(opened !== undefined, "a closing connection is registered");
+    assert(opened !== undefined, "the closing connection is not registered");
     logClosing(log, opened, reason);
     this.admissions.close(connection.cid);
     this.#linkShares.noteClosing(opened, reason);

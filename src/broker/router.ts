@@ -32,7 +32,7 @@ export class Router {
 
   /** The subscriber gets nothing more, not even from rows that wait. */
   release(receiver: number): void {
-    assert(this.#subscribers[receiver] !== null, "receiver is registered");
+    assert(this.#subscribers[receiver] !== null, "the receiver is not registered");
     this.#subscribers[receiver] = null;
     this.#released.push(receiver);
     if (!this.#isRouting && this.#fabric.rows.count === 0) {

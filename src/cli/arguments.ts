@@ -120,7 +120,7 @@ function takeFlag(scan: Omit<Scan, "words">, arg: string, next: string | undefin
   const definition = definitions.get(name);
   if (definition === undefined) {
     const nearest = nearestWord(name, [...definitions.keys()]);
-    const hint = nearest === null ? "-h lists all" : `did you mean -${nearest}?`;
+    const hint = nearest === null ? "-h lists all flags" : `did you mean -${nearest}?`;
     throw new Misuse(`flag provided but not defined: -${name} (${hint})`);
   }
   const attached = cut < 0 ? undefined : text.slice(cut + 1);
@@ -155,7 +155,7 @@ function record(
 function valueOfKind(kind: FlagDefinition["kind"], name: string, text: string): Value {
   switch (kind) {
     case "integer":
-      return integerOf(name, text, "a whole number");
+      return integerOf(name, text, "an integer");
     case "port": {
       const port = integerOf(name, text, portForm);
       return isPort(port) ? port : misfit(name, text, portForm);

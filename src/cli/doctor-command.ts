@@ -9,8 +9,8 @@ import type { Finding } from "../server/doctor/finding.ts";
 import { examineServer } from "../server/doctor/server-examination.ts";
 import { examineStore, requireOwnStore } from "../server/doctor/store-examination.ts";
 
-export const doctorUsage = `Usage: PROGRAM doctor FOLDER [-c FILE] [--quick] [--json]   a store_dir, while no server uses it
-       PROGRAM doctor URL [--json]                          the monitoring port of a running server
+export const doctorUsage = `Usage: PROGRAM doctor DIR [-c FILE] [--quick] [--json]   check a store_dir that no server is using
+       PROGRAM doctor URL [--json]                       check a running server through its monitoring port
 `;
 
 const folderOfStreams = "jetstream";
@@ -55,14 +55,14 @@ export async function doctorCommand(
   print(
     asked.isJson
       ? `${JSON.stringify({ errors, warnings, findings }, null, 2)}\n`
-      : `${withoutLogin(asked.target)}: ${errors + warnings === 0 ? "nothing is wrong" : `${errors} errors, ${warnings} warnings`}\n`,
+      : `${withoutLogin(asked.target)}: ${errors + warnings === 0 ? "no problems found" : `${errors} errors, ${warnings} warnings`}\n`,
   );
   return errors > 0 ? 1 : 0;
 }
 
 function reasonOf(failure: unknown): string {
   if (failure instanceof DiskError && failure.code === "EWOULDBLOCK") {
-    return "a server uses it: ask that one by its monitoring port";
+    return "the store is in use by a running server; run doctor with that server's monitoring URL instead";
   }
   return failure instanceof Error ? failure.message : String(failure);
 }

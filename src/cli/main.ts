@@ -207,7 +207,7 @@ async function main(): Promise<number> {
 
 /** Also stops what a top-level await waits for, which the runtime alone would not. */
 function stopBecauseOf(fault: unknown): never {
-  host.log.fatal(`A fault of the server itself, which stops it: ${traceOf(fault)}`);
+  host.log.fatal(`A fault of the server (an internal error) is stopping it: ${traceOf(fault)}`);
   process.exit(faultCode);
 }
 

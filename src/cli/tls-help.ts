@@ -8,10 +8,10 @@ TLS is configured in a block of the configuration file:
     tls {
         cert_file: "./certs/server-cert.pem"
         key_file:  "./certs/server-key.pem"
-        # Clients must have a certificate that one of these signed:
+        # Require client certificates signed by one of these CAs:
         ca_file:   "./certs/ca.pem"
         verify:    true
-        # It says which user they are:
+        # Map each client certificate to a user:
         verify_and_map: true
 
         min_version: "1.2"
@@ -27,8 +27,8 @@ export function tlsHelp(): string {
   const usable = [...curves].filter(([, openssl]) => openssl !== null).map(([name]) => name);
   return [
     example,
-    listed("Cipher suites, those of TLS 1.3 always among them:", [...laterSuites, ...safe]),
-    listed("With allow_insecure_cipher_suites: true also:", weak),
+    listed("Cipher suites (the TLS 1.3 suites are always enabled):", [...laterSuites, ...safe]),
+    listed("Additional suites with allow_insecure_cipher_suites: true:", weak),
     listed("Curves:", usable),
   ].join("\n");
 }

@@ -2,65 +2,65 @@
 
 const text = `
 Usage: PROGRAM [flags]
-       PROGRAM config check|show FILE   what is wrong with a configuration; what is in force
-       PROGRAM config schema            a JSON schema of configurations
-       PROGRAM doctor FOLDER|URL        what is wrong with a store or a running server, and what to do
+       PROGRAM config check|show FILE   validate a configuration, or print the effective settings
+       PROGRAM config schema            print the JSON schema of the configuration file
+       PROGRAM doctor DIR|URL           diagnose a store or a running server and suggest fixes
 
 Server
-    -a, --addr, --net HOST           address to listen on (0.0.0.0)
-    -p, --port PORT                  port for clients (4222; -1 picks a free one)
-    -n, --name, --server_name NAME   name of this server (its id)
-    -c, --config FILE                configuration file; flags override what it says
+    -a, --addr, --net HOST           address to listen on (default: 0.0.0.0)
+    -p, --port PORT                  client port (default: 4222; -1 picks a free port)
+    -n, --name, --server_name NAME   server name (default: the server ID)
+    -c, --config FILE                configuration file; flags override its settings
     -t                               check the configuration file, then exit
-    -m, --http_port PORT             port of the monitoring pages
-    -ms,--https_port PORT            the same over TLS
-    -P, --pid FILE                   write the process id there
-        --ports_file_dir FOLDER      write <executable>_<pid>.ports there
-        --client_advertise HOST:PORT address that clients are told
+    -m, --http_port PORT             HTTP monitoring port
+    -ms,--https_port PORT            HTTPS monitoring port
+    -P, --pid FILE                   write the process ID to this file
+        --ports_file_dir DIR         write <executable>_<pid>.ports to this directory
+        --client_advertise HOST:PORT address to advertise to clients
     -sl,--signal COMMAND[=PID]       signal a running server: ldm, stop, quit, term, reopen, reload;
-                                     PID is a number, a number's start with *, or a file holding one
+                                     PID is a process ID, an ID prefix followed by *, or a PID file
 
 Cluster
-        --cluster URL                where routes come in: nats://user:password@host:port; also --cluster_listen
-        --routes URL,...             other servers of the cluster
-        --cluster_name NAME          name of the cluster, the same for all of them
-        --cluster_advertise ADDRESS  host:port that they are told
-        --no_advertise               clients are not told of the other servers
-        --connect_retries NUMBER     for servers that only others know of
+        --cluster URL                listen URL for routes: nats://user:password@host:port; also --cluster_listen
+        --routes URL,...             URLs of the other servers in the cluster
+        --cluster_name NAME          cluster name; must be the same on every server
+        --cluster_advertise ADDRESS  host:port to advertise to the other servers
+        --no_advertise               do not advertise the other servers to clients
+        --connect_retries NUMBER     connection retries for discovered (implicit) routes
 
-Streams
-    -js,--jetstream                  enable JetStream: what it acknowledges is on disk
-    -sd,--store_dir FOLDER           where streams are kept
+JetStream
+    -js,--jetstream                  enable JetStream; messages are synced to disk before they are acknowledged
+    -sd,--store_dir DIR              storage directory for streams
 
 Logging
     -l, --log FILE                   log to a file
-    -s, --syslog                     log to the system's log
-    -r, --remote_syslog ADDRESS      of another machine: udp://host:514, tcp://..., unix:///path
-        --log_format FORMAT          text, or json for one object a line
-    -T, --logtime                    begin lines with the time (true)
-        --logtime_utc                in UTC
-    -D, --debug                      debug lines
-    -V, --trace                      every protocol line
-    -VV                              the same, system account included
+    -s, --syslog                     log to the local syslog
+    -r, --remote_syslog ADDRESS      log to a remote syslog: udp://host:514, tcp://..., unix:///path
+        --log_format FORMAT          text, or json for one object per line
+    -T, --logtime                    timestamp log lines (default: true)
+        --logtime_utc                use UTC for timestamps
+    -D, --debug                      enable debug logging
+    -V, --trace                      trace the protocol
+    -VV                              trace the protocol, including the system account
     -DV, -DVV                        -D with -V, -D with -VV
-        --log_size_limit BYTES       begin a new log file beyond this size
-        --max_traced_msg_len LENGTH  longest message shown by -V
+        --log_size_limit BYTES       rotate the log file when it exceeds this size
+        --max_traced_msg_len LENGTH  maximum message length printed by -V
 
 Authorization
-        --user NAME --pass PASSWORD  required of every client
-        --auth TOKEN                 required of every client
+        --user NAME --pass PASSWORD  user name and password that clients must present
+        --auth TOKEN                 token that clients must present
 
 TLS
-        --tlscert FILE --tlskey FILE clients speak TLS; the server shows this certificate
-        --tlsverify                  clients must have a certificate too
-        --tlscacert FILE             of who signs those
-        --tls                        the same as giving the files; --tls=false speaks in clear whatever the file says
-        --help_tls                   the tls block of a configuration, ciphers and curves
+        --tlscert FILE --tlskey FILE server certificate and private key; enables TLS for clients
+        --tlsverify                  require and verify client certificates
+        --tlscacert FILE             CA certificate for verifying clients
+        --tls                        enable TLS (implied by the files); --tls=false disables it, overriding the configuration
+        --help_tls                   show help for the tls block, cipher suites and curves
 
-    -h, --help                       this text
-    -v, --version                    version
+    -h, --help                       show this help
+    -v, --version                    show the version
 
-Known, but not supported yet (a start with one of them is refused)
+Recognized but not supported yet (the server refuses to start with these flags)
     --profile
 `;
 

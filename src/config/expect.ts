@@ -16,7 +16,7 @@ export function stringOf(node: ConfigNode): string {
     return text;
   }
   const isCommented = "written" in node.content;
-  const takes = isCommented ? "text, in quotes where it has a comment sign" : "text";
+  const takes = isCommented ? "a string (quote it if it contains a comment marker)" : "a string";
   throw new WrongType(node, wrongKind(node, takes));
 }
 
@@ -27,10 +27,10 @@ export function stringOrNull(node: ConfigNode): string | null {
 }
 
 const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
-  account: "a public key of an account (A...)",
+  account: "an account public key (A...)",
   curve: "a public xkey (X...)",
-  operator: "a public key of an operator (O...)",
-  user: "a public key of a user (U...)",
+  operator: "an operator public key (O...)",
+  user: "a user public key (U...)",
 };
 
 /** It is not shown when it is wrong: it may be the secret key. */
@@ -63,7 +63,7 @@ export function booleanOf(node: ConfigNode): boolean {
   return node.content.value;
 }
 
-export function integerOf(node: ConfigNode, takes = "a whole number"): number {
+export function integerOf(node: ConfigNode, takes = "an integer"): number {
   const { content } = node;
   // Programs that write JSON may write 1000000 as 1e+06 or 1000000.0.
   const isWhole =
@@ -113,7 +113,7 @@ export function entriesOf(node: ConfigNode, takes = "a block"): ConfigEntries {
 /** One text, or a list of them. */
 export function stringsOf(node: ConfigNode): readonly string[] {
   if (node.content.kind === "map") {
-    throw new WrongType(node, wrongKind(node, "text, or a list of texts"));
+    throw new WrongType(node, wrongKind(node, "a string or a list of strings"));
   }
   return node.content.kind === "array"
     ? node.content.items.map((item) => stringOf(item))
@@ -122,7 +122,7 @@ export function stringsOf(node: ConfigNode): readonly string[] {
 
 /** A text under each key. */
 export function textsOf(node: ConfigNode, findings: Findings): Readonly<Record<string, string>> {
-  const texts = entriesOf(node, "a block of texts").flatMap((value) => {
+  const texts = entriesOf(node, "a block of strings").flatMap((value) => {
     const text = findings.guard(() => stringOf(value));
     return text === null ? [] : [[value.key, text]];
   });

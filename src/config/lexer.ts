@@ -234,7 +234,7 @@ export class Lexer {
   #enter(inside: Nesting): void {
     this.#nesting.push(inside);
     if (this.#nesting.length > nestingLimit) {
-      this.#cursor.fail(`More than ${nestingLimit} maps and arrays within each other.`);
+      this.#cursor.fail(`Maps and arrays are nested more than ${nestingLimit} levels deep.`);
     }
   }
 

@@ -104,7 +104,7 @@ class Parser {
   /** In comments such characters do no harm. The text is not shown: it may be a secret. */
   #refuseEncoding(token: Token): never {
     const place = placeOf({ source: this.#source, token });
-    throw new ConfigError(`${place}: text that is no UTF-8: save the file in that encoding`);
+    throw new ConfigError(`${place}: invalid UTF-8: save the file with UTF-8 encoding`);
   }
 
   /** A closing brace behind everything reads as a key; files that end so are taken. */

@@ -219,7 +219,7 @@ function codePoint(cursor: Cursor): string {
   const first = unit(cursor);
   const isHigh = first >= "\ud800" && first < "\udc00";
   const text = isHigh && cursor.takeMatch(lowSurrogate) !== "" ? first + unit(cursor) : first;
-  return text.isWellFormed() ? text : cursor.fail("Half of a surrogate pair after '\\u'");
+  return text.isWellFormed() ? text : cursor.fail("Unpaired surrogate after '\\u'");
 }
 
 function unit(cursor: Cursor): string {

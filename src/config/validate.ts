@@ -280,7 +280,7 @@ function pagesFault({ http, https, tls }: Options): string | null {
     return "TLS cert and key required for HTTPS";
   }
   return tls.curves.length > 0
-    ? "curve_preferences is not supported with https: this runtime chooses them for web pages"
+    ? "curve_preferences is not supported with https: the runtime chooses the curves for HTTPS monitoring"
     : null;
 }
 

@@ -6,7 +6,7 @@ import { quote } from "./quote.ts";
 import type { ConfigContent, ConfigNode } from "./tree.ts";
 
 const kinds: Readonly<Record<ConfigContent["kind"], string>> = {
-  string: "text",
+  string: "a string",
   integer: "a number",
   float: "a number",
   boolean: "a boolean",
@@ -59,5 +59,5 @@ function textOf(text: string): string {
     return `${quote(text.slice(0, longestShown).toWellFormed())}...`;
   }
   const isQuoted = booleanWord.test(text) || parseInteger(text).ok || /^-?[0-9.]+$/.test(text);
-  return isQuoted ? `${quote(text)} in quotes: leave them out` : quote(text);
+  return isQuoted ? `${quote(text)} in quotes: remove the quotes` : quote(text);
 }

@@ -102,7 +102,7 @@ export class Dashboard implements Disposable {
     const account = query.get("account") ?? "";
     const wanted = { account, stream: query.get("name") ?? "", ...windowOf(query) };
     const page = jetStream === null ? null : streamPage(jetStream, wanted);
-    return page === null ? jsonAnswer({ error: "there is no such stream" }, 404) : jsonAnswer(page);
+    return page === null ? jsonAnswer({ error: "stream not found" }, 404) : jsonAnswer(page);
   }
 
   [Symbol.dispose](): void {

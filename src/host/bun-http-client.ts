@@ -29,7 +29,7 @@ export class BunHttpClient implements HttpClient {
       return { status: response.status, body: await textWithin(response, bytesMax) };
     } catch (cause) {
       // What fetch itself says may repeat the address with its password.
-      const reason = signal.aborted ? "no answer in time" : reasonOf(cause);
+      const reason = signal.aborted ? "the request timed out" : reasonOf(cause);
       throw new Error(reason, { cause });
     }
   }
@@ -56,7 +56,7 @@ async function textWithin(response: Response, bytesMax: number): Promise<string>
   for await (const chunk of response.body ?? []) {
     length += chunk.length;
     if (length > bytesMax) {
-      throw new RangeError(`the answer is longer than ${bytesMax} bytes`);
+      throw new RangeError(`the response exceeds ${bytesMax} bytes`);
     }
     text += decoder.decode(chunk, { stream: true });
   }

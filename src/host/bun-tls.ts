@@ -258,7 +258,7 @@ export class BunTls implements Tls {
   }
 
   secure(socket: Socket, handshake: Handshake, open: Open, fail: Fail): Disposable {
-    assert(socket instanceof BunSocket, "only connections of this host can be secured");
+    assert(socket instanceof BunSocket, "TLS requires a socket created by this host");
     const securing = new Securing(handshake, open, fail);
     securing.begin(socket.release());
     return securing;

@@ -69,7 +69,10 @@ function localSender(paths: readonly string[]): Sender {
       return new LocalSender(path, opened);
     }
   }
-  throw new DiskError("ENOENT", `this system has no log: none of ${paths.join(", ")} answers`);
+  throw new DiskError(
+    "ENOENT",
+    `no local syslog found: cannot connect to any of ${paths.join(", ")}`,
+  );
 }
 
 /** The system's log may be started anew, and is at the same place then. */
@@ -102,7 +105,7 @@ class LocalSender implements Sender {
 function remoteSender(text: string): Sender {
   const address = parseSyslogAddress(text);
   if (address === null) {
-    throw new DiskError("EINVAL", `${text} is no address of a log`);
+    throw new DiskError("EINVAL", `${text} is not a valid syslog address`);
   }
   if (address.network === "udp") {
     return new DatagramSender(address.host, address.port);

@@ -137,11 +137,11 @@ export class FrameReader {
       return "a reserved bit is set";
     }
     if (isCompressed && this.#inflating === null) {
-      return "a compressed frame, which was not agreed on";
+      return "received a compressed frame, but compression was not negotiated";
     }
     const isMasked = (second & maskBit) !== 0;
     if (!isMasked && this.#wantsMasks) {
-      return "a frame without a mask";
+      return "the frame is not masked";
     }
     this.#readLengthAndMask(second & lengthBits, isMasked);
     this.#kind = kind;
@@ -168,24 +168,24 @@ export class FrameReader {
 
   #controlFault(kind: number, isFinal: boolean, isCompressed: boolean): string | null {
     if (kind > opcode.pong) {
-      return "an unknown kind of frame";
+      return "unknown frame opcode";
     }
     this.#control = new Uint8Array(0);
     return !isFinal || isCompressed || this.#left > longestControl
-      ? "a control frame that is too long, in pieces or compressed"
+      ? "the control frame is too long, fragmented or compressed"
       : null;
   }
 
   #beginPart(kind: number, isFinal: boolean, isCompressed: boolean): string | null {
     if (kind > opcode.binary) {
-      return "an unknown kind of frame";
+      return "unknown frame opcode";
     }
     if (!Number.isSafeInteger(this.#left)) {
-      return "a frame without an end";
+      return "invalid frame length";
     }
     const isContinuation = kind === opcode.continuation;
     if (isContinuation !== this.#isInMessage || (isContinuation && isCompressed)) {
-      return "a message inside another, or the rest of none";
+      return "a new message inside a fragmented message, or an unexpected continuation frame";
     }
     this.#isInMessage = !isFinal;
     if (!isContinuation) {
@@ -223,7 +223,7 @@ export class FrameReader {
     this.#packed.push(part);
     this.#packedBytes += part.length;
     if (this.#packedBytes > (this.#inflating?.longestBytes() ?? 0)) {
-      this.#fail(chunk, closeCode.tooLong, "a compressed message that is too long");
+      this.#fail(chunk, closeCode.tooLong, "the compressed message is too large");
     }
   }
 
@@ -253,7 +253,7 @@ export class FrameReader {
 
   #endAll(chunk: Uint8Array): void {
     if (!isFarewell(this.#control)) {
-      this.#fail(chunk, closeCode.protocol, "a close frame without a valid code");
+      this.#fail(chunk, closeCode.protocol, "the close frame has an invalid status code");
     } else if (!this.#isOver) {
       this.#isOver = true;
       this.#handlers.leave(this.#control);
@@ -268,11 +268,11 @@ export class FrameReader {
     try {
       bytes = this.#inflating?.inflate(packed, this.#inflating.longestBytes());
     } catch {
-      this.#fail(chunk, closeCode.notText, "a compressed message that cannot be read");
+      this.#fail(chunk, closeCode.notText, "the compressed message cannot be decompressed");
       return;
     }
     if (bytes === null || bytes === undefined) {
-      this.#fail(chunk, closeCode.tooLong, "a compressed message that is too long");
+      this.#fail(chunk, closeCode.tooLong, "the compressed message is too large");
     } else if (bytes.length > 0) {
       this.#handlers.message(bytes);
     }

@@ -37,7 +37,7 @@ export class WebsocketAsker implements SocketHandlers {
   constructor(asking: Asking) {
     this.#asking = asking;
     const { timeoutMillis } = asking.request;
-    const giveUp = (): void => this.#fail("no answer to the request for a websocket");
+    const giveUp = (): void => this.#fail("no response to the WebSocket upgrade request");
     this.#deadline = setTimeout(endingOnFault, timeoutMillis, giveUp);
     this.#ask();
   }
@@ -125,7 +125,7 @@ export class WebsocketAsker implements SocketHandlers {
 
   close(error?: Error): void {
     if (this.#wire === null) {
-      this.#fail(error?.message ?? "closed before it was a websocket");
+      this.#fail(error?.message ?? "connection closed before the WebSocket upgrade completed");
     } else {
       this.#wire.closed(error);
     }

@@ -80,7 +80,7 @@ export class ClusterAdvisories implements Disposable {
 
   rescued({ before, now }: RescuedQuorum): void {
     const { serverName: server, serverId, clusterName, system, log } = this.#deps;
-    log.warn(`JetStream cluster: ${now} servers decide instead of ${before}, by order`);
+    log.warn(`JetStream meta quorum lowered from ${before} to ${now} by an operator`);
     system.send(`${prefix}.SERVER.META_RESCUE`, `${typePrefix}.meta_rescue`, {
       ...{ server, server_id: serverId, prev_quorum: before, new_quorum: now },
       ...{ cluster: clusterName(), domain: this.#domain },
@@ -201,7 +201,7 @@ export class ClusterAdvisories implements Disposable {
     const { log, view } = this.#deps;
     const { account, name: stream } = hosted.access;
     log.warn(
-      `JetStream cluster stream '${account} > ${stream}' has NO quorum, stalled: more than half of the servers that have it must run`,
+      `JetStream cluster stream '${account} > ${stream}' has NO quorum, stalled: a majority of its replicas must be running`,
     );
     const members = { replicas: view.membersOf(group), domain: this.#domain };
     for (const { name: consumer } of hosted.consumers()) {

@@ -155,9 +155,7 @@ export class Engine {
     const found = this.#withoutShared(all);
     if (this.#cluster === null && found.length < all.length) {
       const what = `${all.length - found.length} streams have replicas on other servers`;
-      this.#deps.log.warn(
-        `  ${what}: they stay on disk until this server is in their cluster again`,
-      );
+      this.#deps.log.warn(`  ${what}: they remain on disk until this server rejoins their cluster`);
     }
     this.#reportUnknown(found);
     this.#recover(found, 0, onReady);
@@ -286,8 +284,8 @@ export class Engine {
       }
     }
     for (const [account, count] of counts) {
-      const what = `${count} streams of account ${JSON.stringify(account)} stay on disk`;
-      this.#deps.log.warn(`  ${what}: JetStream is not enabled for it`);
+      const what = `${count} streams of account ${JSON.stringify(account)} remain on disk`;
+      this.#deps.log.warn(`  ${what}: JetStream is not enabled for the account`);
     }
   }
 
@@ -444,13 +442,13 @@ export class Engine {
     const { log, serverName, serverId, systemClient, clock } = this.#deps;
     log.error(
       consumer === ""
-        ? `JetStream stream '${account} > ${stream}' stopped, its storage failed: ${reason}: it takes messages again after a restart, once the disk works`
-        : `JetStream consumer '${account} > ${stream} > ${consumer}' does not keep where it stands any more, its storage failed: ${reason}`,
+        ? `JetStream stream '${account} > ${stream}' stopped because its storage failed: ${reason}: fix the disk, then restart the server to accept messages again`
+        : `JetStream consumer '${account} > ${stream} > ${consumer}' can no longer persist its state: storage failed: ${reason}`,
     );
     // A quota, or a volume of their own, may be full for some alone.
     if (isOutOfSpace(reason) && !this.#isStopped && this.#deps.isStorageFull()) {
       log.error(
-        "JetStream out of File resources, will be DISABLED: make room on the disk, then restart",
+        "JetStream out of File resources, will be DISABLED: free disk space, then restart the server",
       );
       const { domain } = this.#settings;
       const newId = this.#newId;

@@ -232,7 +232,7 @@ export class StreamPlacement {
     const { meta, replicator, storage, rules } = this.#deps;
     const { state } = meta;
     if (state === null) {
-      return refused("nobody is known");
+      return refused("no servers are known");
     }
     const burdens = burdensIn(state, this.proposed, kind === "memory");
     const candidates = [...state.servers.values()].map((server) => {

@@ -72,7 +72,7 @@ export class ServerResources {
     if (now - this.#lastAlertMillis > alertEveryMillis) {
       this.#lastAlertMillis = now;
       this.#log.error(
-        `JetStream ${storage} resource limits exceeded for server: limit streams (max_bytes, max_age), or give the server more`,
+        `JetStream ${storage} resource limits exceeded for server: set stream limits (max_bytes, max_age), or raise the server's limit`,
       );
     }
   }

@@ -26,7 +26,7 @@ export function throughProxy(
 ): Pick<Network, "dial"> {
   const origin = parseOrigin(proxy.url);
   if (!origin.ok) {
-    throw new Error("the configuration has only proxies that can be read");
+    throw new Error("the proxy URL is invalid although the configuration was validated");
   }
   const { host, port } = origin.value;
   return {

@@ -10,8 +10,8 @@ export function haveOwnStores(one: LinkInfo, other: LinkInfo): boolean {
 }
 
 export function bothStore(other: string): string {
-  const both = `JetStream runs on this server and on ${goQuote(other)}, which cannot have replicas of each other's streams`;
-  return `${both}: switch it off on one of them, or connect them as leaf node and hub`;
+  const both = `JetStream is enabled on this server and on ${goQuote(other)}, but they cannot replicate each other's streams`;
+  return `${both}: disable JetStream on one of them, or connect them as leaf node and hub`;
 }
 
 /** Why a gateway to this server cannot be; null is that it can. */
@@ -24,5 +24,5 @@ export function regionConflict(other: LinkInfo, own: LinkInfo): string | null {
     return null;
   }
   const two = `The streams of this server and those of ${goQuote(other.serverName)} belong to different clusters (${groups.join(", ")}), which are never merged`;
-  return `${two}: empty the store directories of one, or connect them as leaf node and hub`;
+  return `${two}: empty the store directories of one cluster, or connect the clusters as leaf node and hub`;
 }

@@ -161,7 +161,7 @@ export class MonitorServer {
       uncounted("/stacksz", () => ({
         status: ok,
         contentType: json,
-        body: "No stacks: this server runs one event loop and has no goroutines.\n",
+        body: "No stack traces: this server runs one event loop and has no goroutines.\n",
         headers: anyOrigin,
       })),
       uncounted("/debug/vars", () => ({

@@ -115,19 +115,19 @@ export class RaftLog {
   }
 
   append(entry: Entry): void {
-    assert(entry.index === this.lastIndex + 1, "entries follow each other");
+    assert(entry.index === this.lastIndex + 1, "log entries are not consecutive");
     this.#entries.push(entry);
     this.#count(entry, 1);
     if (entry.kind === entryKind.members) {
       const members = decodeMembers(entry.bytes);
-      assert(members !== null, "members were checked before they came here");
+      assert(members !== null, "the log contains an invalid member list");
       this.#memberships.push({ index: entry.index, members });
     }
   }
 
   /** Nothing is left from this index on. */
   cut(from: number): void {
-    assert(from > this.#marker.index, "what the state has is not taken back");
+    assert(from > this.#marker.index, "cannot truncate the log at or before the snapshot index");
     for (const entry of this.#entries.splice(from - this.#marker.index - 1)) {
       this.#count(entry, -1);
     }
@@ -138,13 +138,16 @@ export class RaftLog {
   repair(entry: Entry): void {
     const place = entry.index - this.#marker.index - 1;
     const old = this.#entries[place];
-    assert(old?.kind === entryKind.damaged && old.term === entry.term, "only damage is repaired");
+    assert(
+      old?.kind === entryKind.damaged && old.term === entry.term,
+      "only a damaged entry of the same term can be repaired",
+    );
     this.#entries[place] = entry;
     this.#count(old, -1);
     this.#count(entry, 1);
     if (entry.kind === entryKind.members) {
       const members = decodeMembers(entry.bytes);
-      assert(members !== null, "members were checked before they came here");
+      assert(members !== null, "the log contains an invalid member list");
       this.#memberships.push({ index: entry.index, members });
       this.#memberships.sort((one, other) => one.index - other.index);
     }
@@ -152,7 +155,7 @@ export class RaftLog {
 
   /** The state has all up to the marker. What follows stays if it followed that; otherwise it was never committed. */
   mark(marker: Marker): void {
-    assert(marker.index >= this.#marker.index, "a state does not go back");
+    assert(marker.index >= this.#marker.index, "the snapshot index cannot decrease");
     const isKnown = this.termAt(marker.index) === marker.term;
     const gone = isKnown ? marker.index - this.#marker.index : this.#entries.length;
     for (const entry of this.#entries.splice(0, gone)) {

@@ -446,7 +446,7 @@ export class ReplicaGroup {
     if (isDurable) {
       this.tell((node) => node.copied(marker));
     } else {
-      this.tell((node) => node.halt("a copy of the state could not be stored"));
+      this.tell((node) => node.halt("a snapshot could not be stored"));
     }
   }
 

@@ -184,7 +184,7 @@ export class Replicator {
     if (this.#journal.failure === null) {
       this.#kept(group, this.#journal.begin(name, id, saved));
     } else {
-      group.tell((node) => node.halt("the disk failed before it began"));
+      group.tell((node) => node.halt("the disk failed before the replica started"));
     }
     return this.#add(group);
   }

@@ -46,7 +46,7 @@ export class CertificateWatch implements Disposable {
   #look(): void {
     try {
       if (this.#renewable.renew()) {
-        this.#log.notice("Renewed TLS certificates are in force");
+        this.#log.notice("Renewed TLS certificates are now in use");
       }
       this.#fault = null;
       this.#isFaultTold = false;
@@ -66,7 +66,9 @@ export class CertificateWatch implements Disposable {
       this.#isFaultTold = false;
     } else if (!this.#isFaultTold) {
       this.#isFaultTold = true;
-      this.#log.error(`TLS certificates were not renewed, the former ones stay: ${fault}`);
+      this.#log.error(
+        `TLS certificates were not renewed, the previous ones remain in use: ${fault}`,
+      );
     }
   }
 
@@ -79,7 +81,7 @@ export class CertificateWatch implements Disposable {
       this.#warnedAtMillis = now;
       const when = goTime(BigInt(expiry) * nanosPerMilli);
       this.#log.warn(
-        `A TLS certificate ${expiry > now ? "expires" : "expired"} at ${when}: put a renewed one in its place, which is taken within a minute`,
+        `A TLS certificate ${expiry > now ? "expires" : "expired"} at ${when}: replace the file with a renewed certificate; the server loads it within a minute`,
       );
     }
   }

@@ -141,7 +141,7 @@ export class Cluster {
   get #options(): ClusterOptions {
     const { cluster } = this.#deps.options();
     if (cluster === null) {
-      throw new Error("a server with routes has a cluster");
+      throw new Error("routes require a cluster configuration");
     }
     return cluster;
   }

@@ -171,7 +171,7 @@ export class JetStreamService {
     try {
       await engine.stop();
     } catch (failure) {
-      log.error(`JetStream could not be shut down in order: ${messageOf(failure)}`);
+      log.error(`JetStream did not shut down cleanly: ${messageOf(failure)}`);
     }
     this.#engine = null;
     this.#stopping = null;
@@ -400,7 +400,7 @@ export class JetStreamService {
     this.#ownFolder = own;
     this.#storeFolder = `${own}/jetstream`;
     host.log.warn(
-      `${shared} is in use by another server: streams are kept in ${this.#storeFolder} until this server stops`,
+      `${shared} is in use by another server: streams are stored in ${this.#storeFolder} until this server stops`,
     );
     return openStores({ host, options: jetStream, folder: this.#storeFolder, wake });
   }

@@ -112,7 +112,7 @@ export class ListenerSecurity implements TransportSecurity {
     const all = this.#credentials?.credentials ?? [];
     const name = all.length > 1 ? serverNameIn(hello) : null;
     const chosen = (name && all.find(({ facts }) => facts.isFor(name))) || all[0];
-    assert(chosen !== undefined, "only listeners with a certificate secure connections");
+    assert(chosen !== undefined, "the listener has no certificate for TLS");
     return chosen;
   }
 }

@@ -192,7 +192,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
         await new Promise<void>((resolve) => timers.endOfTurn(resolve));
         const loaded = await this.#load(name);
         if (!loaded.ok) {
-          this.#host.log.warn(`Account [${name}] could not be had: ${loaded.refusal}`);
+          this.#host.log.warn(`Account [${name}] could not be loaded: ${loaded.refusal}`);
         }
       }
     }
@@ -220,12 +220,12 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     try {
       this.folder?.recount();
     } catch (failure) {
-      this.#host.log.error(`The folder of accounts cannot be read: ${messageOf(failure)}`);
+      this.#host.log.error(`The account JWT directory cannot be read: ${messageOf(failure)}`);
     }
     for (const [name, known] of [...this.#known]) {
       const fault = await this.#refresh(name, known).catch(messageOf);
       if (fault !== null) {
-        this.#host.log.error(`Account [${name}] stays as it was: ${fault}`);
+        this.#host.log.error(`Account [${name}] was not updated: ${fault}`);
       }
     }
   }
@@ -339,7 +339,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
       return token;
     }
     if (token.value.subject !== publicKey) {
-      return refused("the token is that of another account");
+      return refused("the JWT belongs to a different account");
     }
     if (!this.#trust.trusts(token.value.issuer)) {
       return refused("Account JWT not signed by trusted operator");
@@ -380,7 +380,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     if (claims.unknown.length > 0) {
       const without = claims.unknown.join(", ");
       this.#host.log.warn(
-        `The JWT of account ${claims.subject} says what has no effect: ${without}`,
+        `The JWT of account ${claims.subject} contains fields that have no effect: ${without}`,
       );
     }
     return known;

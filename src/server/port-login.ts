@@ -54,7 +54,7 @@ export class PortLogin {
       return null;
     }
     if (this.#checks >= checksMost) {
-      return { ...refusal, status: tooManyRequests, body: "too many logins at once\n" };
+      return { ...refusal, status: tooManyRequests, body: "too many concurrent logins\n" };
     }
     const answer = this.#password?.matches(given) ?? false;
     return answer instanceof Promise ? this.#later(answer, login, given) : answer ? null : refusal;
@@ -78,7 +78,7 @@ export class PortLogin {
 const refusal: HttpResponse = {
   status: unauthorized,
   contentType: "text/plain; charset=utf-8",
-  body: "log in\n",
+  body: "authentication required\n",
   headers: { "WWW-Authenticate": 'Basic realm="monitoring", charset="UTF-8"' },
 };
 

@@ -76,7 +76,7 @@ export class PushedTokens implements ClaimsKeeper {
     try {
       return read();
     } catch (failure) {
-      this.#host.log.error(`The folder of accounts cannot be read: ${messageOf(failure)}`);
+      this.#host.log.error(`The account JWT directory cannot be read: ${messageOf(failure)}`);
       return otherwise;
     }
   }
@@ -112,12 +112,12 @@ export class PushedTokens implements ClaimsKeeper {
     }
     const unfit = this.#target.faultOf(account, text);
     if (unfit !== null) {
-      this.#host.log.debug(`A token of another server is left there: ${unfit}`);
+      this.#host.log.debug(`Ignoring a JWT from another server: ${unfit}`);
       return;
     }
     const fault = await this.#target.exchange(account, text, () => folder.save(account, text));
     if (fault !== null) {
-      this.#host.log.error(`A token of another server cannot be taken: ${fault} - ${account}`);
+      this.#host.log.error(`Cannot store a JWT from another server: ${fault} - ${account}`);
     }
   }
 

@@ -28,7 +28,7 @@ export class ReloadQueue implements Disposable {
     const { clock, timers } = server.host;
     this.#reload = () => {
       if (read === null) {
-        throw new StartError("reload", "there is no configuration to read again");
+        throw new StartError("reload", "there is no configuration file to reload");
       }
       return reload(server, read, adopt);
     };

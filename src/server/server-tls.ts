@@ -117,7 +117,9 @@ export class ServerTls implements Renewable {
     const { pages, pagesListener } = this;
     const failure = failureOf(() => pages && pagesListener?.renewTls(pages));
     if (failure !== null) {
-      this.#host.log.error(`Monitoring has ended with its former certificate: ${failure.message}`);
+      this.#host.log.error(
+        `Monitoring stopped while replacing its TLS certificate: ${failure.message}`,
+      );
     }
   }
 

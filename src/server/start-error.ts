@@ -6,9 +6,9 @@ import { ServerError } from "../base/server-error.ts";
 export class StartError extends ServerError {}
 
 const adviceOn: Readonly<Record<string, string>> = {
-  EADDRINUSE: "another process has it: stop that one, or name another port",
-  EADDRNOTAVAIL: "this machine does not have that address",
-  EACCES: "ports below 1024 are not for everybody",
+  EADDRINUSE: "the port is in use by another process: stop that process, or choose another port",
+  EADDRNOTAVAIL: "the address is not assigned to this machine",
+  EACCES: "ports below 1024 require elevated privileges",
 };
 
 /** An address that cannot be had. */

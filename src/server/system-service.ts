@@ -176,9 +176,9 @@ export class SystemService implements Disposable {
           // It may be heard of before there is a gateway that says what its cluster is.
           timers.after(judgedMillis, () => {
             if (!this.#resources.disposed && !this.#deps.sharesStreams(other.cluster)) {
-              const both = `JetStream runs on this server and on ${goQuote(other.name)} in cluster ${goQuote(other.cluster)}`;
+              const both = `JetStream is enabled on this server and on ${goQuote(other.name)} in cluster ${goQuote(other.cluster)}`;
               log.warn(
-                `${both}: both store what concerns both. Switch it off in one of the clusters`,
+                `${both}: messages that match streams in both clusters are stored twice. Disable JetStream in one of the clusters`,
               );
             }
           });

@@ -39,7 +39,7 @@ export function readCredentials(options: TlsOptions | null, host: Sources): TlsC
   const credentials = certificates.map((files, index): Credential => {
     const which = certificates.length > 1 ? ` ${index + 1}/${certificates.length}` : "";
     const { settings, facts } = readPair(options, host, common, files, which);
-    assert(facts !== null, "a certificate was read");
+    assert(facts !== null, "the key pair has no certificate");
     return { settings, facts };
   });
   return { options, credentials };

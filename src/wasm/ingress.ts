@@ -47,7 +47,7 @@ export class Ingress {
       const isAll = count === rest.length;
       this.#bytes.set(isAll ? rest : rest.subarray(0, count), unsigned(exports.bodyTarget(slot)));
       if (exports.bodyTook(slot, count) === 0) {
-        throw new FabricFull("fabric-full", "no memory left for a message");
+        throw new FabricFull("fabric-full", "out of memory for a message");
       }
       rest = isAll ? noBytes : rest.subarray(count);
       room = exports.bodyRoom(slot);
@@ -73,7 +73,7 @@ export class Ingress {
 
   hold(slot: SlotIndex): void {
     if (this.#exports.hold(slot) === 0) {
-      throw new FabricFull("fabric-full", "no memory left to hold a connection's bytes");
+      throw new FabricFull("fabric-full", "out of memory for a connection's input buffer");
     }
   }
 

@@ -29,7 +29,7 @@ export class Stage {
   /** Room for so many bytes. Running out of it is our bug: callers are bounded. */
   room(length: number): number {
     const start = unsigned(this.#exports.stage(length));
-    assert(start !== 0, "no memory left to stage a message");
+    assert(start !== 0, "out of memory while staging a message");
     return start;
   }
 

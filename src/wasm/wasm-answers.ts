@@ -60,7 +60,7 @@ class WasmAnswers implements Answers {
     this.#onLeft = onLeft;
     this.#onClosed = onClosed;
     this.#handle = exports.openAnswers() | 0;
-    assert(this.#handle !== 0, "no memory left for answers");
+    assert(this.#handle !== 0, "out of memory for replies");
   }
 
   get count(): number {
@@ -71,7 +71,7 @@ class WasmAnswers implements Answers {
     const start = this.#stage.payload(text, none) | 0;
     const isSet = this.#exports.setAnswerText(this.#handle, start, text.length);
     this.#stage.clear();
-    assert(isSet !== 0, "no memory left for the text of answers");
+    assert(isSet !== 0, "out of memory for reply text");
   }
 
   addNumber(ticket: number, value: number, bytes: Uint8Array, start: number, length: number): void {
@@ -85,7 +85,7 @@ class WasmAnswers implements Answers {
       this.#stage.clear();
     }
     // Whoever adds answers bounds them.
-    assert(isAdded !== 0, "no memory left for an answer");
+    assert(isAdded !== 0, "out of memory for a reply");
     this.#count += 1;
   }
 
@@ -93,9 +93,9 @@ class WasmAnswers implements Answers {
     if (this.#handle === 0) {
       return;
     }
-    assert(rows.bytes === this.#bytes, "the rows are those of the module");
+    assert(rows.bytes === this.#bytes, "the rows are not in this module's memory");
     const added = this.#exports.answerRows(this.#handle, ticket, value, row, count);
-    assert(added >= 0, "no memory left for an answer");
+    assert(added >= 0, "out of memory for a reply");
     this.#count += added;
   }
 
@@ -113,7 +113,7 @@ class WasmAnswers implements Answers {
     const lengths = [to.length, headers.length, body.length] as const;
     const isAdded = this.#exports.answerWith(this.#handle, ticket, fate, parts, ...lengths);
     this.#stage.clear();
-    assert(isAdded !== 0, "no memory left for an answer");
+    assert(isAdded !== 0, "out of memory for a reply");
     this.#count += 1;
   }
 

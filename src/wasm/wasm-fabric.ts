@@ -96,7 +96,7 @@ export class WasmFabric implements Fabric {
     const index = this.#freeAccounts.pop() ?? this.#accounts.length;
     const handle = unsigned(this.#exports.openAccount(index));
     if (handle === 0) {
-      throw new FabricFull("fabric-full", "no memory left for another account");
+      throw new FabricFull("fabric-full", "out of memory for a new account");
     }
     this.#accounts[index] = handle;
     return index as AccountIndex;
@@ -121,14 +121,14 @@ export class WasmFabric implements Fabric {
   #patternSet(patterns: readonly string[]): number {
     const set = this.#exports.newPatternSet();
     if (set === 0) {
-      throw new FabricFull("fabric-full", "no memory left for a set of patterns");
+      throw new FabricFull("fabric-full", "out of memory for a pattern set");
     }
     for (const pattern of patterns) {
       const { start, length } = this.#stage.text(pattern);
       const isAdded = this.#exports.addPattern(set, start | 0, length);
       this.#stage.clear();
       if (!isAdded) {
-        throw new FabricFull("fabric-full", "no memory left for a set of patterns");
+        throw new FabricFull("fabric-full", "out of memory for a pattern set");
       }
     }
     return set;
@@ -167,7 +167,7 @@ export class WasmFabric implements Fabric {
   openSlot(options: SlotOptions): SlotIndex {
     const slot = this.#exports.openSlot() as SlotIndex;
     if (slot === noSlot) {
-      throw new FabricFull("fabric-full", "no room left for another connection");
+      throw new FabricFull("fabric-full", "cannot allocate a connection slot");
     }
     this.setSlotOptions(slot, options);
     return slot;
@@ -222,7 +222,7 @@ export class WasmFabric implements Fabric {
       responses === null ? 0 : 1,
     );
     if (handle === 0) {
-      throw new FabricFull("fabric-full", "no memory left for a set of permissions");
+      throw new FabricFull("fabric-full", "out of memory for a permission set");
     }
     return unsigned(handle) as PermissionsRef;
   }

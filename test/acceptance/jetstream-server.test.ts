@@ -101,7 +101,7 @@ test("a second server that nobody gave a folder takes one of its own, which goes
       using js = await RawJetStream.open(port);
       await js.addStream({ name: "S", subjects: ["s"] });
     }
-    expect(second.log()).toContain("is in use by another server: streams are kept in ");
+    expect(second.log()).toContain("is in use by another server: streams are stored in ");
     expect(folders()).toEqual(["jetstream", expect.stringMatching(/^server-\w{16}$/)]);
     second.signal("SIGTERM");
     await second.exited();

@@ -135,6 +135,6 @@ test.skipIf(!hasReference)(`a second region with streams is warned of${skipNote}
     { name: "east", commands: [serverCommand()], config },
     { name: "west", commands: [referenceCommand], config: `${config}\n${routed}` },
   ]);
-  const warning = 'JetStream runs on this server and on "west0" in cluster "west"';
+  const warning = 'JetStream is enabled on this server and on "west0" in cluster "west"';
   await waitUntil("the warning", () => all.at("east").log().includes(warning), 20_000);
 });

@@ -59,7 +59,7 @@ export async function killOver(options: KillOptions): Promise<KillReport> {
 /** The machine may be busy with other things. */
 const startMillis = 120_000;
 /** What a start has to tell of a file in which a write was under way. */
-const cutWrite = /JetStream: (.+): the last \d+ bytes were never acknowledged and are cut$/;
+const cutWrite = /JetStream: (.+): truncating the last \d+ bytes, which were never acknowledged$/;
 /** The system ends a write of a killed process between two pages. */
 const pageBytes = 4096;
 

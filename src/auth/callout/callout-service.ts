@@ -86,7 +86,7 @@ export class CalloutService {
     const { crypto, random } = this.#deps;
     const transport = this.#deps.transport();
     if (transport === null) {
-      return refused("Authorization callouts are not possible yet");
+      return refused("Authorization callouts are not available yet");
     }
     // Nobody can use an answer again: the user it speaks of exists only for this question.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
@@ -185,7 +185,7 @@ export class CalloutService {
     const fault =
       token.value.subject === userKey
         ? timeFault(token.value, this.#nowSeconds)
-        : "it is that of another user than expected";
+        : "the JWT is for a different user than expected";
     return fault === null ? readUserClaims(token.value) : refused(fault);
   }
 

@@ -21,7 +21,7 @@ export class ClaimFindings {
   objects(fields: Fields, name: string): readonly JsonObject[] {
     const entries = fields.array(name);
     if (!entries.every(isJsonObject)) {
-      this.fault(`${name} must hold objects`);
+      this.fault(`${name} must contain objects`);
     }
     return entries.filter(isJsonObject);
   }
@@ -63,7 +63,7 @@ export function readRevocations(
     if (typeof seconds === "number" && Number.isFinite(seconds)) {
       revocations.set(key, seconds);
     } else {
-      findings.fault("revocations must be times");
+      findings.fault("revocations must be timestamps");
     }
   }
   return revocations;

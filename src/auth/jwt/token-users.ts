@@ -150,7 +150,7 @@ export class TokenUsers {
     if (fault === null) {
       return found;
     }
-    this.#deps.warn(`Logins are refused: ${fault}`);
+    this.#deps.warn(`Logins are rejected: ${fault}`);
     return refused(fault);
   }
 
@@ -198,7 +198,10 @@ export class TokenUsers {
   renewed(identity: Identity, user: UserClaims, client: TransportFacts): TokenVerdict {
     const account = this.#deps.accounts.find(user.account);
     if (account instanceof Promise || !account.ok) {
-      return refused({ violation: violation.accountExpired, detail: "the account is gone" });
+      return refused({
+        violation: violation.accountExpired,
+        detail: "the account no longer exists",
+      });
     }
     return this.#judgeIn(
       account.value,
@@ -279,7 +282,9 @@ export class TokenUsers {
   #warnOf({ subject, unknown }: UserClaims, { maxData }: UserGrants): void {
     const without = maxData > 0 ? [...unknown, "data"] : unknown;
     if (without.length > 0) {
-      this.#deps.warn(`The JWT of user ${subject} says what has no effect: ${without.join(", ")}`);
+      this.#deps.warn(
+        `The JWT of user ${subject} contains fields that have no effect: ${without.join(", ")}`,
+      );
     }
   }
 }

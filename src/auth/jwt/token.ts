@@ -100,7 +100,7 @@ function verifiedToken(text: string, crypto: Crypto): Result<Token, string> {
   const roles = signers[kind];
   return roles === null || roles.includes(key.role)
     ? token
-    : refused(`the issuer of this ${kind} token may not sign it`);
+    : refused(`the issuer is not allowed to sign this ${kind} JWT`);
 }
 
 /** The same, where only one kind will do. */

@@ -130,7 +130,7 @@ function signersOf({ subject, signingKeys, isStrict }: OperatorClaims): readonly
 function changeBeyondRenewal(former: OperatorClaims, next: OperatorClaims): string | null {
   const signers = signersOf(next);
   const changes = [
-    [former.subject !== next.subject, "it is another operator"],
+    [former.subject !== next.subject, "the operator identity changed"],
     [former.isStrict !== next.isStrict, "strict_signing_key_usage changed"],
     [former.systemAccount !== next.systemAccount, "system_account changed"],
     [former.accountServerUrl !== next.accountServerUrl, "account_server_url changed"],

@@ -47,7 +47,7 @@ export class ConnectionOpener {
     const slot = this.#openSlot(sessions.slotOptions?.() ?? slotOptions());
     if (slot === null) {
       const from = `${socket.remoteAddress}:${socket.remotePort}`;
-      this.#log.error(`${from} - no room for another connection`);
+      this.#log.error(`${from} - connection rejected: cannot allocate a connection slot`);
       socket.end();
       return null;
     }

@@ -57,7 +57,7 @@ export class ConnectionRegistry {
 
   add(opened: OpenConnection): void {
     const { cid, slot } = opened.connection;
-    assert(this.#bySlot[slot] === undefined, "a slot has one connection");
+    assert(this.#bySlot[slot] === undefined, "the slot already has a connection");
     this.#open.add(opened);
     this.#bySlot[slot] = opened;
     if (isClient(opened)) {

@@ -344,7 +344,7 @@ function makePairs(): readonly string[] {
 function pair(number: number, by: number): string {
   pairs ??= makePairs();
   const text = pairs[Math.floor(number / by) % pairCount];
-  assert(text !== undefined, "a pair of digits for every remainder");
+  assert(text !== undefined, "the digit pair table has no entry for this remainder");
   return text;
 }
 

@@ -58,7 +58,10 @@ export class PermissionSets {
     }
     const content = this.#contentOf(set.permissions.options);
     const counted = this.#sets.get(content);
-    assert(counted !== undefined && counted.users > 0, "a released set was acquired");
+    assert(
+      counted !== undefined && counted.users > 0,
+      "the released permission set was not acquired",
+    );
     counted.users -= 1;
     if (counted.users === 0) {
       this.#sets.delete(content);

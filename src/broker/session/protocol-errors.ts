@@ -34,7 +34,7 @@ export function endByError(
       connection.tell(violation.headersNotSupported);
       return;
     case parseError.outOfMemory:
-      report("no memory left for this connection");
+      report("out of memory for this connection");
       connection.closeFor(closedReason.protocolViolation);
       return;
     default:

@@ -103,7 +103,7 @@ function parsed(path: string, ports: ConfigPorts, remarks: Remark[]): ConfigEntr
   const sources = new ConfigSources(ports.disk, ports.environment);
   sources.onValue = (node, former): void => {
     if (former !== undefined && former.source === node.source && !former.isUsedVariable) {
-      const reason = `"${node.key}" stands here a second time: what the first one says is lost`;
+      const reason = `"${node.key}" is defined twice: this definition overrides the first`;
       remarks.push(remarkAt("warning", node, reason));
     }
   };

@@ -68,11 +68,15 @@ function* openPorts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
     options.tls?.verifiesClients === true;
   if (!hasLogin && isOpen(client)) {
     const node = nodeOf(entries, "listen host net port");
-    yield [node, `whoever reaches port ${client.port} may do everything: no login is asked for`];
+    yield [
+      node,
+      `no authentication is configured: any client that can reach port ${client.port} has full access`,
+    ];
   }
   if (isOpen(http ?? https) && options.httpAuth === null) {
     const node = nodeOf(entries, "http https http_port https_port monitor_port");
-    const reason = "the monitoring port is open to every address: give it http_auth, or 127.0.0.1";
+    const reason =
+      "the monitoring port is exposed without authentication: set http_auth, or listen on 127.0.0.1";
     yield [node, reason];
   }
   if (
@@ -81,7 +85,8 @@ function* openPorts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
     cluster.login === null &&
     cluster.tls === null
   ) {
-    const reason = "whoever reaches this port may join the cluster: give it authorization or tls";
+    const reason =
+      "any server that can reach this port can join the cluster: configure authorization or tls";
     yield [nodeOf(entries, "cluster"), reason];
   }
 }
@@ -102,7 +107,10 @@ function* samePorts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
   for (const [keys, listen] of listeners) {
     const port = listen?.port ?? 0;
     if (port !== 0 && taken.has(port)) {
-      yield [nodeOf(entries, keys), `port ${port} is taken by another listener of this file`];
+      yield [
+        nodeOf(entries, keys),
+        `port ${port} is already used by another listener in this configuration`,
+      ];
     }
     taken.add(port);
   }
@@ -115,7 +123,7 @@ function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<Doubt> 
   if (accounts.length > 0 && authorization.users.length > 0) {
     const [first] = authorization.users;
     const who = quote(first?.name ?? first?.nkey ?? "");
-    const reason = `${who} and whoever else stands here belong to no account of this file: they are in $G, apart from the others`;
+    const reason = `${who} and any other users listed here belong to no configured account: they are placed in $G, isolated from the other accounts`;
     yield [nodeOf(entries, "authorization", "users"), reason];
   }
   const linked = new Set([
@@ -127,7 +135,7 @@ function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<Doubt> 
   const isUnused = ({ name, users, exports, imports }: AccountOptions): boolean =>
     users.length + exports.length + imports.length === 0 && name !== system && !linked.has(name);
   for (const { name } of isElsewhere ? [] : accounts.filter(isUnused)) {
-    yield [nodeOf(node, name), `nobody can use account ${quote(name)}: it has no users`];
+    yield [nodeOf(node, name), `account ${quote(name)} cannot be used: it has no users`];
   }
 }
 
@@ -163,8 +171,8 @@ function isPlain(password: string | null): boolean {
 }
 
 function plainReason(count: number, name: string): string {
-  const what = count === 1 ? "the password" : `${count} passwords, the first`;
-  return `${what} of ${quote(name)} can be read here: a bcrypt hash in its place cannot`;
+  const what = count === 1 ? "password" : `passwords (${count}), starting with that`;
+  return `plaintext ${what} of ${quote(name)}: use a bcrypt hash instead`;
 }
 
 /** Entries that never count, or look like patterns and are none. */
@@ -174,7 +182,7 @@ function* vain(what: string, lists: SubjectLists | undefined): Iterable<string> 
     const [subject = ""] = entry.split(/\s/);
     const token = tokensOf(subject).find((one) => /[*>]/.test(one) && one.length > 1);
     if (token !== undefined) {
-      yield `${what}: ${quote(subject)} matches only itself: ${anyToken} and ${anyTail} stand for something only as a whole token`;
+      yield `${what}: ${quote(subject)} is matched literally: ${anyToken} and ${anyTail} are wildcards only as a whole token`;
     }
   }
   for (const entry of allow ?? []) {
@@ -191,20 +199,20 @@ function* ofSizes(options: Options, entries: ConfigEntries): Iterable<Doubt> {
   const { jetStream, maxPayload } = options;
   if (jetStream.isEnabled && jetStream.storeDir === null) {
     const reason =
-      "streams are kept in the folder for temporary files, which may be emptied: name a store_dir";
+      "streams are stored in the temporary directory, which the system may clear: set store_dir";
     yield [nodeOf(entries, "jetstream"), reason];
   }
   if (maxPayload > advisedPayload) {
     yield [
       nodeOf(entries, "max_payload"),
-      "messages above 8 MB make all others wait: keep them in an object store",
+      "messages larger than 8 MB delay all other traffic: use an object store for large payloads",
     ];
   }
 }
 
 function* ofDomain({ jetStream: { domain } }: Options, entries: ConfigEntries): Iterable<Doubt> {
   if (domain !== null && reservedDomains.includes(domain)) {
-    const reason = `the domain ${quote(domain)} is reserved: subjects below $JS.${domain} mean something else, give it another name`;
+    const reason = `the domain ${quote(domain)} is reserved: subjects under $JS.${domain} have another purpose, choose a different name`;
     yield [nodeOf(entries, "jetstream", "domain"), reason];
   }
 }

@@ -45,7 +45,10 @@ const unsupported = /\bis not supported\b.*/;
 const nothing: ConfigContent = { kind: "null" };
 const emptyList: ConfigContent = { kind: "array", items: [] };
 const freeKey = "a";
-const include: Schema = { type: "string", description: "another file, whose keys stand here" };
+const include: Schema = {
+  type: "string",
+  description: "path of another configuration file whose keys are included here",
+};
 
 /** Of each kind one that little can be wrong with. */
 const scalars: readonly (readonly [type: string, sample: ConfigContent])[] = [

@@ -120,7 +120,7 @@ function shownRow(
   }
   const said = isFlag ? `flag -${nameOf(flag)}` : "default";
   const from = node === undefined || isFlag ? said : originOf(node, variables);
-  const over = isFlag && node !== undefined ? `, over ${lineOf(node)}` : "";
+  const over = isFlag && node !== undefined ? `, overrides ${lineOf(node)}` : "";
   return [{ key, value: String(value ?? ""), from: `${from}${over}` }];
 }
 

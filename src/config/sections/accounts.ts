@@ -120,7 +120,7 @@ function* readAccount(
     return;
   }
   if (node.content.kind !== "map") {
-    findings.wrongKind(node, "a block: the account's users, exports and so on");
+    findings.wrongKind(node, "a block with the account's settings, such as users and exports");
     return;
   }
   if (name === reservedAccount) {

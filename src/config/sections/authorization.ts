@@ -76,10 +76,10 @@ const keys: AuthorizationKeys = {
     reading.user = stringOrNull(node);
   }),
   ...aliases<AuthorizationKeys[string]>("pass password", (reading, node, findings) => {
-    reading.password = secretOf(node, "the name of the user is enough", findings);
+    reading.password = secretOf(node, "the user name alone is enough to log in", findings);
   }),
   token: (reading, node, findings) => {
-    reading.token = secretOf(node, "it keeps nobody out", findings);
+    reading.token = secretOf(node, "it does not restrict access", findings);
   },
   timeout: (reading, node, findings) => {
     reading.timeoutMillis = decodeTimeout(node, node.key, findings);

@@ -185,7 +185,7 @@ function nonNegative(size: number): number | null {
 
 function refuseNegative(node: ConfigNode, value: number): void {
   if (value < 0) {
-    throw new WrongType(node, wrongValue(node, "a number from 0"));
+    throw new WrongType(node, wrongValue(node, "a non-negative number"));
   }
 }
 

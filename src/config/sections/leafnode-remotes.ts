@@ -41,7 +41,7 @@ const credentials: RemoteKey = (reading, node, findings) => {
 const seed: RemoteKey = (reading, node, findings) => {
   const text = stringOf(node);
   if (!isUserSeed(text)) {
-    findings.wrongKind(node, "the seed of a user (SU...)");
+    findings.wrongKind(node, "a user seed (SU...)");
   } else if (reading.credentialsFile !== null) {
     findings.error(node, twoLogins);
   }
@@ -164,7 +164,7 @@ function checkProxy(remote: LeafnodeRemote, node: ConfigNode, findings: Findings
     findings.error(node, fault);
   } else if (remote.proxy !== null && !remote.urls.some(isWebsocket)) {
     findings.warning(
-      `${placeOf(node)}: proxy configuration will be ignored: it is for websockets (ws://, wss://) only`,
+      `${placeOf(node)}: proxy configuration will be ignored: it applies only to WebSocket URLs (ws://, wss://)`,
     );
   }
 }
@@ -187,7 +187,7 @@ function proxyFault({ proxy, urls: all, tls }: LeafnodeRemote): string | null {
   }
   if (scheme === "https") {
     // It would be told in clear who comes.
-    return "a proxy that speaks https is not supported yet";
+    return "HTTPS proxies are not supported yet";
   }
   if (proxy.timeoutMillis < 0) {
     return "proxy timeout must be >= 0";

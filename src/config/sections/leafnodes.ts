@@ -99,7 +99,7 @@ const user: BlockKey<LeafnodeUser> = (reading, node) => {
   reading.name = stringOrNull(node);
 };
 const password: BlockKey<LeafnodeUser> = (reading, node, findings) => {
-  reading.password = secretOf(node, "the name of the user is enough", findings);
+  reading.password = secretOf(node, "the user name alone is enough to log in", findings);
 };
 
 const userKeys: BlockKeys<LeafnodeUser> = {

@@ -75,7 +75,9 @@ export function readLogin(
     return null;
   }
   if (user === null && password !== null) {
-    findings.warning(`${placeOf(node)}: "authorization" has no user, so it keeps nobody out`);
+    findings.warning(
+      `${placeOf(node)}: "authorization" has no user, so it does not restrict access`,
+    );
   }
   for (const entry of entriesOf(node)) {
     const key = entry.key.toLowerCase();

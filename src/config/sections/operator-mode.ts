@@ -65,7 +65,7 @@ export const operatorModeKeys: KeyTable = {
   })),
   resolver_preload: part((node) => ({
     preload: Object.fromEntries(
-      entriesOf(node, "a block of tokens by the public keys of their accounts").map((value) => [
+      entriesOf(node, "a block that maps account public keys to JWTs").map((value) => [
         value.key,
         stringOf(value).trim(),
       ]),

@@ -25,7 +25,7 @@ function readMetadata(node: ConfigNode, draft: Draft, findings: Findings): void 
 }
 
 function readFeatureFlags(node: ConfigNode, draft: Draft, findings: Findings): void {
-  const flags = entriesOf(node, "a block of flags that are true or false").map((value) => [
+  const flags = entriesOf(node, "a block of boolean flags").map((value) => [
     value.key,
     findings.guard(() => booleanOf(value)),
   ]);

@@ -38,21 +38,21 @@ type TlsKey = BlockKey<Reading>;
 const autoFallbackMillis = 50;
 const pinnedKey = /^[0-9a-f]{64}$/;
 const ocspReason = "is not supported: this runtime has no OCSP";
-const storeReason = "is not supported: there is a certificate store on Windows only";
+const storeReason = "is not supported: the certificate store is specific to Windows";
 
 const plainValue = { blockKeys: null, isOffWhenEmpty: false };
 
 /** The keys that do not apply to each kind of block, and why. */
 const ignoredKeys: Readonly<Record<TlsPeers, readonly [keys: readonly string[], reason: string]>> =
   {
-    clients: [["insecure"], "it applies only to servers that this one dials"],
+    clients: [["insecure"], "it applies only to outgoing connections"],
     servers: [
       ["handshake_first", "first", "immediate"],
       "routes and gateways always begin with the TLS handshake",
     ],
     dialled: [
       ["verify_and_map", "connection_rate_limit"],
-      "it applies only to connections that this server accepts",
+      "it applies only to incoming connections",
     ],
   };
 
@@ -237,7 +237,7 @@ function readCiphers(reading: Reading, node: ConfigNode, findings: Findings): vo
     if (suite === undefined && !laterSuites.has(name)) {
       findings.error(item, `unrecognized cipher ${name}`);
     } else if (suite?.openssl === null) {
-      findings.error(item, `cipher ${name} is not supported: this runtime does not have it`);
+      findings.error(item, `cipher ${name} is not supported by this runtime`);
     }
     return name;
   });
@@ -252,7 +252,7 @@ function curveOf(item: ConfigNode, name: string, findings: Findings): readonly s
   if (curve === undefined) {
     findings.error(item, `unrecognized curve preference ${name}`);
   } else if (curve === null) {
-    findings.error(item, `curve ${name} is not supported: this runtime does not have it`);
+    findings.error(item, `curve ${name} is not supported by this runtime`);
   }
   return curve ? [curve] : [];
 }
@@ -274,7 +274,7 @@ function pairOf(node: ConfigNode, findings: Findings): CertificateFiles {
   const files: Writable<CertificateFiles> = { certificate: "", key: "" };
   readEntries(entriesOf(node), pairKeys, files, findings);
   if (files.certificate === "" || files.key === "") {
-    findings.error(node, "both 'cert_file' and 'key_file' are required of each certificate");
+    findings.error(node, "each certificate requires both 'cert_file' and 'key_file'");
   }
   return files;
 }

@@ -15,13 +15,15 @@ const address = /^[\d.]+$|:/;
  */
 export function foreignRefusal(request: Asking): string | null {
   if (!request.header("content-type").startsWith("application/json")) {
-    return "send JSON";
+    return "the request must be JSON";
   }
   const site = request.header("sec-fetch-site");
   const origin = request.header("origin");
   const hosts = [request.header("host"), request.header("x-forwarded-host")];
   const isOwn = origin === "" || hosts.some((host) => host !== "" && origin.endsWith(`://${host}`));
-  return (site === "" || site === "same-origin") && isOwn ? null : "this page is of another site";
+  return (site === "" || site === "same-origin") && isOwn
+    ? null
+    : "cross-origin requests are not allowed";
 }
 
 /**
@@ -38,5 +40,5 @@ export function openRefusal(request: Asking, clientHost: string): string | null 
   const isNear = !loopback.test(clientHost) || loopback.test(request.remoteAddress);
   return isPlainHost && !isProxied && isNear
     ? null
-    : "without credentials this works only at the server's own address: configure users, or http_auth";
+    : "without credentials, this is allowed only through the server's own address: configure users or http_auth";
 }

@@ -19,7 +19,7 @@ const pongsToJoin = 2;
 const tokenBytes = 12;
 const noResponders = 503;
 /** Also while the leader of a stream moves: a later request may find the new one. */
-export const unanswered = "nobody answered in time";
+export const unanswered = "the request timed out";
 
 export interface ClientDeps {
   /** Opens a client session. It is refused anonymous logins while `requiresSecret` returns true. */
@@ -117,7 +117,7 @@ export class SessionClient {
     this.#joining = resolve;
     // Answered in a second INFO, which follows the first PONG, is also who this is.
     this.#send(`CONNECT ${JSON.stringify(connect)}\r\nPING\r\nSUB ${this.#inbox}* 1\r\nPING\r\n`);
-    const refusal = this.#isClosed ? "the server ended the connection" : await promise;
+    const refusal = this.#isClosed ? "the server closed the connection" : await promise;
     return refusal === null
       ? accepted({
           account: String(this.#info?.["remote_account"] ?? ""),
@@ -129,10 +129,10 @@ export class SessionClient {
   /** Also when it has to wait for an answer, others need not wait for it. */
   request(wanted: Request): Promise<Outcome> {
     if (this.#isClosed) {
-      return Promise.resolve(refused("the server ended the connection"));
+      return Promise.resolve(refused("the server closed the connection"));
     }
     if (this.#pending.size >= pendingMost) {
-      return Promise.resolve(refused("too many requests at once"));
+      return Promise.resolve(refused("too many concurrent requests"));
     }
     const { promise, resolve } = Promise.withResolvers<Outcome>();
     this.#next += 1;
@@ -192,7 +192,7 @@ export class SessionClient {
   #read(chunk: Uint8Array): void {
     const lines = this.#reader.read(chunk);
     if (lines === null) {
-      this.#lastError = "an answer was too long";
+      this.#lastError = "the response is too large";
       this.close();
     }
     for (const line of lines ?? []) {
@@ -248,7 +248,7 @@ export class SessionClient {
     }
     const status = header.length === 0 ? 0 : statusOf(header).code;
     if (status === noResponders && payload.length === 0) {
-      pending.finish(refused("nobody serves this subject"));
+      pending.finish(refused("no responders for this subject"));
       return;
     }
     const headers = header.length === 0 ? [] : headerEntries(header);
@@ -261,7 +261,7 @@ export class SessionClient {
   #closed(): void {
     this.#isClosed = true;
     this.#greeted.resolve();
-    const reason = this.#lastError || "the server ended the connection";
+    const reason = this.#lastError || "the server closed the connection";
     this.#joined(reason);
     for (const pending of [...this.#pending.values()]) {
       pending.finish(refused(reason));

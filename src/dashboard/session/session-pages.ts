@@ -81,7 +81,7 @@ export class SessionPages implements Disposable {
     }
     const body = await request.body(bodyBytesMost);
     if (body === null) {
-      return refusal(tooLarge, "the request is too long");
+      return refusal(tooLarge, "the request is too large");
     }
     const parsed = parseJsonObject(utf8Text(body));
     return parsed.ok
@@ -108,7 +108,7 @@ export class SessionPages implements Disposable {
     const policy = this.#deps.loginPolicy();
     const fault = fields.problem ?? policyFault(policy);
     if (fault !== null || !word.test(inboxPrefix)) {
-      return refusal(forbidden, fault ?? "this is no prefix for an inbox");
+      return refusal(forbidden, fault ?? "invalid inbox prefix");
     }
     // Only the server can tell whether the fields prove anything, so it is told whether it may accept an anonymous login.
     const anonymousFault = policy.isPortGuarded ? null : openRefusal(request, policy.clientHost);
@@ -141,7 +141,7 @@ export class SessionPages implements Disposable {
     if (fields.problem !== null || payload === null || !word.test(subject)) {
       return refusal(
         badRequest,
-        fields.problem ?? "a request has a subject, and its data in base64",
+        fields.problem ?? "a request requires a subject and base64-encoded data",
       );
     }
     if (!headers.every(([name]) => word.test(name) && !name.includes(":"))) {
@@ -173,7 +173,7 @@ export class SessionPages implements Disposable {
       isWhole: fields.boolean("whole", false),
     };
     if (fields.problem !== null || !word.test(wanted.stream) || !word.test(wanted.prefix)) {
-      return refusal(badRequest, fields.problem ?? "which stream?");
+      return refusal(badRequest, fields.problem ?? "invalid stream name or API prefix");
     }
     const found = await new StoredMessages(client, this.#deps.clock, wanted).read();
     return found.ok ? jsonAnswer({ messages: found.value }) : refusal(badGateway, found.refusal);

@@ -17,7 +17,7 @@ const secretBytes = 32;
 /** Of one address in a minute. */
 const failuresMost = 10;
 const failureMillis = 60_000;
-export const tooMany = "too many logins: try again in a minute";
+export const tooMany = "too many login attempts: try again in a minute";
 
 interface Held {
   readonly client: SessionClient;
@@ -85,7 +85,7 @@ export class Sessions implements Disposable {
   }: Credentials): Promise<Result<LoggedIn, string>> {
     const begun = this.#take(this.#begun, login);
     if (begun === null) {
-      return refused("this login took too long: try again");
+      return refused("the login timed out: try again");
     }
     const { client, address } = begun;
     if (this.#hasNoRoom || !this.#mayTry(address)) {

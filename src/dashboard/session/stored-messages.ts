@@ -207,7 +207,7 @@ export class StoredMessages {
         : refused(new Fields(error).string("description", "the request failed"));
     }
     if (!isJsonObject(message)) {
-      return refused("the answer holds no message");
+      return refused("the response contains no message");
     }
     const fields = new Fields(message);
     const data = fields.string("data", "");

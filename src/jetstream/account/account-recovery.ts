@@ -71,7 +71,7 @@ function reportLost(hosted: AccountStream, where: string, { log }: AccountDeps):
   if (lost !== null) {
     const count = lost.sequences.length;
     log.error(
-      `  Stream ${where} lost ${count} messages (${lost.bytes} bytes) to damaged files: the command doctor says which, a backup or a mirror may have them`,
+      `  Stream ${where} lost ${count} messages (${lost.bytes} bytes) to damaged files: run the doctor command to list them; a backup or a mirror may still have them`,
     );
   }
 }
@@ -142,7 +142,7 @@ function readStream({ place, description }: FoundStream): Found<StreamDescriptio
     return {
       kind: "offline",
       description: unreadStream(place.stream),
-      reason: "its description cannot be read",
+      reason: "its stored configuration cannot be read",
     };
   }
   const strict = decodeStreamDescription(description);
@@ -169,7 +169,7 @@ function readConsumer({ name, description }: FoundConsumer): Found<ConsumerDescr
     return {
       kind: "offline",
       description: unreadConsumer(name),
-      reason: "its description cannot be read",
+      reason: "its stored configuration cannot be read",
     };
   }
   const strict = decodeConsumerDescription(description);

@@ -62,6 +62,6 @@ export class FollowedConsumer implements ApiConsumer {
   }
 
   reset(_sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void {
-    onDone("the stream is led elsewhere", 0);
+    onDone("this server is not the stream leader", 0);
   }
 }

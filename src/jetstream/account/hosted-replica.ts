@@ -48,7 +48,7 @@ export function hostReplica(
   const made: { hosted: AccountStream | null } = { hosted: null };
   const consumers = new LedConsumers({
     make: (log) => {
-      assert(made.hosted !== null, "only a stream that is there leads");
+      assert(made.hosted !== null, "a replica cannot become leader without its stream");
       return made.hosted.consumersWith(log);
     },
     onTurnEnded,
@@ -56,7 +56,7 @@ export function hostReplica(
   const replicated = new ReplicatedStream({
     makeStream: (makeCommitter) => {
       made.hosted = assets.host.open(description, store, { makeCommitter, consumers, files });
-      assert(made.hosted.stream !== null, "it is online");
+      assert(made.hosted.stream !== null, "the stream is unexpectedly offline");
       return made.hosted.stream;
     },
     createdNanos,
@@ -81,6 +81,6 @@ export function hostReplica(
     copyBytes,
   });
   consumers.replica = replicated.replica;
-  assert(made.hosted !== null, "the stream was made");
+  assert(made.hosted !== null, "the stream was not created");
   return { hosted: made.hosted, replicated };
 }

@@ -51,11 +51,12 @@ export class SlowRequests {
       return;
     }
     const parts = [
-      `${shown(waited)} behind other requests`,
-      `${shown(worked)} of work`,
-      `${shown(later)} until disks, other servers or later turns were done`,
+      `${shown(waited)} queued behind other requests`,
+      `${shown(worked)} processing`,
+      `${shown(later)} waiting for disk, other servers or deferred work`,
     ];
-    const others = this.#untold === 0 ? "" : `; ${this.#untold} more were slow since the last line`;
+    const others =
+      this.#untold === 0 ? "" : `; ${this.#untold} more slow requests since the last report`;
     const whole = shown(waited + worked + later);
     this.#log.warn(
       `JetStream API request ${JSON.stringify(subject)} took ${whole}: ${parts.join(", ")}${others}`,

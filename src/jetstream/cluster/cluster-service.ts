@@ -83,7 +83,7 @@ export class ClusterService {
       settled: (): void => this.lookSoon(),
       halted: (reason: string): void =>
         storage.log.error(
-          `JetStream cluster: this server takes no part in its decisions: ${reason}`,
+          `JetStream cluster: this server is not participating in the meta group: ${reason}`,
         ),
     };
     this.#ticker = new Ticker({

@@ -20,7 +20,7 @@ export class LeadershipLog implements ConsumerLog {
   }
 
   began(consumer: LoggedConsumer): LedgerRecorder {
-    assert(this.#log !== null, "no consumer begins behind the end of a leadership");
+    assert(this.#log !== null, "a consumer cannot start after leadership has ended");
     return this.#log.began(consumer);
   }
 

@@ -75,7 +75,7 @@ export class LogCommitter implements Committer {
     const bytes = this.#writer.write(entry).slice();
     const kept = readEntry(bytes);
     if (kept === null || kept.kind === "consumer") {
-      throw new TypeError(`an entry to ${entry.kind} cannot be read again`);
+      throw new TypeError(`a log entry of kind ${entry.kind} cannot be decoded`);
     }
     this.proposed = this.#append(bytes);
     this.#proposals.push({ index: this.proposed, entry: kept, onCommitted });

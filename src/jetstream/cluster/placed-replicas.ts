@@ -223,7 +223,7 @@ export class PlacedReplicas {
     }
     const isIntact = opened.durableIndex >= replicator.markedIndex(name);
     const group = isKnown ? replicator.resume(name, opened, isIntact) : this.#create(order, opened);
-    assert(typeof group !== "string", "the journal has the replica");
+    assert(typeof group !== "string", "the replica is missing from the journal");
     host.placed(group);
     return group;
   }

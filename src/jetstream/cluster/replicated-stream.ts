@@ -76,7 +76,7 @@ export class ReplicatedStream implements ReplicatedState {
       return committer;
     });
     if (committer === null) {
-      throw new TypeError("the stream has the committer that it was given");
+      throw new TypeError("the stream did not create its committer");
     }
     this.#committer = committer;
     this.replica = new StreamReplica(this.stream, deps.clock);
@@ -116,7 +116,7 @@ export class ReplicatedStream implements ReplicatedState {
     };
     return {
       append: (entry) => {
-        assert(this.group !== null, "who leads has a place in the group");
+        assert(this.group !== null, "the leader has no Raft group");
         return this.group.append(entry);
       },
       commitTogether: (first, last) => this.group?.commitTogether(first, last),

@@ -48,7 +48,7 @@ async function write(
     return replace(stores.openOrigins(place, "file"), utf8Bytes(JSON.stringify(read.state)));
   }
   if (read?.kind !== "consumer") {
-    return "what was written down of its consumers makes no sense";
+    return "the stored state of its consumers is invalid";
   }
   const { name, change, bytes } = read;
   if (change === consumerChange.configured) {

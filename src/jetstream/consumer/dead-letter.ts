@@ -81,14 +81,16 @@ export function letterIdPrefix(stream: string, consumer: string, createdNanos: b
 export function refusalIn(answer: Uint8Array): string | null {
   const parsed = parseJsonObject(utf8Text(answer));
   if (!parsed.ok) {
-    return "who answered is no stream";
+    return "the reply is not a publish acknowledgement from a stream";
   }
   const fields = new Fields(parsed.value);
   const error = fields.object("error");
   if (error !== null) {
     return new Fields(error).string("description", "refused");
   }
-  return fields.string("stream", "") === "" ? "who answered is no stream" : null;
+  return fields.string("stream", "") === ""
+    ? "the reply is not a publish acknowledgement from a stream"
+    : null;
 }
 
 /** The lines of the second block follow those of the first. */

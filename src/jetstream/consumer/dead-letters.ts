@@ -30,7 +30,7 @@ const tellEveryMillis = 60_000;
 
 const nanosPerMicro = 1000n;
 const microsPerMilli = 1000;
-const noAnswer = "no stream answers";
+const noAnswer = "no stream responded";
 const reserved = "the subject is reserved by the server";
 const nothing: Disposable = { [Symbol.dispose]: (): void => undefined };
 
@@ -182,7 +182,7 @@ export class DeadLetters implements Keeper {
       this.#problem = reserved;
       parts.log.warn(
         `JetStream consumer ${where}: dead letters cannot be stored on ${subject}: ${reserved}. ` +
-          "The messages are kept until the consumer names another one",
+          "The messages are kept until the consumer is given another dead letter subject",
       );
     }
   }
@@ -292,9 +292,9 @@ export class DeadLetters implements Keeper {
     if (now - this.#toldOfRoundsAt >= tellEveryMillis) {
       this.#toldOfRoundsAt = now;
       parts.log.warn(
-        `JetStream consumer ${where}: dead letters go round: message ${sequence} was one too often and is not stored again. ` +
-          `Look for what brings messages from ${JSON.stringify(readableText(this.#subject))} back: ` +
-          "republishing, a source, or a consumer there",
+        `JetStream consumer ${where}: dead letter loop detected: message ${sequence} was dead-lettered too many times and is not stored again. ` +
+          `Check what routes messages from ${JSON.stringify(readableText(this.#subject))} back to this stream: ` +
+          "a republish setting, a source, or a consumer of the dead letter stream",
       );
     }
   }
@@ -341,7 +341,7 @@ export class DeadLetters implements Keeper {
       this.#retry.succeeded();
       this.#toldAt = Number.NEGATIVE_INFINITY;
       this.#core.parts.log.notice(
-        `JetStream consumer ${this.#core.where}: dead letters are stored again`,
+        `JetStream consumer ${this.#core.where}: storing of dead letters has resumed`,
       );
     }
   }
@@ -382,7 +382,7 @@ export class DeadLetters implements Keeper {
       const subject = JSON.stringify(readableText(this.#subject));
       parts.log.warn(
         `JetStream consumer ${where}: dead letters cannot be stored on ${subject}: ${problem}. ` +
-          "The messages are kept, and it is tried again",
+          "The messages are kept and will be retried",
       );
     }
     this.#retry.again(() => this.#tryAgain());

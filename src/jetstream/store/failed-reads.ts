@@ -28,7 +28,9 @@ export class FailedReads {
     const now = clock.monotonicMillis();
     if (now - this.#toldMillis >= toldEveryMillis) {
       this.#toldMillis = now;
-      log.error(`JetStream: ${this.#name}: messages cannot be read now: ${failure.message}`);
+      log.error(
+        `JetStream: ${this.#name}: messages are temporarily unreadable: ${failure.message}`,
+      );
     }
   }
 }

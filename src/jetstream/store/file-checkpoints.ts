@@ -143,7 +143,7 @@ export class FileCheckpoints {
     const failure = failureOf(work);
     if (failure !== null) {
       const { log } = this.#parts.deps;
-      log.warn(`JetStream: ${this.#parts.name}: no checkpoint is written: ${failure.message}`);
+      log.warn(`JetStream: ${this.#parts.name}: cannot write a checkpoint: ${failure.message}`);
     }
   }
 }

@@ -117,7 +117,7 @@ export class FileStore implements MessageStore {
       this.remove(sequence, false);
     }
     if (this.failedReads > 0) {
-      this.#log.fail(`read ${folder}: not all that was removed could be removed again`);
+      this.#log.fail(`read ${folder}: some message removals could not be replayed`);
       return;
     }
     this.integrity.start();
@@ -358,7 +358,7 @@ export class FileStore implements MessageStore {
   async close(): Promise<void> {
     if (this.#log.isHeld) {
       // Else a message could be acknowledged whose stream is not there.
-      this.described("closed before the stream was described");
+      this.described("closed before the stream's configuration was stored");
     }
     this.integrity.close();
     await this.#log.settle();

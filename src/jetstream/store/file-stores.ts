@@ -104,15 +104,15 @@ class FileStores implements Stores {
     this.#options = options;
     this.#deps = makeStorage(options);
     if (!disk.syncsReachDisk) {
-      const what = "what was acknowledged may be lost with the power";
-      log.warn(`JetStream: on this system a sync can end in the drive's cache: ${what}`);
+      const what = "acknowledged messages may be lost in a power failure";
+      log.warn(`JetStream: on this system a sync may only reach the drive's cache: ${what}`);
     }
     this.#deps.directories.settleNow(folder);
     const lock = disk.lock(`${folder}/${lockName}`);
     this.#lock = lock;
     if (!lock.isExclusive) {
       options.log.warn(
-        `JetStream: the file system of ${folder} knows no locks: no other server may be given this folder`,
+        `JetStream: the file system of ${folder} does not support locks: make sure that no other server uses this directory`,
       );
     }
     beginAfter(this.#deps.assets, disk, folder, lockName);
@@ -397,7 +397,7 @@ class FileStores implements Stores {
       const content = readWhole(this.#deps, path);
       if (content === null) {
         log.error(
-          `JetStream: ${path} is missing or damaged: put it back from a copy of the folder`,
+          `JetStream: ${path} is missing or damaged: restore it from a backup of the directory`,
         );
         return null;
       }
@@ -438,7 +438,7 @@ class FileStores implements Stores {
       const folder = `${parent}/${folderName(name)}`;
       const isUnfinished = this.#isUnfinished(folder);
       if (isUnfinished) {
-        log.notice(`JetStream: ${folder} was never finished`);
+        log.notice(`JetStream: removing ${folder}, whose creation was never completed`);
         this.#removal.remove(parent, folderName(name), () => undefined);
       }
       return !isUnfinished;

@@ -101,7 +101,7 @@ export class MemoryBlock {
     const { sequence, subject, headerLength, bodyBytes, bodyStart, bodyLength } = message;
     assert(
       subject.length <= mostShort && headerLength <= mostShort,
-      "subjects and headers of a message are at most 65,535 bytes long",
+      "the subject and the headers of a message are each limited to 65,535 bytes",
     );
     const at = this.#end;
     this.#addPlace(sequence - this.first, at);

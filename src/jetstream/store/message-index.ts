@@ -94,7 +94,7 @@ export class MessageIndex {
   added(message: NewMessage, cost: number, count = 1): number {
     const { state } = this;
     const { sequence } = message;
-    assert(sequence > state.lastSequence, "a message is not behind the last one");
+    assert(sequence > state.lastSequence, "the message's sequence is not after the last sequence");
     this.skipTo(sequence);
     if (state.messages === 0) {
       state.firstTimeMicros = message.timeMicros;
@@ -160,7 +160,7 @@ export class MessageIndex {
    * as with `removed`.
    */
   vanished(sequence: number): boolean {
-    assert(this.isPresent(sequence), "there is no message to miss");
+    assert(this.isPresent(sequence), "the message reported as missing is not in the index");
     this.miscounted.add(sequence);
     this.recount = null;
     this.#untag(sequence);
@@ -172,7 +172,10 @@ export class MessageIndex {
   restored(message: NewMessage, cost: number): void {
     const { state } = this;
     const { sequence, timeMicros, restNanos, expiresMicros } = message;
-    assert(sequence <= state.lastSequence && !this.isPresent(sequence), "it was not lost");
+    assert(
+      sequence <= state.lastSequence && !this.isPresent(sequence),
+      "the restored message was not lost",
+    );
     this.recount = null;
     if (sequence < state.firstSequence) {
       this.#deletes.addRange(sequence, state.firstSequence - 1);

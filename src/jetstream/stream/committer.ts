@@ -88,7 +88,7 @@ export class LocalCommitter implements Committer {
   }
 
   propose(entry: StreamEntry, onCommitted?: OnCommitted): number {
-    assert(!this.#isApplying, "an entry is proposed while another one is applied");
+    assert(!this.#isApplying, "an entry was proposed while another was being applied");
     this.#log?.add(entry);
     this.#isApplying = true;
     const removed = this.#target.apply(entry);

@@ -22,7 +22,7 @@ export function recoverInto(
   }
   if (store.failedReads > 0) {
     log.error(
-      `JetStream stream '${name}': not all message ids can be read: duplicates may be stored`,
+      `JetStream stream '${name}': some message IDs cannot be read: duplicates may be stored`,
     );
   }
   if (schedules !== null) {

@@ -306,7 +306,7 @@ export class Stream implements StreamCore, PublishedStream {
 
   /** What was decided elsewhere, while the stream does not run here: nothing follows from it. */
   replay(entry: StreamEntry): void {
-    assert(!this.#isRunning, "a stream that runs decides itself");
+    assert(!this.#isRunning, "entries cannot be replayed into a running stream");
     this.#later.apply(entry);
     this.#view.forgetBefore(this.store.state.lastTimeMicros);
     this.features.batches?.followed(entry);

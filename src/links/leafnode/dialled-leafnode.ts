@@ -207,8 +207,8 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     const isExtending = this.#extendedGroup !== "" && this.#extendedGroup === info.streamGroup;
     const isOfServers = info.isSystemAccount && carriesServers(permissions);
     if (isExtending && this.own.isSystemAccount(account) && !isOfServers) {
-      const wanted = "a user of its system account who may publish and subscribe to all";
-      this.log("warn", `JetStream of the hub cannot be extended without ${wanted}`);
+      const wanted = "a system account user that may publish and subscribe to all subjects";
+      this.log("warn", `The hub's JetStream cannot be extended without ${wanted}`);
       this.#parts.barred();
     }
     if (this.endIfOutdated()) {
@@ -251,7 +251,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     }
     if (isOutdated) {
       const what = wanted === "" ? "does not extend" : "extends";
-      this.log("notice", `JetStream ${what} that of the hub: the link is made anew`);
+      this.log("notice", `JetStream ${what} the hub's JetStream: reconnecting the leaf node`);
       this.connection.closeFor(closedReason.clientClosed);
     }
     return isOutdated;
@@ -259,7 +259,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
 
   protected override onLate(): void {
     if (this.#hub === null) {
-      this.log("debug", "no INFO came in time");
+      this.log("debug", "timed out waiting for INFO");
       this.connection.closeFor(closedReason.readError);
     } else {
       this.log("debug", "Stale Leaf Node Connection - Closing");

@@ -307,7 +307,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       const isSame = own === other && streams.areHere && beyond.areThere === true;
       this.log("notice", `System account connected from ${server}`);
       if (isSame && streams.maybeShared) {
-        const why = "each side decides about streams of its own. Give them different domains";
+        const why = "each side manages its own streams independently. Configure different domains";
         this.log("warn", `JetStream domain ${other} not extended, ${why}`);
       } else {
         const why = isSame ? "both sides have streams" : "domains differ";

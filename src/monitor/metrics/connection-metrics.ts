@@ -31,7 +31,7 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const { connections } = view.traffic();
   const column = (name: string): Column<void> => ({
-    ...{ name: `${core}_connz_${name}`, help: "Connections of clients" },
+    ...{ name: `${core}_connz_${name}`, help: "Number of client connections" },
     value: () => connections,
   });
   const columns = [column("num_connections"), column("total")];
@@ -69,7 +69,11 @@ function clientLabels(server: Labels, client: ConnectionRecord): Labels {
 /** Of any connection, under the names that the pages have for them. */
 function figures(prefix: string): readonly Column<ConnectionRecord>[] {
   return [
-    { name: `${prefix}pending_bytes`, help: "Bytes that wait", value: (one) => one.pendingBytes },
+    {
+      name: `${prefix}pending_bytes`,
+      help: "Bytes waiting to be sent",
+      value: (one) => one.pendingBytes,
+    },
     { name: `${prefix}subscriptions`, help: "Subscriptions", value: (one) => one.subscriptions },
     ...traffic(prefix),
   ];
@@ -89,27 +93,27 @@ function times(prefix: string, now: bigint): readonly Column<ConnectionRecord>[]
   return [
     {
       name: `${prefix}start`,
-      help: "When it began, in milliseconds since 1970",
+      help: "Connection start time, in milliseconds since the Unix epoch",
       value: (one) => millis(one.startNanos),
     },
     {
       name: `${prefix}last_activity`,
-      help: "When something came last, in milliseconds since 1970",
+      help: "Time of last activity, in milliseconds since the Unix epoch",
       value: (one) => millis(one.lastActivityNanos),
     },
     {
       name: `${prefix}rtt`,
-      help: "Round trip in microseconds",
+      help: "Round-trip time in microseconds",
       value: (one) => one.rttNanos / nanosPerMicro,
     },
     {
       name: `${prefix}uptime`,
-      help: "Since it began, in milliseconds",
+      help: "Connection uptime in milliseconds",
       value: (one) => millis(now - one.startNanos),
     },
     {
       name: `${prefix}idle`,
-      help: "Since something came, in milliseconds",
+      help: "Time since last activity, in milliseconds",
       value: (one) => millis(now - one.lastActivityNanos),
     },
   ];
@@ -129,19 +133,23 @@ function* accountMetrics(scrape: Scrape): Generator<string> {
   });
   yield* exposition.table(
     [
-      column("current_connections", "Connections of clients", (one) => one.connections),
+      column("current_connections", "Number of client connections", (one) => one.connections),
       column(
         "total_connections",
-        "Connections of clients and leaf nodes",
+        "Number of client and leaf node connections",
         (one) => one.connections + one.leafnodes,
       ),
       column("subscriptions", "Subscriptions", (one) => one.subscriptions),
-      column("leaf_nodes", "Links of leaf nodes", (one) => one.leafnodes),
+      column("leaf_nodes", "Number of leaf node connections", (one) => one.leafnodes),
       column("sent_messages", "Messages sent", (one) => one.sent.messages),
       column("sent_bytes", "Bytes sent", (one) => one.sent.bytes),
       column("received_messages", "Messages received", (one) => one.received.messages),
       column("received_bytes", "Bytes received", (one) => one.received.bytes),
-      column("slow_consumers", "Clients cut for being slow", (one) => one.slowConsumers),
+      column(
+        "slow_consumers",
+        "Clients disconnected as slow consumers",
+        (one) => one.slowConsumers,
+      ),
     ],
     scrape.atMost("accounts", accounts),
     ({ name }) => `${serverLabel},${scrape.accountLabels(name)}`,
@@ -158,7 +166,7 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
     return { serverId, name: connections[0]?.name ?? "", connections };
   });
   const count: Column<void> = {
-    ...{ name: `${core}_routez_num_routes`, help: "Connections to servers of the cluster" },
+    ...{ name: `${core}_routez_num_routes`, help: "Number of route connections" },
     value: () => routes.length,
   };
   const missing = (kind: string, help: string): Column<void> => ({
@@ -169,8 +177,14 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
   yield* exposition.numbers(
     [
       count,
-      missing("route", "Servers that are known to be up and lack route connections to this one"),
-      missing("gateway", "Clusters that are known to be up and have no outbound gateway from here"),
+      missing(
+        "route",
+        "Servers that are known to be up but are missing route connections to this server",
+      ),
+      missing(
+        "gateway",
+        "Clusters that are known to be up but have no outbound gateway from this server",
+      ),
     ],
     serverLabel,
   );
@@ -183,7 +197,7 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
       ...figures("midge_route_").map(summed),
       {
         name: "midge_route_rtt_seconds",
-        help: "Longest round trip of its connections",
+        help: "Highest round-trip time of the route connections to the server",
         value: ({ connections }) =>
           Math.max(...connections.map(({ rttNanos }) => rttNanos)) / nanosPerSecond,
       },
@@ -197,16 +211,23 @@ function* leafnodeMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const leafnodes = view.leafnodes();
   const count: Column<void> = {
-    ...{ name: `${core}_leafz_conn_nodes_total`, help: "Links to leaf nodes and hubs" },
+    ...{
+      name: `${core}_leafz_conn_nodes_total`,
+      help: "Number of connections to leaf nodes and hubs",
+    },
     value: () => leafnodes.length,
   };
   yield* exposition.numbers([count], serverLabel);
   yield* exposition.table<LeafnodeRecord>(
     [
-      { name: `${core}_leafz_info`, help: "1 for each link", value: () => 1 },
+      {
+        name: `${core}_leafz_info`,
+        help: "Always 1; the labels describe the leaf node connection",
+        value: () => 1,
+      },
       {
         name: `${core}_leafz_conn_rtt`,
-        help: "Round trip in seconds",
+        help: "Round-trip time in seconds",
         value: ({ connection }) => connection.rttNanos / nanosPerSecond,
       },
       ...traffic(`${core}_leafz_conn_`).map(ofLink),
@@ -261,14 +282,30 @@ function* gatewaysOf(
     [
       {
         name: `${prefix}configured`,
-        help: "Whether the configuration names it",
+        help: "1 if the gateway is listed in the configuration",
         value: ({ isConfigured }) => Number(isConfigured),
       },
-      seconds("start_time_seconds", "When it began", ({ startNanos }) => startNanos),
-      seconds("last_activity_seconds", "When something came last", (one) => one.lastActivityNanos),
-      seconds("uptime_seconds", "Since it began", ({ startNanos }) => now - startNanos),
-      seconds("idle_seconds", "Since something came", (one) => now - one.lastActivityNanos),
-      seconds("rtt", "Round trip in seconds", ({ rttNanos }) => rttNanos),
+      seconds(
+        "start_time_seconds",
+        "Connection start time, in seconds since the Unix epoch",
+        ({ startNanos }) => startNanos,
+      ),
+      seconds(
+        "last_activity_seconds",
+        "Time of last activity, in seconds since the Unix epoch",
+        (one) => one.lastActivityNanos,
+      ),
+      seconds(
+        "uptime_seconds",
+        "Connection uptime in seconds",
+        ({ startNanos }) => now - startNanos,
+      ),
+      seconds(
+        "idle_seconds",
+        "Time since last activity, in seconds",
+        (one) => now - one.lastActivityNanos,
+      ),
+      seconds("rtt", "Round-trip time in seconds", ({ rttNanos }) => rttNanos),
       ...figures(`${prefix}conn_`).map(ofLink),
     ],
     scrape.atMost(`${direction} gateways`, gateways),

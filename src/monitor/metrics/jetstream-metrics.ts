@@ -67,7 +67,11 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
     is_meta_leader: String(status?.isLeading ?? true),
   });
   const labels = `${scrape.serverLabel},${place}`;
-  const disabled = named(`${scrape.jetStream}_server_`, "jetstream_disabled", "1: it is off");
+  const disabled = named(
+    `${scrape.jetStream}_server_`,
+    "jetstream_disabled",
+    "1 if JetStream is disabled",
+  );
   const isOff = jetStream === null || figures === null;
   yield* exposition.numbers([{ ...disabled, value: () => Number(isOff) }], labels);
   if (isOff) {
@@ -127,8 +131,11 @@ function* totals(
     { ...named(prefix, "total_consumers", "Consumers"), value: () => total.consumers },
     { ...named(prefix, "total_messages", "Messages stored"), value: () => total.messages },
     { ...named(prefix, "total_message_bytes", "Bytes stored"), value: () => total.bytes },
-    { ...named(prefix, "max_memory", "Memory for streams, in bytes"), value: () => maxMemory },
-    { ...named(prefix, "max_storage", "Disk for streams, in bytes"), value: () => maxStore },
+    {
+      ...named(prefix, "max_memory", "Memory limit for streams, in bytes"),
+      value: () => maxMemory,
+    },
+    { ...named(prefix, "max_storage", "Disk limit for streams, in bytes"), value: () => maxStore },
   ];
   yield* scrape.exposition.numbers(columns, labels);
 }
@@ -171,7 +178,7 @@ function* syncMetrics(
 ): Generator<string> {
   const family = {
     name: "midge_storage_sync_duration_seconds",
-    help: "How long syncs of files took, the wait for others included",
+    help: "Duration of file syncs, including time spent waiting for other syncs",
   };
   yield* exposition.histogram(
     family,
@@ -191,11 +198,11 @@ function* accountMetrics(
   const unsigned = (limit: number): number => (limit < 0 ? unlimited : limit);
   const columns: readonly Column<ApiAccount>[] = [
     {
-      ...named(prefix, "max_memory", "Memory it may use, in bytes"),
+      ...named(prefix, "max_memory", "Memory limit of the account, in bytes"),
       value: (account) => unsigned(account.bytesUsed().limits.maxMemory),
     },
     {
-      ...named(prefix, "max_storage", "Disk it may use, in bytes"),
+      ...named(prefix, "max_storage", "Disk limit of the account, in bytes"),
       value: (account) => unsigned(account.bytesUsed().limits.maxStorage),
     },
     {
@@ -254,13 +261,17 @@ function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<s
     of("subject_count", "Subjects with messages", ({ access }) => access.store.state.subjects),
     of(
       "limit_messages",
-      "Messages it may have; -1 is any",
+      "Message limit of the stream; -1 means unlimited",
       ({ access }) => access.config.maxMessages,
     ),
-    of("limit_bytes", "Bytes it may have; -1 is any", ({ access }) => access.config.maxBytes),
+    of(
+      "limit_bytes",
+      "Byte limit of the stream; -1 means unlimited",
+      ({ access }) => access.config.maxBytes,
+    ),
     {
       name: "midge_stream_lost_messages",
-      help: "Messages that were stored and cannot be read any more",
+      help: "Stored messages that can no longer be read",
       value: ({ stream }) => stream.access.store.integrity?.lost.size ?? 0,
     },
     integrityColumn("damaged_segments", "Segment files found damaged", "damagedSegments"),
@@ -272,7 +283,7 @@ function* streamMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<s
     ),
     {
       name: "midge_stream_offline",
-      help: "1: it could not be recovered and serves nobody",
+      help: "1 if the stream could not be recovered and is offline",
       value: ({ stream }) => Number(stream.offlineReason !== ""),
     },
   ];
@@ -298,9 +309,20 @@ function* originMetrics(
   type Origin = readonly [status: SourceStatus, of: StreamRow];
   const prefix = `${scrape.jetStream}_stream_${kind}_`;
   const columns: readonly Column<Origin>[] = [
-    { ...named(prefix, "lag", "Messages it is behind"), value: ([{ lag }]) => lag },
     {
-      ...named(prefix, "active_duration_ns", "Since something was heard of it; -1 is never"),
+      ...named(
+        prefix,
+        "lag",
+        "Number of messages that the mirror or source is behind its origin stream",
+      ),
+      value: ([{ lag }]) => lag,
+    },
+    {
+      ...named(
+        prefix,
+        "active_duration_ns",
+        "Nanoseconds since the last contact with the origin stream; -1 means never",
+      ),
       value: ([{ activeNanos }]) => Number(activeNanos ?? -1n),
     },
   ];
@@ -337,9 +359,9 @@ function* groupMetrics(
 ): Generator<string> {
   const prefix = "midge_raft_";
   const columns: readonly Column<void>[] = [
-    { ...named(prefix, "groups", "Groups that this server has a replica of"), value: () => count },
+    { ...named(prefix, "groups", "Raft groups with a replica on this server"), value: () => count },
     {
-      ...named(prefix, "has_meta_leader", "1: somebody decides for the cluster"),
+      ...named(prefix, "has_meta_leader", "1 if the cluster has a meta leader"),
       value: () => Number((meta.leader ?? "") !== ""),
     },
   ];
@@ -362,13 +384,20 @@ function replicaTable(
   replicas: Iterable<Replica | null>,
 ): Generator<string> {
   const columns: readonly Column<Replica>[] = [
-    { ...named(prefix, "lag", "Entries it is behind"), value: ([{ lag }]) => lag ?? 0 },
     {
-      ...named(prefix, "current", "1: it has everything, and is there"),
+      ...named(prefix, "lag", "Number of log entries that the replica is behind the leader"),
+      value: ([{ lag }]) => lag ?? 0,
+    },
+    {
+      ...named(prefix, "current", "1 if the replica is online and up to date"),
       value: ([{ current }]) => Number(current),
     },
     {
-      ...named(prefix, "silent_seconds", "Since its server was heard"),
+      ...named(
+        prefix,
+        "silent_seconds",
+        "Seconds since the last contact with the replica's server",
+      ),
       value: ([{ active }]) => active / nanosPerSecond,
     },
   ];
@@ -395,20 +424,28 @@ function* consumerMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator
     value: ({ status }) => value(status),
   });
   const columns: readonly Column<ConsumerRow>[] = [
-    of("delivered_consumer_seq", "Deliveries", ({ delivered }) => delivered.consumerSequence),
-    of("delivered_stream_seq", "Last message delivered", (one) => one.delivered.streamSequence),
+    of(
+      "delivered_consumer_seq",
+      "Consumer sequence of the last delivery",
+      ({ delivered }) => delivered.consumerSequence,
+    ),
+    of(
+      "delivered_stream_seq",
+      "Stream sequence of the last delivered message",
+      (one) => one.delivered.streamSequence,
+    ),
     of("num_ack_pending", "Messages delivered and not acknowledged", (one) => one.ackPending),
     of("num_redelivered", "Messages delivered more than once", ({ redelivered }) => redelivered),
-    of("num_waiting", "Requests that wait for messages", ({ waiting }) => waiting),
+    of("num_waiting", "Pull requests waiting for messages", ({ waiting }) => waiting),
     of("num_pending", "Messages not delivered yet", ({ pending }) => pending),
     of(
       "ack_floor_stream_seq",
-      "All messages up to it are done",
+      "Stream sequence up to which all messages are acknowledged",
       (one) => one.ackFloor.streamSequence,
     ),
     of(
       "ack_floor_consumer_seq",
-      "All deliveries up to it are done",
+      "Consumer sequence up to which all deliveries are acknowledged",
       (one) => one.ackFloor.consumerSequence,
     ),
   ];

@@ -23,7 +23,7 @@ export interface MetricsOptions {
 export function metricsOptions(query: Query): Result<MetricsOptions, string> {
   const prefix = query.text("prefix");
   if (prefix !== "" && !prefixPattern.test(prefix)) {
-    return refused(`${JSON.stringify(prefix)} cannot begin the name of a metric`);
+    return refused(`${JSON.stringify(prefix)} is not a valid metric name prefix`);
   }
   const unlessOff = (name: string): boolean => query.text(name) === "" || query.flag(name);
   const limit = query.text("limit") === "" ? defaultLimit : query.unsigned("limit");

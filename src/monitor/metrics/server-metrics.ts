@@ -44,12 +44,12 @@ function* healthMetrics({ view, core, exposition, serverLabel }: Scrape): Genera
   const isWell = status === "ok";
   const state: Column<void> = {
     name: `${core}_healthz_status`,
-    help: "0 is well, 1 is not",
+    help: "0 if healthy, 1 if unhealthy",
     value: () => Number(!isWell),
   };
   const named: Column<void> = {
     name: `${core}_healthz_status_value`,
-    help: "1 is well, 0 is not",
+    help: "1 if healthy, 0 if unhealthy",
     value: () => Number(isWell),
   };
   yield* exposition.numbers([state], serverLabel);
@@ -63,17 +63,17 @@ function* processMetrics({ view, exposition, serverLabel }: Scrape): Generator<s
     {
       name: "process_cpu_seconds",
       type: "counter",
-      help: "Processor time used, in seconds",
+      help: "CPU time used, in seconds",
       value: () => cpuSeconds,
     },
     {
       name: "process_resident_memory_bytes",
-      help: "Memory held, in bytes",
+      help: "Resident memory, in bytes",
       value: () => residentBytes,
     },
     {
       name: "process_start_time_seconds",
-      help: "When the server started, in seconds since 1970",
+      help: "Server start time, in seconds since the Unix epoch",
       value: () => Number(view.startNanos) / nanosPerSecond,
     },
   ];

@@ -40,7 +40,10 @@ function* everything(
   yield* serverMetrics(scrape, requests);
   if (loopDelays !== null) {
     const name = "midge_event_loop_delay_seconds";
-    const family = { name, help: "How late the event loop was: so long a message waited" };
+    const family = {
+      name,
+      help: "Event loop lag: how long a message could have waited to be processed",
+    };
     yield* exposition.histogram(family, [{ labels: serverLabel, view: inSeconds(loopDelays) }]);
   }
   yield* connectionMetrics(scrape);
@@ -49,7 +52,7 @@ function* everything(
     [
       {
         name: "midge_metrics_left_out",
-        help: "Rows beyond the limit that the collector asked for",
+        help: "Rows omitted because they exceed the limit that the collector requested",
         value: ([, count]) => count,
       },
     ],

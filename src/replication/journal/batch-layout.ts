@@ -185,7 +185,7 @@ export function readHead(content: Uint8Array): BatchHead {
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
     summaries.push(readSummary(reader));
   }
-  assert(!reader.isBroken, "a record with a right checksum was written by this code");
+  assert(!reader.isBroken, "a journal record has a valid checksum but cannot be decoded");
   const empty = view.getUint32(4, true) % trialUnit;
   return { length: view.getUint32(0, true), empty, number, summaries };
 }
@@ -196,7 +196,7 @@ export function readEntry(content: Uint8Array): BatchEntry {
   const summary = reader.number();
   const [index, term, previousTerm] = [reader.number(), reader.number(), reader.number()];
   const kind = reader.byte();
-  assert(!reader.isBroken, "a record with a right checksum was written by this code");
+  assert(!reader.isBroken, "a journal record has a valid checksum but cannot be decoded");
   const bytes = content.subarray(content.length - reader.bytesLeft);
   return { summary, previousTerm, entry: { index, term, kind, bytes } };
 }

@@ -79,7 +79,7 @@ class JournalRecovery {
     const segments = this.#inUse(all, watermark);
     const identity = watermark ?? (segments.length === 0 ? null : (head ?? null));
     if (identity === null && segments.length > 0) {
-      const advice = "remove the directory, and the server fetches its replicas from its peers";
+      const advice = "remove the directory; the server then fetches its replicas from its peers";
       throw new ServerError(
         "EIO",
         `${this.#folder}: the replication journal cannot be read: ${advice}`,

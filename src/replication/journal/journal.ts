@@ -193,7 +193,7 @@ export class Journal {
 
   change(name: string, changes: Changes): number {
     const group = this.#groups.get(name);
-    assert(group !== undefined, "only a group that was begun changes");
+    assert(group !== undefined, "cannot change a group that is not in the journal");
     group.change(changes);
     return this.#touch(group);
   }

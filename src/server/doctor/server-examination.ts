@@ -25,7 +25,7 @@ export async function* examineServer(
     const { body, status } = await client.get(`${trimEnd(url, "/")}${path}`, options);
     const parsed = parseJsonObject(body);
     if (!parsed.ok) {
-      throw new Error(`${path} answered with status ${status}, and no JSON`);
+      throw new Error(`${path} returned status ${status} without a JSON body`);
     }
     return new Fields(parsed.value);
   };
@@ -56,7 +56,7 @@ function* examineHealth(healthz: Fields): Iterable<Finding> {
       problem,
       advice: isMissingLink
         ? "messages to that peer are lost: check the firewall, its advertised address, and the log for connection errors"
-        : "the log of the server says when it began, and why",
+        : "check the server log for when and why this started",
     };
   }
 }
@@ -67,17 +67,17 @@ function* examineGeneral(varz: Fields, wallMillis: number): Iterable<Finding> {
   if (most > 0 && connections > most * nearLimit) {
     yield {
       ...{ severity: "warning", subject: "connections" },
-      problem: `${connections} of at most ${most} clients are connected`,
-      advice: "raise max_connections, or look who they are: /connz?sort=idle",
+      problem: `${connections} clients are connected, close to the limit of ${most}`,
+      advice: "raise max_connections, or inspect the clients with /connz?sort=idle",
     };
   }
   const slow = varz.integer("slow_consumers", 0);
   if (slow > 0) {
     yield {
       ...{ severity: "warning", subject: "connections" },
-      problem: `${slow} clients were cut since the start, for they read too slowly`,
+      problem: `${slow} clients were disconnected as slow consumers since the server started`,
       advice:
-        "/connz?state=closed&sort=reason names them: they need more power, queue groups, or a stream to read from",
+        "/connz?state=closed&sort=reason lists them: give them more resources, use queue groups, or have them read from a stream",
     };
   }
   yield* examineCertificate(varz, wallMillis);
@@ -94,8 +94,8 @@ function* examineCertificate(varz: Fields, wallMillis: number): Iterable<Finding
   if (days < warningDays) {
     yield {
       ...{ severity: days < 0 ? "error" : "warning", subject: "certificate" },
-      problem: days < 0 ? "it has run out" : `it runs out in ${days} days`,
-      advice: "put a renewed one in its place: it is taken within a minute",
+      problem: days < 0 ? "it has expired" : `it expires in ${days} days`,
+      advice: "replace the file with a renewed certificate; the server loads it within a minute",
     };
   }
 }
@@ -105,8 +105,9 @@ function* examineRoutes(varz: Fields): Iterable<Finding> {
   if (others > 0 && varz.integer("routes", 0) === 0) {
     yield {
       ...{ severity: "error", subject: "cluster" },
-      problem: "the configuration names other servers, and none is connected",
-      advice: "see whether they run, and whether their cluster ports can be reached from here",
+      problem: "routes are configured, but none is connected",
+      advice:
+        "check that the other servers are running and that their cluster ports are reachable from this server",
     };
   }
 }
@@ -115,8 +116,9 @@ function* examineRoom(what: string, used: number, most: number): Iterable<Findin
   if (most > 0 && used > most * nearLimit) {
     yield {
       ...{ severity: "warning", subject: "JetStream" },
-      problem: `${friendlyBytes(used)} of ${friendlyBytes(most)} ${what} are used: beyond that nothing is taken`,
-      advice: "give the largest streams limits (max_age, max_bytes), or this server more room",
+      problem: `${friendlyBytes(used)} of ${friendlyBytes(most)} ${what} are used: new messages are rejected at the limit`,
+      advice:
+        "set limits on the largest streams (max_age, max_bytes), or raise this server's limit",
     };
   }
 }

@@ -24,7 +24,7 @@ const lockName = ".lock";
 const cleanName = ".clean";
 const fullShare = 0.95;
 const restoreAdvice =
-  "take them from a backup (nats stream restore), a mirror, or the stream that this one is a copy of";
+  "restore them from a backup (nats stream restore), a mirror, or this stream's origin stream";
 
 export interface StoreToExamine {
   /** That of JetStream. */
@@ -42,7 +42,7 @@ export function requireOwnStore({ disk }: Host, folder: string): void {
     throw new DiskError("EINVAL", problem);
   }
   if (!disk.exists(`${folder}/${lockName}`)) {
-    throw new DiskError("ENOENT", "there is no store of this server");
+    throw new DiskError("ENOENT", "no Midge store found");
   }
 }
 
@@ -87,13 +87,14 @@ function* examineVolume({ disk }: Host, folder: string): Iterable<Finding> {
     yield {
       ...{ severity: "warning", subject: "disk" },
       problem: `only ${friendlyBytes(free)} of ${friendlyBytes(total)} are free`,
-      advice: "make room, or give streams limits: on a full disk they take no more messages",
+      advice:
+        "free disk space, or set stream limits: streams reject new messages when the disk is full",
     };
   }
   if (!disk.exists(`${folder}/${cleanName}`)) {
     yield {
       ...{ severity: "note", subject: "store" },
-      problem: "the last server was killed, or lost its power",
+      problem: "the last shutdown was not clean: the server was killed or lost power",
       advice: "",
     };
   }
@@ -110,9 +111,9 @@ async function* examineStream(
   if (!read?.ok) {
     yield {
       ...{ severity: "error", subject },
-      problem: `its description cannot be read${read ? `: ${read.refusal}` : ""}`,
+      problem: `its stored configuration cannot be read${read ? `: ${read.refusal}` : ""}`,
       advice:
-        "an encrypted store wants its configuration (-c); else put `meta` back from a copy of its folder",
+        "if the store is encrypted, pass the server configuration with -c; otherwise restore `meta` from a backup of the stream's directory",
     };
     return;
   }
@@ -151,7 +152,7 @@ async function* examineMessages(
     };
   }
   if (store.failure !== null || store.failedReads > 0) {
-    yield unreadable(subject, store.failure ?? "the disk fails to give what is there");
+    yield unreadable(subject, store.failure ?? "the disk returned read errors");
   }
   await store.close();
 }
@@ -160,7 +161,7 @@ function unreadable(subject: string, reason: string): Finding {
   return {
     ...{ severity: "error", subject },
     problem: `its messages cannot be read: ${reason}`,
-    advice: "copy the folder while that is possible, and look at the disk (dmesg, smartctl)",
+    advice: "copy the directory while it is still readable, and check the disk (dmesg, smartctl)",
   };
 }
 
@@ -195,8 +196,8 @@ async function* examineConsumer(
   if (!read?.ok) {
     yield {
       ...{ severity: "error", subject },
-      problem: `its description cannot be read${read ? `: ${read.refusal}` : ""}`,
-      advice: "delete it and make it anew: the stream keeps its messages",
+      problem: `its stored configuration cannot be read${read ? `: ${read.refusal}` : ""}`,
+      advice: "delete and recreate the consumer; the stream keeps its messages",
     };
     return;
   }
@@ -204,8 +205,9 @@ async function* examineConsumer(
   if (journal.isDamaged || journal.failure !== null) {
     yield {
       ...{ severity: "warning", subject },
-      problem: `not all of its state can be read${journal.failure ? `: ${journal.failure}` : ""}`,
-      advice: "it goes on, and delivers some messages again that were acknowledged",
+      problem: `part of its state cannot be read${journal.failure ? `: ${journal.failure}` : ""}`,
+      advice:
+        "the consumer keeps working, but redelivers some messages that were already acknowledged",
     };
   }
   await journal.close();

@@ -44,7 +44,7 @@ function* examineState(stream: Fields, subject: string): Iterable<Finding> {
     yield {
       ...{ severity: "error", subject },
       problem: `${lost.length} messages are lost to damaged files: ${shownRuns(lost.map(Number))}`,
-      advice: "take them from a backup, a mirror or another replica, and look at the disk",
+      advice: "restore them from a backup, a mirror or another replica, and check the disk",
     };
   }
   const limits = [
@@ -55,8 +55,8 @@ function* examineState(stream: Fields, subject: string): Iterable<Finding> {
     if (config.string("discard", "old") === "new" && most > 0 && has > most * nearLimit) {
       yield {
         ...{ severity: "warning", subject },
-        problem: `it has ${has} of at most ${most} ${what}, and refuses more then`,
-        advice: "see that its consumers keep up, or raise the limit",
+        problem: `it holds ${has} of at most ${most} ${what}, and rejects new messages at the limit`,
+        advice: "make sure that its consumers keep up, or raise the limit",
       };
     }
   }
@@ -84,8 +84,9 @@ function* examineReplicas(stream: Fields, subject: string): Iterable<Finding> {
   if (cluster.has("raft_group") && cluster.string("leader", "") === "") {
     yield {
       ...{ severity: "error", subject },
-      problem: "it has no leader, and takes no messages",
-      advice: "more than half of the servers with replicas must run and reach each other",
+      problem: "it has no leader and cannot accept messages",
+      advice:
+        "a quorum (more than half) of its replicas must be running and able to reach each other",
     };
   }
   for (const replica of objectsIn(cluster, "replicas")) {
@@ -95,10 +96,10 @@ function* examineReplicas(stream: Fields, subject: string): Iterable<Finding> {
       const lag = replica.integer("lag", 0);
       yield {
         ...{ severity: "warning", subject },
-        problem: `its replica on ${server} is ${isOffline ? "not reached" : `${lag} entries behind`}`,
+        problem: `its replica on ${server} is ${isOffline ? "unreachable" : `${lag} entries behind`}`,
         advice: isOffline
-          ? "start that server, or give the stream another one"
-          : "it catches up by itself",
+          ? "start that server, or move the replica to another server"
+          : "no action is needed: the replica catches up automatically",
       };
     }
   }
@@ -110,13 +111,14 @@ function* examineOrigin(origin: Fields, subject: string): Iterable<Finding> {
   const active = origin.number("active", 0);
   const isSilent = active < 0 || active > silentSeconds * nanosPerSecond;
   if (error !== "" || isSilent) {
-    const since = active < 0 ? "never" : `not for ${goDuration(Math.round(active))}`;
+    const since =
+      active < 0 ? "has never responded" : `has been silent for ${goDuration(Math.round(active))}`;
     yield {
       ...{ severity: "warning", subject },
       problem:
-        error === "" ? `its origin ${name} was heard ${since}` : `its origin ${name}: ${error}`,
+        error === "" ? `its origin stream ${name} ${since}` : `its origin stream ${name}: ${error}`,
       advice:
-        "see whether that stream is there, and whether accounts, domains and leaf nodes lead to it",
+        "check that the origin stream exists and is reachable through the configured accounts, domains and leaf nodes",
     };
   }
 }
@@ -132,17 +134,18 @@ function* examineConsumer(
   if (most > 0 && unacknowledged >= most) {
     yield {
       ...{ severity: "error", subject },
-      problem: `it delivers nothing: ${unacknowledged} messages wait for an acknowledgement, and more may not`,
+      problem: `delivery is stalled: ${unacknowledged} messages are unacknowledged, which is the limit`,
       advice:
-        "its clients must acknowledge what they are done with; max_ack_pending says how many may wait",
+        "its clients must acknowledge the messages they have processed; max_ack_pending sets the limit",
     };
   }
   const again = consumer.integer("num_redelivered", 0);
   if (again > 0) {
     yield {
       ...{ severity: "warning", subject },
-      problem: `${again} messages were delivered more than once and are not done yet`,
-      advice: "its clients fail on them, or take longer than ack_wait: a max_deliver ends it",
+      problem: `${again} messages were redelivered and are still unacknowledged`,
+      advice:
+        "its clients fail to process them or take longer than ack_wait; set max_deliver to limit redeliveries",
     };
   }
   const waiting = consumer.integer("num_pending", 0);
@@ -152,9 +155,9 @@ function* examineConsumer(
   if (waiting > 0 && !isAsked && idle > idleMillis) {
     yield {
       ...{ severity: "warning", subject },
-      problem: `nobody has asked for its ${waiting} messages for ${goDuration(Math.round(idle) * nanosPerMilli)}`,
+      problem: `no client has requested its ${waiting} pending messages for ${goDuration(Math.round(idle) * nanosPerMilli)}`,
       advice:
-        "start its clients, or delete it: a stream of interest or of work keeps messages for it",
+        "start its clients, or delete the consumer: an interest or work queue stream retains messages for it",
     };
   }
 }

@@ -128,7 +128,7 @@ export function s2DecodedLength(block: Uint8Array): number {
 export function decodeS2(block: Uint8Array, most: number): Uint8Array {
   const decoder = new Decoder(block);
   if (decoder.length > most) {
-    throw new S2Error(`a block of ${decoder.length} bytes is longer than ${most}`);
+    throw new S2Error(`a block of ${decoder.length} bytes exceeds the limit of ${most}`);
   }
   return decoder.decode();
 }
@@ -261,7 +261,7 @@ function copyWithin(target: Uint8Array, from: number, to: number, length: number
 }
 
 function corrupt(): S2Error {
-  return new S2Error("the bytes are no S2 block");
+  return new S2Error("invalid S2 block");
 }
 
 function writeLength(target: Uint8Array, length: number): number {

@@ -93,7 +93,7 @@ export class S2StreamReader {
     while (at + headerBytes <= joined.length) {
       const length = littleAt(joined, at + 1);
       if (length > longestChunk) {
-        throw new S2Error(`a chunk of ${length} bytes is longer than any`);
+        throw new S2Error(`a chunk of ${length} bytes exceeds the maximum chunk size`);
       }
       const end = at + headerBytes + length;
       if (end > joined.length) {
@@ -126,7 +126,7 @@ export class S2StreamReader {
     if (kind === compressedChunk || kind === plainChunk) {
       this.#data(kind, content);
     } else if (kind < firstSkippable) {
-      throw new S2Error(`a chunk of kind ${kind} cannot be passed over`);
+      throw new S2Error(`a chunk of type ${kind} cannot be skipped`);
     }
   }
 
@@ -138,7 +138,7 @@ export class S2StreamReader {
     const plain = kind === compressedChunk ? decodeS2(rest, longestBlock) : rest;
     const expected = new DataView(content.buffer, content.byteOffset).getUint32(0, true);
     if (masked(crc32c(plain)) !== expected) {
-      throw new S2Error("a chunk does not have the checksum that it should");
+      throw new S2Error("chunk checksum mismatch");
     }
     this.#emit(plain);
   }

@@ -104,7 +104,7 @@ export class AssetSealer implements Sealer {
   #decrypted(cipher: CipherName, bytes: Uint8Array): Uint8Array | null {
     const { encryption, ciphers } = this.#options;
     if (encryption === null) {
-      throw new SealError("NO_KEY", "it is encrypted, and there is no key");
+      throw new SealError("NO_KEY", "it is encrypted, but no key is configured");
     }
     if (bytes.length < headBytes + tagBytes) {
       return null;
@@ -137,7 +137,7 @@ export class AssetSealer implements Sealer {
 export function openUnencrypted(bytes: Uint8Array): Uint8Array {
   const marks = bytes[0] ?? -1;
   if (marks !== 0 && marks !== compressedMark) {
-    throw new SealError("NO_KEY", "it is encrypted, and there is no key");
+    throw new SealError("NO_KEY", "it is encrypted, but no key is configured");
   }
   const content = bytes.subarray(1);
   return marks === 0 ? content : decompressed(content);
@@ -163,5 +163,5 @@ function decompressed(content: Uint8Array): Uint8Array {
 }
 
 function damaged(cause?: Error): SealError {
-  return new SealError("DAMAGED", "it is damaged, or was sealed with another key", cause);
+  return new SealError("DAMAGED", "it is damaged or was encrypted with a different key", cause);
 }

@@ -49,13 +49,16 @@ export class KeyedSealers implements SealerSource {
       return present === null ? null : this.#newKey(present, request);
     }
     if (present === null && this.#former === null) {
-      throw new SealError("NO_KEY", `"${context}" is encrypted, and jetstream has no key`);
+      throw new SealError(
+        "NO_KEY",
+        `"${context}" is encrypted, but no JetStream key is configured`,
+      );
     }
     const saver = [present, this.#former].find((known) => known?.hasSaved(savedKey)) ?? null;
     if (saver === null) {
       throw new SealError(
         "WRONG_KEY",
-        `"${context}" is encrypted with another key than jetstream's key or prev_key`,
+        `"${context}" is encrypted with a key that matches neither key nor prev_key in the jetstream block`,
       );
     }
     const key = saver.open(savedKey, context);

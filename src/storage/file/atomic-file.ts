@@ -44,7 +44,7 @@ export function replaceFile(
   gate.enter(() => {
     try {
       if (!isWanted()) {
-        throw new ServerError("ECANCELED", `${folder}/${name} is not wanted any more`);
+        throw new ServerError("ECANCELED", `the write of ${folder}/${name} was cancelled`);
       }
       beginToReplace(deps, folder, name, content, onDone);
     } catch (failure) {

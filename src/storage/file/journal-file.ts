@@ -182,7 +182,7 @@ export class JournalFile implements Committed {
       return isLost;
     }
     if (newest.isDamaged) {
-      log.error(`JetStream: ${newest.path}: a part of the state cannot be read`);
+      log.error(`JetStream: ${newest.path}: part of the state cannot be read`);
     }
     this.#take(newest);
     return newest.isDamaged;

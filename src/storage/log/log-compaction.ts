@@ -127,7 +127,7 @@ export class LogCompaction {
   #attempt(work: () => void): void {
     const failure = failureOf(work);
     if (failure !== null) {
-      this.#deps.log.warn(`JetStream: ${failure.message}: segments stay as they are`);
+      this.#deps.log.warn(`JetStream: ${failure.message}: the segments were not compacted`);
       this.#drop();
     }
   }
@@ -341,7 +341,7 @@ export class LogCompaction {
         return;
       }
       if (failure !== null) {
-        this.#deps.log.warn(`JetStream: ${failure.message}: segments stay as they are`);
+        this.#deps.log.warn(`JetStream: ${failure.message}: the segments were not compacted`);
         this.#drop();
         return;
       }

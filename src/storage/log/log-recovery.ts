@@ -269,7 +269,7 @@ export class LogRecovery {
     const end = cut < 0 ? from + good : cut;
     if (cut >= 0) {
       deps.log.warn(
-        `JetStream: ${segment.path}: the last ${segment.end - cut} bytes were never acknowledged and are cut`,
+        `JetStream: ${segment.path}: truncating the last ${segment.end - cut} bytes, which were never acknowledged`,
       );
     }
     if (end < segment.end) {
@@ -356,7 +356,7 @@ export class LogRecovery {
     const { disk, files, log } = this.#options.deps;
     files.close(file.path);
     disk.remove(file.path);
-    const what = `JetStream: ${file.path} was begun and never finished, and is taken away`;
+    const what = `JetStream: removing ${file.path}, whose creation was never completed`;
     if (file.size === 0 && !this.#options.isRelaxed) {
       // As a process leaves it that is killed between making the file and writing to it: nobody misses anything.
       log.notice(what);
@@ -370,7 +370,7 @@ export class LogRecovery {
     const { disk, files, log } = this.#options.deps;
     files.close(file.path);
     disk.rename(file.path, `${file.path}.damaged`);
-    log.warn(`JetStream: ${file.path} holds nothing that can be read and is set aside`);
+    log.warn(`JetStream: ${file.path} contains no readable data and was set aside`);
     this.damagedBytes += Math.max(0, file.size - headerBytes);
   }
 }

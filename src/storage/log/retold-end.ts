@@ -110,6 +110,6 @@ function cut(deps: LogDeps, folder: string, files: readonly FoundSegment[], end:
     file.syncNow();
   }
   deps.log.notice(
-    `JetStream: ${first?.path} ends at ${end} after a loss of power: what stood behind comes from the log of its replicas`,
+    `JetStream: ${first?.path} ends at ${end} after a power failure: later messages are replayed from the Raft log`,
   );
 }

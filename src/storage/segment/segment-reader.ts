@@ -229,7 +229,7 @@ export class SegmentReader {
     const isDamaged = gathered.damagedBytes > 0;
     if (isDamaged && !segment.isDamaged) {
       this.#deps.log.error(
-        `JetStream: ${gathered.damagedBytes} damaged bytes in ${segment.path} are left out`,
+        `JetStream: skipping ${gathered.damagedBytes} damaged bytes in ${segment.path}`,
       );
     }
     const whole = gathered.whole();

@@ -227,7 +227,7 @@ describe("a leaf node keeps streams of its own", () => {
           servers.start(at);
         }
         await areApart(servers);
-        expect(servers.complaintsOf(leaf).join()).toContain("Give them different domains");
+        expect(servers.complaintsOf(leaf).join()).toContain("Configure different domains");
       });
     },
     limitMillis,

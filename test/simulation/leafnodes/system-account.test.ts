@@ -55,7 +55,7 @@ test("streams of different domains stay apart", async () => {
       const isLast = (): boolean => ++answers === 2;
       // Both are in one system account.
       expect(await administrator.requestMany("$SYS.REQ.SERVER.PING", "", isLast)).not.toBeNull();
-      expect(servers.complaintsOf(at).join()).not.toContain("Give them different domains");
+      expect(servers.complaintsOf(at).join()).not.toContain("Configure different domains");
       const name = `OF${at}`;
       const made = await servers.ask(at, `$JS.API.STREAM.CREATE.${name}`, { name }, success);
       expect(made).toContain(`"name":"${at === hub ? "hub" : "leaf"}"`);

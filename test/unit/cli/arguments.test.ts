@@ -66,10 +66,10 @@ describe("the command line", () => {
   });
 
   test("says what is wrong with a flag, beginning with the words of Go, and what may have been meant", () => {
-    const port = "it takes a port from 0 to 65535, or -1 for a free one";
+    const port = "it takes a port from 0 to 65535, or -1 for a random free port";
     const cases: Record<string, string> = {
-      "-x": "flag provided but not defined: -x (-h lists all)",
-      "--y=1": "flag provided but not defined: -y (-h lists all)",
+      "-x": "flag provided but not defined: -x (-h lists all flags)",
+      "--y=1": "flag provided but not defined: -y (-h lists all flags)",
       "-d": "flag provided but not defined: -d (did you mean -D?)",
       "--prot 1": "flag provided but not defined: -prot (did you mean -port?)",
       "--store-dir x": "flag provided but not defined: -store-dir (did you mean -store_dir?)",
@@ -78,7 +78,7 @@ describe("the command line", () => {
       "-m 65536": `invalid value "65536" for flag -m: ${port}`,
       "-p -2": `invalid value "-2" for flag -p: ${port}`,
       "--log_size_limit 99999999999999999999":
-        'invalid value "99999999999999999999" for flag -log_size_limit: it takes a whole number',
+        'invalid value "99999999999999999999" for flag -log_size_limit: it takes an integer',
       "--DV=maybe": 'invalid boolean value "maybe" for -DV: it takes true or false',
       "---x": "bad flag syntax: ---x",
       "-=x": "bad flag syntax: -=x",

@@ -64,10 +64,10 @@ describe("the program", () => {
   });
 
   test("has a doctor for stores and servers", () => {
-    expect(run("doctor")).toMatchObject({ code: 1, out: expect.stringContaining("doctor FOLDER") });
+    expect(run("doctor")).toMatchObject({ code: 1, out: expect.stringContaining("doctor DIR") });
     expect(run("doctor", ".")).toMatchObject({
       code: 1,
-      out: ".: there is no store of this server\n",
+      out: ".: no Midge store found\n",
     });
   });
 
@@ -148,7 +148,9 @@ describe("the program", () => {
       const done = Bun.spawnSync([...command, "-1"], { cwd: folder, timeout: 15_000 });
       expect(done.exitCode).toBe(2);
       const text = done.stderr.toString();
-      expect(text).toContain("[FTL] A fault of the server itself, which stops it: Error: broken");
+      expect(text).toContain(
+        "[FTL] A fault of the server (an internal error) is stopping it: Error: broken",
+      );
       expect(text).toContain("\ncaused by TypeError: inner\n");
     }
   });

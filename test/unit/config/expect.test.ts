@@ -35,7 +35,7 @@ describe("a key that takes text", () => {
 
   test("wants quotes where a comment may have cut the text short", () => {
     expect(errorOf("authorization { token: 1.5#x\n}")).toBe(
-      't.conf:1:16: "token" takes text, in quotes where it has a comment sign, got a number',
+      't.conf:1:16: "token" takes a string (quote it if it contains a comment marker), got a number',
     );
   });
 });
@@ -60,7 +60,7 @@ describe("a key that takes a number", () => {
 describe("null", () => {
   test("is no text, but in quotes", () => {
     expect(errorOf("authorization { token: null }")).toBe(
-      't.conf:1:16: "token" takes text, got null',
+      't.conf:1:16: "token" takes a string, got null',
     );
     expect(optionsOf('server_name: "null"').serverName).toBe("null");
   });
@@ -73,16 +73,16 @@ describe("null", () => {
 describe("a value that its key does not take", () => {
   test("is shown as it was written, and quotes that make the difference are named", () => {
     expect(errorOf('max_connections: "100"')).toBe(
-      't.conf:1:0: "max_connections" takes a whole number, got "100" in quotes: leave them out',
+      't.conf:1:0: "max_connections" takes an integer, got "100" in quotes: remove the quotes',
     );
-    expect(errorOf('debug: "true"')).toContain('got "true" in quotes: leave them out');
+    expect(errorOf('debug: "true"')).toContain('got "true" in quotes: remove the quotes');
     expect(errorOf("max_connections: 1.50")).toContain("got 1.50");
     expect(errorOf(`max_connections: ${"x".repeat(100)}`)).toContain(`got "${"x".repeat(60)}"...`);
   });
 
   test("is not shown where it may be a secret", () => {
     expect(errorOf("authorization: hidden")).toBe(
-      't.conf:1:0: "authorization" takes a block with user and password, token, or users, got text',
+      't.conf:1:0: "authorization" takes a block with user and password, token, or users, got a string',
     );
     expect(errorOf("accounts { A { nkey: hidden } }")).not.toContain("hidden");
   });

@@ -205,8 +205,8 @@ describe("the lexer", () => {
       "Invalid escape character 'q'. Only the following escape characters are allowed: \\xXX, \\uXXXX, \\t, \\n, \\r, \\b, \\f, \\\", \\/, \\\\.",
     ],
     ['a: "\\u12"', 1, "Expected four hexadecimal digits after '\\u'"],
-    ['a: "\\ud83d!"', 1, "Half of a surrogate pair after '\\u'"],
-    ['a: "\\ude00"', 1, "Half of a surrogate pair after '\\u'"],
+    ['a: "\\ud83d!"', 1, "Unpaired surrogate after '\\u'"],
+    ['a: "\\ude00"', 1, "Unpaired surrogate after '\\u'"],
     ['a: "\\x4g"', 1, "Expected two hexadecimal digits after '\\x', but got '4g'"],
   ];
   test.each(faults)("refuses %j", (text, line, reason) => {
@@ -214,6 +214,6 @@ describe("the lexer", () => {
   });
 
   test("refuses maps and arrays without end within each other", () => {
-    expect(messageOf(() => tokensOf(`a: ${"[".repeat(5000)}`))).toContain("within each other");
+    expect(messageOf(() => tokensOf(`a: ${"[".repeat(5000)}`))).toContain("levels deep");
   });
 });

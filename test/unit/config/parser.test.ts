@@ -64,7 +64,7 @@ describe("the parser", () => {
   test("refuses text in a code page, with its place, but not in comments", () => {
     expect(values("a: 1 # gr\ufffdn")).toEqual({ a: 1 });
     expect(fault('a: 1\nb: "gr\ufffdn"')).toBe(
-      "t.conf:2:5: text that is no UTF-8: save the file in that encoding",
+      "t.conf:2:5: invalid UTF-8: save the file with UTF-8 encoding",
     );
     expect(values('{"a": "\\ufffd"}')).toEqual({ a: "\ufffd" });
   });

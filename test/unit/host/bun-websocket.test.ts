@@ -320,7 +320,7 @@ describe("messages", () => {
     peer.send(frame(opcode.binary, packed, { reservedBits: 0x40 }));
     expect(await peer.untilClosed()).toStartWith(code);
     expect(kept.heard).toHaveLength(1);
-    expect(kept.heard[0]).toStartWith("<close: a compressed message that");
+    expect(kept.heard[0]).toStartWith("<close: the compressed message ");
   });
 
   test("wait in the wire while the peer does not read, which is told when they have left", async () => {
@@ -357,28 +357,41 @@ describe("messages", () => {
 
 describe("frames that break the rules end the wire with a fault", () => {
   const rows: readonly (readonly [string, readonly Buffer[], string])[] = [
-    ["no mask", [frame(opcode.binary, "x", { isMasked: false })], "1002"],
-    ["a reserved bit", [frame(opcode.binary, "x", { reservedBits: 0x20 })], "1002"],
-    ["compression nobody agreed on", [frame(opcode.binary, "x", { reservedBits: 0x40 })], "1002"],
-    ["an unknown opcode", [frame(3, "x")], "1002"],
-    ["a piece of nothing", [frame(opcode.continuation, "x")], "1002"],
+    ["no mask", [frame(opcode.binary, "x", { isMasked: false })], "not masked"],
+    ["a reserved bit", [frame(opcode.binary, "x", { reservedBits: 0x20 })], "reserved bit"],
+    [
+      "compression nobody agreed on",
+      [frame(opcode.binary, "x", { reservedBits: 0x40 })],
+      "not negotiated",
+    ],
+    ["an unknown opcode", [frame(3, "x")], "unknown frame opcode"],
+    ["a piece of nothing", [frame(opcode.continuation, "x")], "unexpected continuation"],
     [
       "a message inside another",
       [frame(opcode.binary, "", { isFinal: false }), frame(opcode.binary, "y")],
-      "1002",
+      "inside a fragmented message",
     ],
-    ["a ping in pieces", [frame(opcode.ping, "x", { isFinal: false })], "1002"],
-    ["a ping too long", [frame(opcode.ping, "x".repeat(126))], "1002"],
-    ["a close of one byte", [frame(opcode.close, "x")], "1002"],
-    ["a close without a valid code", [frame(opcode.close, Buffer.from([3, 236]))], "1002"],
-    ["a length beyond all", [frame(opcode.binary, "x", { announcedLength: 2 ** 62 })], "1002"],
+    ["a ping in pieces", [frame(opcode.ping, "x", { isFinal: false })], "control frame"],
+    ["a ping too long", [frame(opcode.ping, "x".repeat(126))], "control frame"],
+    ["a close of one byte", [frame(opcode.close, "x")], "invalid status code"],
+    [
+      "a close without a valid code",
+      [frame(opcode.close, Buffer.from([3, 236]))],
+      "invalid status code",
+    ],
+    [
+      "a length beyond all",
+      [frame(opcode.binary, "x", { announcedLength: 2 ** 62 })],
+      "invalid frame length",
+    ],
   ];
-  test.each(rows)("%s", async (_, frames, code) => {
+  test.each(rows)("%s", async (_, frames, reason) => {
     const { kept, peer } = await join();
     peer.send(...frames);
-    expect(await peer.untilClosed()).toStartWith(code);
+    expect(await peer.untilClosed()).toStartWith("1002");
     expect(kept.heard).toHaveLength(1);
-    expect(kept.heard[0]).toStartWith("<close: a");
+    expect(kept.heard[0]).toStartWith("<close: ");
+    expect(kept.heard[0]).toContain(reason);
   });
 });
 

@@ -78,7 +78,7 @@ test("short messages of one chunk come in one piece", () => {
 test("nothing is read behind a close frame or a fault, and all before them is", () => {
   for (const [last, told] of [
     [frame(opcode.close, Buffer.from([3, 232])), "leave 03e8"],
-    [frame(3, "x"), "1002 an unknown kind of frame"],
+    [frame(3, "x"), "1002 unknown frame opcode"],
   ] as const) {
     const gathered = new Gathered();
     const reader = new FrameReader(gathered, null);

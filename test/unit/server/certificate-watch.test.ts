@@ -41,7 +41,7 @@ test("what was renewed on disk is taken over within a minute", () => {
   expect([files.looks, log.lines]).toEqual([1, []]);
   files.isOther = true;
   time.advance(minute);
-  expect(log.lines).toEqual(["INF Renewed TLS certificates are in force"]);
+  expect(log.lines).toEqual(["INF Renewed TLS certificates are now in use"]);
 });
 
 test("what cannot be used is told once, and not while it may still be being written", () => {
@@ -50,7 +50,7 @@ test("what cannot be used is told once, and not while it may still be being writ
   time.advance(minute);
   expect(log.lines).toEqual([]);
   time.advance(5 * minute);
-  const told = ["ERR TLS certificates were not renewed, the former ones stay: no"];
+  const told = ["ERR TLS certificates were not renewed, the previous ones remain in use: no"];
   expect(log.lines).toEqual(told);
   files.fault = "";
   time.advance(minute);

@@ -146,19 +146,21 @@ describe("a server", () => {
   test("is told what is wrong with it, its streams and consumers", async () => {
     expect(await ask(pages)).toEqual([
       "health: it is ill",
-      "connections: 95 of at most 100 clients are connected",
-      "connections: 3 clients were cut since the start, for they read too slowly",
-      "certificate: it runs out in 5 days",
-      "cluster: the configuration names other servers, and none is connected",
-      "JetStream: 99 B of 100 B disk are used: beyond that nothing is taken",
+      "connections: 95 clients are connected, close to the limit of 100",
+      "connections: 3 clients were disconnected as slow consumers since the server started",
+      "certificate: it expires in 5 days",
+      "cluster: routes are configured, but none is connected",
+      "JetStream: 99 B of 100 B disk are used: new messages are rejected at the limit",
       "stream 'A > S': 4 messages are lost to damaged files: 3-5, 9",
-      "stream 'A > S': it has 95 of at most 100 messages, and refuses more then",
-      "stream 'A > S': it has no leader, and takes no messages",
-      "stream 'A > S': its replica on b is not reached",
-      "stream 'A > S': its origin M was heard never",
-      "consumer 'A > S > stuck': it delivers nothing: 10 messages wait for an acknowledgement, and more may not",
-      "consumer 'A > S > stuck': 2 messages were delivered more than once and are not done yet",
-      expect.stringContaining("consumer 'A > S > idle': nobody has asked for its 7 messages for "),
+      "stream 'A > S': it holds 95 of at most 100 messages, and rejects new messages at the limit",
+      "stream 'A > S': it has no leader and cannot accept messages",
+      "stream 'A > S': its replica on b is unreachable",
+      "stream 'A > S': its origin stream M has never responded",
+      "consumer 'A > S > stuck': delivery is stalled: 10 messages are unacknowledged, which is the limit",
+      "consumer 'A > S > stuck': 2 messages were redelivered and are still unacknowledged",
+      expect.stringContaining(
+        "consumer 'A > S > idle': no client has requested its 7 pending messages for ",
+      ),
     ]);
   });
 
@@ -166,7 +168,7 @@ describe("a server", () => {
     expect(await ask({})).toEqual([]);
     const client = { get: () => Promise.resolve({ status: 404, body: "<html>" }) };
     await expect(Array.fromAsync(examineServer(client, "http://h:1", now))).rejects.toThrow(
-      "/varz answered with status 404, and no JSON",
+      "/varz returned status 404 without a JSON body",
     );
   });
 });

@@ -77,7 +77,9 @@ test("an operator that has run out lets nobody new in, until a reload renews it"
   await server.reloads.add();
 
   token = lasting(new TestOperator(), 3);
-  await expect(server.reloads.add()).rejects.toThrow(/TrustedOperators: it is another/);
+  await expect(server.reloads.add()).rejects.toThrow(
+    /TrustedOperators: the operator identity changed/,
+  );
   token = lasting(operator, 3);
   await server.reloads.add();
   await (await login(server, account.credentials())).close();

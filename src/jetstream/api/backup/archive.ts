@@ -98,7 +98,7 @@ export class ArchiveReader {
       throw new BackupError("archive: invalid archive stream");
     }
     if (sequence > Number.MAX_SAFE_INTEGER) {
-      throw new BackupError(`sequence ${sequence} is above what this server can hold`);
+      throw new BackupError(`sequence ${sequence} exceeds the maximum that this server supports`);
     }
     this.#head = {
       nameLength: Number(nameLength),

@@ -135,7 +135,7 @@ export function readConsumerMeta(
   const config = decodeText(text, consumerConfigKind);
   const meta = decodeText(text, metaKind);
   if (!config.ok || !meta.ok) {
-    throw new BackupError(`error restoring consumer ["${name}"]: its description cannot be read`);
+    throw new BackupError(`error restoring consumer ["${name}"]: its configuration cannot be read`);
   }
   return { config: config.value, createdNanos: meta.value.created };
 }

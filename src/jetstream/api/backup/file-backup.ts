@@ -54,7 +54,7 @@ export class FileBackup {
     if (name === streamMeta) {
       this.#takeMeta(content);
     } else if (name === errorFile) {
-      throw new BackupError(`the backup was not finished: ${utf8Text(content)}`);
+      throw new BackupError(`the backup is incomplete: ${utf8Text(content)}`);
     } else if (block !== undefined) {
       this.#takeBlock(block, content);
     } else if (consumer !== undefined && part === "meta.inf") {
@@ -91,7 +91,7 @@ export class FileBackup {
     });
     if (torn > 0) {
       throw new BackupError(
-        `message block ${number} is damaged: its last ${torn} bytes are not right`,
+        `message block ${number} is damaged: its last ${torn} bytes are invalid`,
       );
     }
   }
@@ -107,7 +107,7 @@ export class FileBackup {
   #takeState(name: string, content: Uint8Array): void {
     const description = this.#consumers.get(name);
     if (description === undefined) {
-      throw new BackupError(`error restoring consumer ["${name}"]: its description is missing`);
+      throw new BackupError(`error restoring consumer ["${name}"]: its configuration is missing`);
     }
     this.#consumers.delete(name);
     const state = readConsumerState(name, content);

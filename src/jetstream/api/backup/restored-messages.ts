@@ -44,7 +44,9 @@ export class RestoredMessages {
   /** Sequences must ascend. A message that has expired leaves only its sequence. Throws BackupError if it cannot be stored. */
   add(parts: MessageParts): void {
     if (parts.subject.length > subjectLengthMax || parts.headerLength > maxHeaderBytes) {
-      throw new BackupError(`message sequence ${parts.sequence} has too long a subject or header`);
+      throw new BackupError(
+        `the subject or header of message sequence ${parts.sequence} is too long`,
+      );
     }
     const message = this.#message;
     const micros = parts.timeNanos / nanosPerMicro;

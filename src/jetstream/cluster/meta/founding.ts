@@ -217,7 +217,7 @@ export class MetaFounding {
       this.#duties.push({ kind: "conflict", groups: [...firm] });
     } else if (group !== undefined) {
       const through = others[told.findIndex((one) => one?.group === group)];
-      assert(through !== undefined, "somebody told of the group");
+      assert(through !== undefined, "no server reported the group to join");
       this.#duties.push({ kind: "join", group, through });
     } else if (told.every((one) => one?.isFree) && others.every((peer) => this.#self < peer)) {
       this.#propose([this.#self, ...others]);

@@ -427,7 +427,7 @@ export class MetaGroup {
     if (text !== this.#conflict) {
       this.#conflict = text;
       this.#deps.storage.log.error(
-        `JetStream cluster: servers of two clusters are linked, which are never merged (${text})`,
+        `JetStream cluster: servers from two different clusters are connected; clusters are never merged (${text})`,
       );
     }
   }

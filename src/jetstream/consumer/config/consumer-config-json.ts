@@ -175,7 +175,7 @@ export function decodeConsumerDescription(bytes: Uint8Array): Result<ConsumerDes
   }
   const { name, created, config } = decoded.value;
   return created === null || name === ""
-    ? refused("the description of the consumer is not complete")
+    ? refused("the consumer's stored configuration is incomplete")
     : accepted({ name, config, createdNanos: created });
 }
 

@@ -55,7 +55,7 @@ export function checkDeadLetters(
   const filters = filtersOf(config);
   const isWanted = filters.length === 0 || filters.some((filter) => collide(subject, filter));
   return isWanted && (home.name === own.name || isTakenFrom(home, own, subject))
-    ? refused("forms a cycle: the consumer would be given its own dead letters")
+    ? refused("forms a cycle: the consumer would receive its own dead letters")
     : null;
 }
 

@@ -121,8 +121,8 @@ export class PushLife implements Subscriber {
     if (this.isBarred) {
       this.#watch = null;
       core.parts.log.warn(
-        `JetStream consumer ${core.where} delivers nothing: ${JSON.stringify(readableText(deliverSubject))} is reserved by the server. ` +
-          "Give it another deliver subject",
+        `JetStream consumer ${core.where} cannot deliver messages: ${JSON.stringify(readableText(deliverSubject))} is reserved by the server. ` +
+          "Configure a different deliver subject",
       );
       return;
     }

@@ -55,7 +55,7 @@ export class JournalConsumerStore implements ConsumerStore {
     if (recovered !== null && resume !== null) {
       for (const changes of recovered.changes) {
         if (!replay(this.#deps.ledger, changes, this.#deps)) {
-          report("some changes of the state make no sense: what stands behind them is left out");
+          report("its state journal contains an invalid change; all later changes are ignored");
           break;
         }
       }

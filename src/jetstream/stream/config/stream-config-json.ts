@@ -39,7 +39,7 @@ const firstSequence: Kind<number> = {
   read(value, place): number {
     const exact = bits64.read(value, place);
     if (exact > largestSequence) {
-      place.refuse(`first_seq ${exact} is above the largest possible, ${largestSequence}`);
+      place.refuse(`first_seq ${exact} exceeds the maximum of ${largestSequence}`);
     }
     return Number(exact);
   },
@@ -146,7 +146,7 @@ export function decodeStreamDescription(bytes: Uint8Array): Result<StreamDescrip
   }
   const { created, config } = decoded.value;
   return created === null || config.name === ""
-    ? refused("the description of the stream is not complete")
+    ? refused("the stream's stored configuration is incomplete")
     : accepted({ config, createdNanos: created });
 }
 

@@ -57,7 +57,7 @@ export class Republisher {
       const { account, name, log } = this.#stream;
       this.#hasWarned = true;
       log.warn(
-        `JetStream: stream ${name} of account ${account} republishes nothing to subjects that are reserved by the server, ` +
+        `JetStream: stream ${name} of account ${account} does not republish to subjects that are reserved by the server, ` +
           `such as ${JSON.stringify(readableText(destination))}`,
       );
     }

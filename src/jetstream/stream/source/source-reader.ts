@@ -125,7 +125,9 @@ export class SourceReader implements Subscriber {
   start(): void {
     if (!mayAsk(this.#sink.source)) {
       // It is not open, so it is not tried again.
-      this.#failed(this.#setupError("the subject of its api is invalid or reserved by the server"));
+      this.#failed(
+        this.#setupError("its external API prefix is invalid or reserved by the server"),
+      );
       return;
     }
     this.#isOpen = true;
@@ -248,8 +250,8 @@ export class SourceReader implements Subscriber {
     const { account, name, log } = this.#core;
     const isSame = identity !== "" && identity === sink.identity;
     const what = isSame
-      ? `has lost what was behind ${lastSequence}, and is followed from there`
-      : "is another stream now, and is followed from its beginning";
+      ? `has lost its messages after sequence ${lastSequence}; resuming from there`
+      : "was recreated; reading it from the beginning";
     log.warn(
       `JetStream: the ${sink.kind} ${sink.source.name} of stream ${name} of account ${account} ${what}`,
     );
@@ -290,7 +292,7 @@ export class SourceReader implements Subscriber {
     if (error !== null) {
       const { kind, source } = this.#sink;
       this.#core.log.warn(
-        `JetStream: stream ${this.#core.name} of account ${this.#core.account} has no consumer of its ${kind} ${source.name}: ${error.description}`,
+        `JetStream: stream ${this.#core.name} of account ${this.#core.account} has no consumer on its ${kind} ${source.name}: ${error.description}`,
       );
     }
     this.#again();
@@ -400,7 +402,7 @@ export class SourceReader implements Subscriber {
       const { kind, source } = this.#sink;
       this.#refusals++;
       this.#core.log.warn(
-        `JetStream: stream ${this.#core.name} of account ${this.#core.account} could not take message ${sequence} of its ${kind} ${source.name}: ${refusal.description}`,
+        `JetStream: stream ${this.#core.name} of account ${this.#core.account} could not store message ${sequence} from its ${kind} ${source.name}: ${refusal.description}`,
       );
     }
     this.#again();
@@ -421,7 +423,7 @@ export class SourceReader implements Subscriber {
     if (this.#stall.heard(stalled)) {
       const { kind, source } = this.#sink;
       this.#core.log.warn(
-        `JetStream: the ${kind} ${source.name} of stream ${this.#core.name} of account ${this.#core.account} does not get answers to its flow control: is $JS.FC.> exported and imported?`,
+        `JetStream: the ${kind} ${source.name} of stream ${this.#core.name} of account ${this.#core.account} is not receiving flow control replies: check that $JS.FC.> is exported and imported`,
       );
     }
     if (stalled !== "") {

@@ -51,8 +51,10 @@ describe("a token", () => {
   });
 
   test("is refused of a signer who may not sign its kind, and of a newer version", () => {
-    expect(refusalOf(signToken(operator, { kind: "user", subject }))).toMatch(/may not sign/);
-    expect(refusalOf(signToken(user, { kind: "account", subject }))).toMatch(/may not sign/);
+    expect(refusalOf(signToken(operator, { kind: "user", subject }))).toMatch(
+      /not allowed to sign/,
+    );
+    expect(refusalOf(signToken(user, { kind: "account", subject }))).toMatch(/not allowed to sign/);
     const encode = (value: unknown): string =>
       Buffer.from(JSON.stringify(value)).toString("base64url");
     const claims = { iss: account.getPublicKey(), nats: { type: "user", version: 3 } };

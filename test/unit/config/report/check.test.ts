@@ -20,7 +20,7 @@ accounts { A { users: [{ user: a, pasword: x }] }
   B { imports: [{ stream: { account: AA, subject: x } }] } }`;
     expect(remarksOn(text).toSorted()).toEqual([
       "t.conf:2:1: error: max_payload (104857600) cannot be higher than max_pending (67108864)",
-      "t.conf:2:1: warning: messages above 8 MB make all others wait: keep them in an object store",
+      "t.conf:2:1: warning: messages larger than 8 MB delay all other traffic: use an object store for large payloads",
       't.conf:3:1: error: unknown field "prot" (did you mean "port"?)',
       't.conf:4:1: error: "write_timeout" takes default, close or retry, got "clos" (did you mean "close"?)',
       't.conf:5:1: error: "AA" account not defined for stream import (did you mean "A"?)',
@@ -30,7 +30,7 @@ accounts { A { users: [{ user: a, pasword: x }] }
 
   test("a rule is not asked about what could not be read", () => {
     const text = `${quiet}no_auth_user: a\naccounts { A { users: [{ user: [a] }] } }`;
-    expect(remarksOn(text)).toEqual(['t.conf:3:26: error: "user" takes text, got a list']);
+    expect(remarksOn(text)).toEqual(['t.conf:3:26: error: "user" takes a string, got a list']);
   });
 
   test("a text that is no configuration is told by its line, an included file by its name", () => {
@@ -48,13 +48,13 @@ accounts { A { users: [{ user: a, pasword: x }] }
 
 describe("what was hardly meant", () => {
   const doubts: readonly (readonly [text: string, doubt: string])[] = [
-    ["port: 4222", "may do everything: no login is asked for"],
-    [`${quiet}http: "0.0.0.0:8222"`, "the monitoring port is open to every address"],
-    [`${quiet}http: 127.0.0.1:4222`, "port 4222 is taken by another listener"],
-    [`${quiet}cluster { name: c, port: 6222 }`, "may join the cluster"],
-    [`${quiet}ping_max: 2\nping_max: 3`, '"ping_max" stands here a second time'],
-    [`${quiet}accounts { A {} }`, 'nobody can use account "A"'],
-    [`${quiet}jetstream: enabled`, "name a store_dir"],
+    ["port: 4222", "any client that can reach port 4222 has full access"],
+    [`${quiet}http: "0.0.0.0:8222"`, "the monitoring port is exposed without authentication"],
+    [`${quiet}http: 127.0.0.1:4222`, "port 4222 is already used by another listener"],
+    [`${quiet}cluster { name: c, port: 6222 }`, "can join the cluster"],
+    [`${quiet}ping_max: 2\nping_max: 3`, '"ping_max" is defined twice'],
+    [`${quiet}accounts { A {} }`, 'account "A" cannot be used'],
+    [`${quiet}jetstream: enabled`, "set store_dir"],
     ...["ACK", "FC", "SNAPSHOT", "EVENT"].map(
       (name) =>
         [
@@ -62,12 +62,12 @@ describe("what was hardly meant", () => {
           `the domain "${name}" is reserved`,
         ] as const,
     ),
-    [`${quiet}max_payload: 9MB`, "messages above 8 MB"],
-    [`${quiet}authorization { user: a, password: b }`, 'the password of "a" can be read here'],
+    [`${quiet}max_payload: 9MB`, "messages larger than 8 MB"],
+    [`${quiet}authorization { user: a, password: b }`, 'plaintext password of "a"'],
     [
       `${quiet}accounts { A { users: [{ nkey: UDXU4RCSJNZOIQHZNWXHXORDPRTGNJAHAHFRGZNEEJCPQTT2M7NLCNF4 }] } }
        authorization { users: [{ nkey: UC6NLCN7AS34YOJVCYD4PJ3QB7QGLYG5B5IMBT25VW5K4TNUJODM7BOX }] }`,
-      "belong to no account of this file",
+      "belong to no configured account",
     ],
     [
       `${quiet}authorization { users: [{ user: a, password: "", permissions: { publish: { allow: a.b, deny: a.> } } }] }`,
@@ -75,7 +75,7 @@ describe("what was hardly meant", () => {
     ],
     [
       `${quiet}authorization { users: [{ user: a, password: "", permissions: { subscribe: "a*" } }] }`,
-      'subscribe: "a*" matches only itself',
+      'subscribe: "a*" is matched literally',
     ],
   ];
   for (const [text, doubt] of doubts) {

@@ -29,7 +29,7 @@ describe("the schema of configurations", () => {
 
   test("knows which values a key takes", () => {
     expect(at("port")).toEqual({
-      description: "a port from 0 to 65535, or -1 for a free one",
+      description: "a port from 0 to 65535, or -1 for a random free port",
       type: "integer",
     });
     expect(at("debug")).toMatchObject({ type: "boolean" });
@@ -39,7 +39,7 @@ describe("the schema of configurations", () => {
   });
 
   test("goes into blocks and lists, and describes equal ones once", () => {
-    expect(at("cluster", "tls", "cert_file").description).toBe("text");
+    expect(at("cluster", "tls", "cert_file").description).toBe("a string");
     expect(at("cluster", "tls")).toEqual(at("gateway", "tls"));
     const { items } =
       (at("authorization", "users").anyOf ?? [at("authorization", "users")])[0] ?? {};

@@ -19,7 +19,7 @@ test("every value has where it comes from", () => {
     port: 4555,
     jetStream: true,
   });
-  expect(values.get("port")).toBe("4555 # flag -port, over t.conf:2");
+  expect(values.get("port")).toBe("4555 # flag -port, overrides t.conf:2");
   expect(values.get("ping_interval")).toBe("30s # t.conf:1, environment PING");
   expect(values.get("max_pending")).toBe("2097152 # t.conf:4");
   expect(values.get("max_payload")).toBe("1048576 # default");

@@ -44,9 +44,12 @@ describe("the accounts block", () => {
   });
 
   const faults: readonly (readonly [string, string])[] = [
-    ["5", '"A" takes a block: the account\'s users, exports and so on, got a number'],
+    [
+      "5",
+      '"A" takes a block with the account\'s settings, such as users and exports, got a number',
+    ],
     ["{ foo: 1 }", 'unknown field "foo"'],
-    ["{ nkey: x }", '"nkey" takes a public key of an account (A...), got text'],
+    ["{ nkey: x }", '"nkey" takes an account public key (A...), got a string'],
     ["{ limits: 5 }", '"limits" takes a block of limits, got a number'],
     ["{ limits { foo: 5 } }", 'Unknown field "foo" parsing account limits'],
   ];
@@ -106,7 +109,7 @@ describe("mappings", () => {
   const faults: readonly (readonly [string, string])[] = [
     ["5", '"mappings" takes a block, got a number'],
     ['{"a..b": c}', 'Subject "a..b" is not a valid subject'],
-    ["{a: [b]}", 'an entry of "a" takes a block with destination and weight, got text'],
+    ["{a: [b]}", 'an entry of "a" takes a block with destination and weight, got a string'],
     ["{a: {dest: b}}", 'Missing weight for mapping destination "b"'],
     ["{a: {dest: b, weight: x}}", '"weight" takes a percentage from 0 to 100, got "x"'],
     ["{a: {dest: b, weight: 101}}", '"weight" takes a percentage from 0 to 100, got 101'],
@@ -166,7 +169,7 @@ describe("exports", () => {
     ["[5]", 'an entry of "exports" takes a block with stream or service, got a number'],
     ["[{stream: a, service: b}]", 'Detected service "b" but already saw a stream'],
     ["[{service: a, stream: b}]", 'Detected stream "b" but already saw a service'],
-    ["[{stream: []}]", '"stream" takes text, got a list'],
+    ["[{stream: []}]", '"stream" takes a string, got a list'],
     [
       "[{service: a, response: x}]",
       '"response" takes single, stream, chunked, singleton or chunk, got "x"',
@@ -230,8 +233,8 @@ describe("imports", () => {
   const faults: readonly (readonly [string, string])[] = [
     ["5", '"imports" takes a list of imports, got a number'],
     ["[5]", 'an entry of "imports" takes a block with stream or service, got a number'],
-    ["[{stream: s}]", '"stream" takes a block with account and subject, got text'],
-    ["[{service: s}]", '"service" takes a block with account and subject, got text'],
+    ["[{stream: s}]", '"stream" takes a block with account and subject, got a string'],
+    ["[{service: s}]", '"service" takes a block with account and subject, got a string'],
     ["[{stream: {account: B}}]", "Expect an account name and a subject"],
     [
       "[{allow_trace: false, service: {account: B, subject: s}}]",
@@ -266,10 +269,10 @@ describe("the trace of messages", () => {
   });
 
   const faults: readonly (readonly [string, string])[] = [
-    ["[]", '"msg_trace" takes text, got a list'],
+    ["[]", '"msg_trace" takes a string, got a list'],
     ['"a b"', '"msg_trace" takes a subject without wildcards, got "a b"'],
     ["{dest: a.*}", '"dest" takes a subject without wildcards, got "a.*"'],
-    ["{dest: []}", '"dest" takes text, got a list'],
+    ["{dest: []}", '"dest" takes a string, got a list'],
     ["{dest: a, sampling: 0}", '"sampling" takes a percentage from 1 to 100, got 0'],
     ["{dest: a, sampling: 200%}", '"sampling" takes a percentage from 1 to 100, got "200%"'],
     ["{dest: a, sampling: x%}", '"sampling" takes a percentage from 1 to 100, got "x%"'],

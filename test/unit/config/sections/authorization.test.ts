@@ -48,10 +48,10 @@ describe("the authorization block", () => {
 
   test("an empty secret is allowed, and said", () => {
     expect(load('authorization { token: "" }').warnings).toEqual([
-      't.conf:1:16: "token" is empty: it keeps nobody out',
+      't.conf:1:16: "token" is empty: it does not restrict access',
     ]);
     expect(load('authorization { user: a, password: "" }').warnings).toEqual([
-      't.conf:1:25: "password" is empty: the name of the user is enough',
+      't.conf:1:25: "password" is empty: the user name alone is enough to log in',
     ]);
     expect(load("authorization { token: x }").warnings).toEqual([]);
   });
@@ -71,23 +71,23 @@ describe("the authorization block", () => {
       `{ users: [{nkey: ${userKey}}, {nkey: ${userKey}}] }`,
       `1:0: Duplicate nkey "${userKey}" detected`,
     ],
-    ["{ users: x }", '1:16: "users" takes a list of users, got text'],
+    ["{ users: x }", '1:16: "users" takes a list of users, got a string'],
     [
       "{ users: [x] }",
-      '1:24: an entry of "users" takes a block with user and password, or nkey, got text',
+      '1:24: an entry of "users" takes a block with user and password, or nkey, got a string',
     ],
     ["{ users: [{password: x}] }", "1:25: User entry requires a user"],
-    ["{ users: [{nkey: x}] }", '1:25: "nkey" takes a public key of a user (U...), got text'],
+    ["{ users: [{nkey: x}] }", '1:25: "nkey" takes a user public key (U...), got a string'],
     [
       `{ users: [{nkey: ${accountKey}}] }`,
-      '1:25: "nkey" takes a public key of a user (U...), got text',
+      '1:25: "nkey" takes a user public key (U...), got a string',
     ],
     [
       `{ users: [{user: a, nkey: ${userKey}}] }`,
       "1:34: Nkey users do not take usernames or passwords",
     ],
     ["{ users: [{user: a, foo: 1}] }", '1:34: unknown field "foo"'],
-    ["{ users: [{user: []}] }", '1:25: "user" takes text, got a list'],
+    ["{ users: [{user: []}] }", '1:25: "user" takes a string, got a list'],
     [
       "{ users: [{user: a, clients: x}] }",
       '1:34: "clients" takes STANDARD, WEBSOCKET, LEAFNODE, LEAFNODE_WS, MQTT, MQTT_WS or IN_PROCESS, got "x"',

@@ -98,7 +98,7 @@ describe("the cluster block", () => {
     ["5", '1:0: "cluster" takes a block, got a number'],
     ["{ lisen: 6222 }", '1:10: unknown field "lisen"'],
     ["{ name: 'a b' }", "1:10: cluster name cannot contain spaces"],
-    ["{ routes: a }", '1:10: "routes" takes a list, got text'],
+    ["{ routes: a }", '1:10: "routes" takes a list, got a string'],
     [
       '{ routes: ["nats://a:secret"] }',
       "1:20: route url takes the form nats://user:password@host:port",
@@ -143,7 +143,10 @@ describe("the cluster block", () => {
       "authorization { user: a, password: b, permissions { import: a } }",
       'invalid use of field "authorization": setting "permissions" within cluster authorization block is deprecated',
     ],
-    ["authorization { password: b }", '"authorization" has no user, so it keeps nobody out'],
+    [
+      "authorization { password: b }",
+      '"authorization" has no user, so it does not restrict access',
+    ],
   ];
   test.each(doubts)("%s is warned of", (block, reason) => {
     const { warnings } = load(`cluster { ${block} }`);

@@ -40,7 +40,10 @@ describe("the gateway block", () => {
     ["name: 'a b'", "1:10: gateway name cannot contain spaces"],
     ["authorization { token: t }", "1:10: Gateway authorization does not support tokens"],
     ["gateways: {}", '1:10: "gateways" takes a list of gateways, got a block'],
-    ["gateways: [B]", '1:21: an entry of "gateways" takes a block with name and urls, got text'],
+    [
+      "gateways: [B]",
+      '1:21: an entry of "gateways" takes a block with name and urls, got a string',
+    ],
     ["gateways: [{foo: 1}]", '1:22: unknown field "foo"'],
   ];
   test.each(faults)("%s is refused", (block, reason) => {

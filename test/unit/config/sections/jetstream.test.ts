@@ -30,7 +30,7 @@ describe("the jetstream block", () => {
     expect(optionsOf(`jetstream { ${text} }`).jetStream).toEqual(
       optionsOf("jetstream {}").jetStream,
     );
-    expect(errorOf("jetstream { meta_compact: -1 }")).toContain("a number from 0");
+    expect(errorOf("jetstream { meta_compact: -1 }")).toContain("a non-negative number");
   });
 
   test("every key that a server alone can honour is read", () => {
@@ -82,7 +82,7 @@ describe("the jetstream block", () => {
   const refused: readonly (readonly [string, string])[] = [
     ["jetstream: 5", '1:0: "jetstream" takes enabled, disabled or a block, got 5'],
     ["jetstream: foo", '1:0: "jetstream" takes enabled, disabled or a block, got "foo"'],
-    ["jetstream { domain: [] }", '1:12: "domain" takes text, got a list'],
+    ["jetstream { domain: [] }", '1:12: "domain" takes a string, got a list'],
     ["jetstream { strict: 5 }", '1:12: "strict" takes true or false, got 5'],
     ['jetstream { max_mem: "abc" }', '1:12: "max_mem" takes a size like 10GB or "10G", got "abc"'],
     [

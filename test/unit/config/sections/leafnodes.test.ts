@@ -132,14 +132,14 @@ describe("a remote of the leafnodes block", () => {
   });
 
   const faults: readonly (readonly [string, string])[] = [
-    ["nkey: secret", '1:31: "nkey" takes the seed of a user (SU...), got text'],
+    ["nkey: secret", '1:31: "nkey" takes a user seed (SU...), got a string'],
     [`nkey: ${seed}, creds: c`, "Remote leafnode can not have both creds and nkey defined"],
     [
       'urls: ["nats://a", "ws://u:secret@b"]',
       'remote leaf node configuration cannot have a mix of websocket and non-websocket urls: ["nats://a:7422" "ws://b:7422"]',
     ],
     ['proxy: {url: "ftp://p"}', "proxy URL scheme must be http or https, got: ftp"],
-    ['proxy: {url: "https://p"}', "a proxy that speaks https is not supported yet"],
+    ['proxy: {url: "https://p"}', "HTTPS proxies are not supported yet"],
     ["proxy: {url: secret}", "proxy URL takes the form http://host:port"],
     [
       'proxy: {url: "http://p", username: u}',

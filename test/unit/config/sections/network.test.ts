@@ -7,7 +7,7 @@ const trusted = "UCK4NPLMAKMTFWFEYR64ACOXPRTXYQJQTG7QSMX37ULIFWQBNZLWISXL";
 test("proxies are trusted by their public keys", () => {
   const proxies = `[{ key: ${trusted} }, { public_key: ${trusted} }]`;
   expect(optionsOf(`proxies { trusted: ${proxies} }`).trustedProxies).toEqual([trusted, trusted]);
-  const wrong = 't.conf:1:22: "key" takes a public nkey (U...), got text';
+  const wrong = 't.conf:1:22: "key" takes a public nkey (U...), got a string';
   expect(errorOf("proxies { trusted: [{ key: x }] }")).toBe(wrong);
   expect(errorOf("proxies { trusted: [{ kye: x }] }")).toContain('unknown field "kye"');
 });
@@ -52,7 +52,7 @@ describe("where to listen", () => {
     ['listen: "::1:99"', '"listen" takes a port, or "host:port", got "::1:99"'],
     ["listen: a:b", '"listen" takes a port, or "host:port", got "a:b"'],
     ["listen: true", '"listen" takes a port, or "host:port", got true'],
-    ['port: "a"', '"port" takes a port from 0 to 65535, or -1 for a free one, got "a"'],
+    ['port: "a"', '"port" takes a port from 0 to 65535, or -1 for a random free port, got "a"'],
   ];
   test.each(faults)("%j is refused", (text, reason) => {
     expect(errorOf(text)).toBe(`t.conf:1:0: ${reason}`);

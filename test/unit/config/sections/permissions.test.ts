@@ -77,12 +77,12 @@ describe("permissions", () => {
       "{publish: true}",
       '"publish" takes a subject, a list of subjects, or a block with allow and deny, got true',
     ],
-    ["{publish: [a, {}]}", 'an entry of "publish" takes text, got a block'],
+    ["{publish: [a, {}]}", 'an entry of "publish" takes a string, got a block'],
     [
       "{allow_responses: 5}",
       '"allow_responses" takes true, false, or a block with max and expires, got 5',
     ],
-    ["{allow_responses: {max: x}}", '"max" takes a whole number, got "x"'],
+    ["{allow_responses: {max: x}}", '"max" takes an integer, got "x"'],
     ["{allow_responses: {expires: 5}}", '"expires" takes a duration like "30s" or "1h30m", got 5'],
     [
       "{allow_responses: {expires: 5x}}",

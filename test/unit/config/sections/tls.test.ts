@@ -64,7 +64,7 @@ describe("the tls block", () => {
     ],
     [
       `tls { ${files}, curve_preferences: [SecP256r1MLKEM768] }`,
-      "1:61: curve SecP256r1MLKEM768 is not supported: this runtime does not have it",
+      "1:61: curve SecP256r1MLKEM768 is not supported by this runtime",
     ],
     [`tls { ${files}, min_version: "1.1" }`, '1:41: "min_version" takes "1.2" or "1.3", in quotes'],
     [
@@ -79,7 +79,7 @@ describe("the tls block", () => {
     ["ocsp_cache {}", '1:0: "ocsp_cache" is not supported: this runtime has no OCSP'],
     [
       `tls { ${files}, cert_store: WindowsCurrentUser }`,
-      '1:41: "cert_store" is not supported: there is a certificate store on Windows only',
+      '1:41: "cert_store" is not supported: the certificate store is specific to Windows',
     ],
   ];
   test.each(faults)("%j is refused", (text, reason) => {
@@ -102,7 +102,7 @@ describe("pages over TLS", () => {
     [`https: 2\nhttp: 1\n${tls}`, "can't specify both HTTP (1) and HTTPs (2) ports"],
     [
       `https: 1\ntls { ${files}, curve_preferences: [X25519] }`,
-      "curve_preferences is not supported with https: this runtime chooses them for web pages",
+      "curve_preferences is not supported with https: the runtime chooses the curves for HTTPS monitoring",
     ],
   ];
   test.each(faults)("%j is refused", (text, reason) => {

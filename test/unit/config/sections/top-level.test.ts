@@ -98,7 +98,7 @@ describe("limits", () => {
       'lame_duck_grace_period: "-5s"',
       '"lame_duck_grace_period" takes a duration that is not negative, got "-5s"',
     ],
-    ["max_connections: 1.5", '"max_connections" takes a whole number, got 1.5'],
+    ["max_connections: 1.5", '"max_connections" takes an integer, got 1.5'],
   ];
   test.each(faults)("%j is refused", (text, reason) => {
     expect(errorOf(text)).toBe(`t.conf:1:0: ${reason}`);
@@ -122,10 +122,10 @@ describe("the server's identity", () => {
 
   const faults: readonly (readonly [string, string])[] = [
     ['server_name: "a b"', "1:0: server name cannot contain spaces"],
-    ["server_tags: {}", '1:0: "server_tags" takes text, or a list of texts, got a block'],
-    ["server_tags: [a, []]", '1:19: an entry of "server_tags" takes text, got a list'],
-    ["server_metadata: x", '1:0: "server_metadata" takes a block of texts, got text'],
-    ["server_metadata {a: []}", '1:17: "a" takes text, got a list'],
+    ["server_tags: {}", '1:0: "server_tags" takes a string or a list of strings, got a block'],
+    ["server_tags: [a, []]", '1:19: an entry of "server_tags" takes a string, got a list'],
+    ["server_metadata: x", '1:0: "server_metadata" takes a block of strings, got a string'],
+    ["server_metadata {a: []}", '1:17: "a" takes a string, got a list'],
     ["feature_flags {a: 5}", '1:15: "a" takes true or false, got 5'],
     ['cluster { name: "a b" }', "1:10: cluster name cannot contain spaces"],
   ];
@@ -144,7 +144,7 @@ describe("a configuration as a whole", () => {
       [
         't.conf:2:1: invalid use of field "ping_interval": ping_interval should be converted to a duration',
         't.conf:1:0: unknown field "foo"',
-        't.conf:3:1: "port" takes a port from 0 to 65535, or -1 for a free one, got "x"',
+        't.conf:3:1: "port" takes a port from 0 to 65535, or -1 for a random free port, got "x"',
         't.conf:4:1: unknown field "bar"',
       ].join("\n"),
     );

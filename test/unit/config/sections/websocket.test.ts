@@ -51,10 +51,13 @@ describe("the websocket block", () => {
     ["websocket { foo: 1 }", 't.conf:1:12: unknown field "foo"'],
     ["websocket { listen: a }", 't.conf:1:12: "listen" takes a port, or "host:port", got "a"'],
     ["websocket { no_tls: 1 }", 't.conf:1:12: "no_tls" takes true or false, got 1'],
-    ["websocket { origins: [{}] }", 't.conf:1:24: an entry of "origins" takes text, got a block'],
+    [
+      "websocket { origins: [{}] }",
+      't.conf:1:24: an entry of "origins" takes a string, got a block',
+    ],
     [
       "websocket { origins: {} }",
-      't.conf:1:12: "origins" takes text, or a list of texts, got a block',
+      't.conf:1:12: "origins" takes a string or a list of strings, got a block',
     ],
     [
       "websocket { handshake_timeout: true }",
@@ -64,8 +67,8 @@ describe("the websocket block", () => {
       "websocket { handshake_timeout: 5x }",
       't.conf:1:12: "handshake_timeout" takes seconds, or a duration like "30s" or "1h30m", got "5x"',
     ],
-    ["websocket { headers: 5 }", 't.conf:1:12: "headers" takes a block of texts, got a number'],
-    ["websocket { headers { a: [] } }", 't.conf:1:22: "a" takes text, got a list'],
+    ["websocket { headers: 5 }", 't.conf:1:12: "headers" takes a block of strings, got a number'],
+    ["websocket { headers { a: [] } }", 't.conf:1:22: "a" takes a string, got a list'],
     ["websocket { authorization { users: [] } }", 't.conf:1:28: unknown field "users"'],
     ["websocket { tls { cert_file: x } }", "t.conf:1:12: missing 'key_file' in TLS configuration"],
   ];

@@ -136,9 +136,9 @@ test("an answer that comes late is told with its cause, once a second", () => {
   stage.monotonicMillis = 1500;
   stage.endTurn();
   const cause =
-    "1.45s behind other requests, 0s of work, 0s until disks, other servers or later turns";
+    "1.45s queued behind other requests, 0s processing, 0s waiting for disk, other servers or deferred work";
   expect(stage.warnings).toEqual([
-    `JetStream API request "$JS.API.STREAM.INFO.A" took 1.45s: ${cause} were done`,
+    `JetStream API request "$JS.API.STREAM.INFO.A" took 1.45s: ${cause}`,
   ]);
 });
 

@@ -211,7 +211,9 @@ test("without its stream a dead letter waits, also over a restart", async () => 
   shop.order("tea");
   shop.fetch();
   shop.wait();
-  expect(shop.status).toMatchObject({ deadLetters: { waiting: 1, problem: "no stream answers" } });
+  expect(shop.status).toMatchObject({
+    deadLetters: { waiting: 1, problem: "no stream responded" },
+  });
   await shop.rig.restart();
   shop.settle();
   expect(shop.stored("ORDERS")).toHaveLength(1);
@@ -371,7 +373,7 @@ describe("dead letters that come back", () => {
       .stored("DEAD")
       .map(({ headers }) => (headers as Record<string, string>)["Nats-Dead-Letter-Round"]);
   const told = (shop: Shop): number =>
-    shop.rig.log.lines.filter((line) => line.includes("dead letters go round")).length;
+    shop.rig.log.lines.filter((line) => line.includes("dead letter loop detected")).length;
   const republish = { src: "dead.>", dest: "orders.again.>", headersOnly: false };
   const once = ["1", "2", "3", "4", "5", "6", "7", "8"];
 

@@ -62,5 +62,5 @@ test("a system whose syncs may not reach the disk is told of", () => {
   disk.syncsReachDisk = false;
   const log = new KeepingLog();
   openStores(disk, time, new SimulatedRandom(1), { log });
-  expect(log.complaints.join()).toContain("may be lost with the power");
+  expect(log.complaints.join()).toContain("may be lost in a power failure");
 });

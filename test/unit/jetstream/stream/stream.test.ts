@@ -401,7 +401,7 @@ test("no purge brings a stream to where numbers are not exact any more", () => {
   rig.stream.purgeNow({ filter: "", sequence: Number.MAX_SAFE_INTEGER, keep: 0 });
   expect(rig.publish("s.a")).toBe(`{"stream":"S","seq":${2 ** 53 - 2 ** 32}}`);
   rig.stream.skipTo(Number.MAX_SAFE_INTEGER);
-  expect(rig.publish("s.a")).toBe(error(503, 10077, "no sequence is left"));
+  expect(rig.publish("s.a")).toBe(error(503, 10077, "sequence numbers exhausted"));
 });
 
 test("a message that takes the place of all others has them removed at once, not one by one", () => {

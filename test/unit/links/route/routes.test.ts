@@ -172,7 +172,9 @@ describe("who comes in", () => {
     const plain = await rig.join("plain");
     const storing = await rig.join("storing", { jetstream: true });
     expect([plain.isClosed, storing.isClosed]).toEqual([false, true]);
-    expect(storing.heard().at(-1)).toContain('JetStream runs on this server and on "storing"');
+    expect(storing.heard().at(-1)).toContain(
+      'JetStream is enabled on this server and on "storing"',
+    );
   });
 
   test("who switches streams on parts from those that have some", async () => {

@@ -109,7 +109,7 @@ describe("sealers", () => {
     expect(asset.saves).toBe(2);
     expect(asset.sealer({ key: "new" }).open(sealed)).toEqual(secret);
     expect(() => asset.open({ key: "old" })).toThrow(
-      `"A/S" is encrypted with another key than jetstream's key or prev_key`,
+      `"A/S" is encrypted with a key that matches neither key nor prev_key in the jetstream block`,
     );
     expect(asset.saves).toBe(2);
   });
@@ -118,7 +118,7 @@ describe("sealers", () => {
     const asset = new Asset();
     asset.sealer({ key: "right" });
     expect(() => asset.open({ key: "wrong", previousKey: "wrong too" })).toThrow(SealError);
-    expect(() => asset.open({})).toThrow(`"A/S" is encrypted, and jetstream has no key`);
+    expect(() => asset.open({})).toThrow(`"A/S" is encrypted, but no JetStream key is configured`);
     const other = new Asset();
     other.context = "A/T";
     other.saved = asset.saved;

@@ -16,7 +16,7 @@ export const maxFileRecordBytes: number = 32 * 1024 * 1024;
 /** A stream may be made to go on at most here: behind it there is room for four thousand million messages. */
 export const largestJump: number = 2 ** 53 - 2 ** 32;
 
-const usedUp: ApiError = apiErrors.streamStoreFailed("no sequence is left");
+const usedUp: ApiError = apiErrors.streamStoreFailed("sequence numbers exhausted");
 const subjectTooLong: ApiError = apiErrors.streamStoreFailed("subject too long");
 const tooLarge: ApiError = apiErrors.streamStoreFailed("message too large");
 const tooManyMessages: ApiError = apiErrors.streamStoreFailed("maximum messages exceeded");

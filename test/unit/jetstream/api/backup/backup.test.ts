@@ -276,7 +276,7 @@ describe("an archive that a backup is not", () => {
     [
       "has too long a subject",
       archive(plain, entry("s".repeat(70_000), 5, "")),
-      "too long a subject",
+      "the subject or header of message sequence",
     ],
     ["does not end", archive(plain, entry("s", 5, "")), "backup was truncated"],
     [
@@ -293,7 +293,7 @@ describe("an archive that a backup is not", () => {
     [
       "has a sequence above 2^53",
       archive(plain, new Uint8Array([0, 0, ...new Array(8).fill(0xff), 0x7f, 0, 0])),
-      "is above what this server can hold",
+      "exceeds the maximum that this server supports",
     ],
   ])("%s", (_, bytes, refusal) => {
     expect(refusalOf(new Restored(), bytes)).toContain(refusal);
@@ -409,7 +409,7 @@ describe("a backup of the first version", () => {
     [
       "of a state without a consumer",
       files([], ["obs/C/o.dat", text("x")]),
-      'error restoring consumer ["C"]: its description is missing',
+      'error restoring consumer ["C"]: its configuration is missing',
     ],
     [
       "of a state that is none",

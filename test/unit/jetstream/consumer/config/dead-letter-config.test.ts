@@ -28,11 +28,11 @@ test.each([
   ["dead.>", {}, "must be a valid subject without wildcards"],
   ["dead..x", {}, "must be a valid subject without wildcards"],
   ["nowhere", {}, "is not covered by any stream of the account"],
-  ["orders.dead", {}, "forms a cycle: the consumer would be given its own dead letters"],
+  ["orders.dead", {}, "forms a cycle: the consumer would receive its own dead letters"],
   [
     "orders.dead",
     { filterSubjects: ["orders.a", "orders.*"] },
-    "forms a cycle: the consumer would be given its own dead letters",
+    "forms a cycle: the consumer would receive its own dead letters",
   ],
   ["dead.orders", { ackPolicy: "none" }, "requires ack policy explicit or all"],
 ] as const)("%s is refused", (subject, config, why) => {

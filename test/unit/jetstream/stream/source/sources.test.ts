@@ -143,7 +143,7 @@ test("another stream in the origin's place is followed from its beginning", () =
   const [refused, taken] = rig.origin.requests.slice(-2);
   expect(refused).toMatchObject({ identity: "one", position: 7, config: { opt_start_seq: 8 } });
   expect(taken).toMatchObject({ identity: "", position: 0, config: { deliver_policy: "all" } });
-  expect(rig.warnings.at(-1)).toContain("is another stream now");
+  expect(rig.warnings.at(-1)).toContain("was recreated");
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
   expect(rig.headers).toEqual(["O 7 > > o.a one", "O 1 > > o.a two"]);
   rig.restart();
@@ -285,7 +285,7 @@ test("a message that never fits is asked for again later and later", () => {
     counts.push(rig.origin.requests.length);
   }
   expect(counts.at(-1)).toBeLessThan(8);
-  expect(rig.warnings[0]).toContain("could not take message 1 of its source O");
+  expect(rig.warnings[0]).toContain("could not store message 1 from its source O");
 });
 
 test("counters of several origins add up, each origin's total once", () => {
