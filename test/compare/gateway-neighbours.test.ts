@@ -110,7 +110,8 @@ describe.skipIf(!hasReference)(`around gateways${skipNote}`, () => {
       await member.flush();
       await untilLinked(publisher, other);
       expect([await ask(publisher, "work"), here.length, there.length]).toEqual(["re hello", 1, 0]);
-      await member.close();
+      // Closing alone does not wait for the server, and a request that it still gives to the member is lost.
+      await member.drain();
       await waitUntil(
         "the end of the member",
         async () => {
