@@ -175,7 +175,7 @@ test("streams of an account that is not configured stay on disk, and are counted
       flags,
       config: "accounts { A { jetstream: enabled, users: [{user: a, password: a}] } }\n",
     });
-    expect(other.log()).toContain('1 streams of account "$G" stay on disk');
+    expect(other.log()).toContain('1 streams of account "$G" remain on disk');
     await first[Symbol.asyncDispose]();
   });
 });
