@@ -44,5 +44,5 @@ done
 if command -v bun >/dev/null; then
   start "$(command -v bun)" "$@"
 fi
-echo "midge: the package \"bun\" that it needs is not installed" >&2
+echo "midge: the required package \"bun\" is not installed" >&2
 exit 127

@@ -89,7 +89,7 @@ function thresholdsOf(node: ConfigNode, findings: Findings): readonly number[] {
   if (given.some((millis, at) => millis < (given[at - 1] ?? 0))) {
     findings.error(node, `RTT threshold values ${shown} should be in ascending order`);
   } else if (used.length > mostThresholds) {
-    findings.error(node, `there are at most ${mostThresholds} RTT thresholds, got ${shown}`);
+    findings.error(node, `at most ${mostThresholds} RTT thresholds are allowed, got ${shown}`);
   } else if (used.length === 0 && items.length > 0) {
     findings.error(node, "at least one RTT threshold must be above 0");
   }

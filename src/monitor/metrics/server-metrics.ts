@@ -26,10 +26,14 @@ export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generat
   const page: unknown = JSON.parse(goJson(varz(view, requests)));
   yield* pageMetrics(scrape, `${core}_varz`, page);
   const times: readonly Column<void>[] = [
-    { name: `${core}_varz_start`, help: "start", value: () => millis(view.startNanos) },
+    {
+      name: `${core}_varz_start`,
+      help: "Server start time, in milliseconds since the Unix epoch",
+      value: () => millis(view.startNanos),
+    },
     {
       name: `${core}_varz_config_load_time`,
-      help: "config_load_time",
+      help: "Time of the last configuration load, in milliseconds since the Unix epoch",
       value: () => millis(view.configLoadNanos()),
     },
   ];
