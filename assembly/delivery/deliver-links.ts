@@ -36,6 +36,8 @@ export class Source {
   isOfFarLeaf: u32;
   /** The hub that it came from, if an import or a mapping of this server has changed it since. */
   hub: Slot | null;
+  /** Its match, if it was rerouted: see `rerouted`. Otherwise null. */
+  reroutedTo: Match | null;
   /** Numbers each message that came from a link. */
   count: u32;
   // The subscriptions of links that were chosen.
@@ -48,6 +50,15 @@ export const source: Source = changetype<Source>(memory.data(offsetof<Source>())
 
 /** `$IMPORT.` as a little-endian word: the prefix of import groups. */
 const IMPORT_GROUP: u64 = 0x2e54524f504d4924;
+
+/**
+ * The origin `$REROUTED`. It marks a routed message that is passed on because no queue member here took it. The next server
+ * has already served its plain subscribers, and does not pass the message on again, so it cannot circle between servers.
+ */
+export const rerouted: QueueName = changetype<QueueName>(memory.data(offsetof<QueueName>() + 9));
+rerouted.length = 9;
+store<u8>(queueBytes(rerouted), 36);
+store<u64>(queueBytes(rerouted), 0x444554554f524552, 1);
 
 /**
  * Whether service imports apply to the current message. They apply once per cluster, on the server where the message
@@ -192,11 +203,25 @@ const LAST_CHOICE: u32 = 3;
 /** Only one is tried of these: the nearest. */
 const FAR_CHOICE: u32 = 4;
 
+function hasPlainInterest(match: Match, slot: Slot): bool {
+  for (let index: u32 = 0; index < match.plain; index++) {
+    if (memberAt(matchItems(match), index).slot == slot) {
+      return true;
+    }
+  }
+  return false;
+}
+
 /** The first choice of a group is 1. */
 function choiceOf(subscription: Subscription): u32 {
   const slot = subscription.slot;
   if (!(subscription.flags & SUB_LINK) || slot == null) {
     return 1;
+  }
+  const reroutedTo = source.reroutedTo;
+  if (reroutedTo != null && (slot.kind == KIND_ROUTE || hasPlainInterest(reroutedTo, slot))) {
+    // A second frame would reach the plain subscribers behind the link again.
+    return NEVER;
   }
   if (source.kind == KIND_ROUTE && slot.kind == KIND_ROUTE) {
     // The member that was meant is gone: another server, also the one it came from, may have one.
@@ -338,10 +363,18 @@ function sharesFrame(one: Subscription, other: Subscription): bool {
   return one.slot == other.slot && (!(one.flags & SUB_SHADOW) || one.sid == other.sid);
 }
 
+/** The origin that the frame names, if the link is a route that takes origins. */
+function originFor(slot: Slot): QueueName | null {
+  if (source.kind == KIND_ROUTE) {
+    return slot.linkFlags & LINK_IS_NATS_SERVER ? null : rerouted;
+  }
+  return source.kind == KIND_LEAF || source.kind == KIND_HUB ? source.cluster : null;
+}
+
 /** Writes the frame for the chosen subscription at `first` and all that share it. */
 function sendTo(slot: Slot, first: u32): bool {
   const leader = chosenAt(first);
-  const origin = source.kind == KIND_LEAF || source.kind == KIND_HUB ? source.cluster : null;
+  const origin = originFor(slot);
   let queues = 0;
   let queue: QueueName | null = null;
   for (let index = first; index < source.chosenCount; index++) {
@@ -446,7 +479,8 @@ export function deliverWithLinks(match: Match): u32 {
   clearCollector();
   source.chosenCount = 0;
   let receivers: u32 = 0;
-  for (let index: u32 = 0; index < match.plain; index++) {
+  const plain: u32 = source.reroutedTo == null ? match.plain : 0;
+  for (let index: u32 = 0; index < plain; index++) {
     const subscription = memberAt(items, index);
     const slot = subscription.slot;
     if (!(subscription.flags & SUB_LINK) || slot == null) {

@@ -2,12 +2,19 @@
 // account themselves.
 
 import { Slot, slotAt } from "../connection/slot";
+import { equalBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
 import { isBlank } from "../protocol/scan";
 import { Account } from "../subject/account";
 import { clearCollector, collect, collector, findMatch } from "../subject/match";
 import { isAcknowledgement } from "../subject/prefix-match";
-import { findQueueName, giveQueueName, QueueName, takeQueueName } from "../subject/queue-name";
+import {
+  findQueueName,
+  giveQueueName,
+  QueueName,
+  queueBytes,
+  takeQueueName,
+} from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { beginWalk } from "../subject/telling";
 import { beginTelling, endTelling } from "../subject/told-links";
@@ -17,6 +24,7 @@ import {
   chosenAt,
   deliverWithLinks,
   endSource,
+  rerouted,
   source,
 } from "./deliver-links";
 import { countIn } from "./fast-publish";
@@ -195,7 +203,8 @@ export function deliverMatch(
   source.count++;
   source.cluster = slot.kind == KIND_LEAF || slot.kind == KIND_HUB ? slot.cluster : cluster;
   markQueues(queues, queuesLength);
-  const receivers = match.links == 0 ? deliver(changetype<usize>(match)) : deliverWithLinks(match);
+  const isSimple = match.links == 0 && source.reroutedTo == null;
+  const receivers = isSimple ? deliver(changetype<usize>(match)) : deliverWithLinks(match);
   source.kind = KIND_CLIENT;
   source.cluster = null;
   return receivers;
@@ -240,10 +249,18 @@ export function deliverFromLink(
   compose();
   const origin = findQueueName(cluster, clusterLength);
   source.isOfFarLeaf = slot.kind == KIND_ROUTE && clusterLength > 0 ? 1 : 0;
+  if (
+    source.isOfFarLeaf != 0 &&
+    clusterLength == <usize>rerouted.length &&
+    equalBytes(cluster, queueBytes(rerouted), clusterLength)
+  ) {
+    source.reroutedTo = changetype<Match>(match);
+  }
   const receivers = isMappedFromHub
     ? deliverMappedFromHub(slot, match)
     : deliverMatch(slot, changetype<Match>(match), queues, queuesLength, origin);
   source.isOfFarLeaf = 0;
+  source.reroutedTo = null;
   message.shownLength = 0;
   message.wrapped = 0;
   return receivers;

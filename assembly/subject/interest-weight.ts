@@ -55,11 +55,14 @@ export function clusterBehind(subscription: Subscription): QueueName | null {
     : null;
 }
 
-/** The cluster of the leaf node whose interest it is, or null: routes are told of each apart. */
+/**
+ * The cluster of the leaf node whose interest it is, directly or behind a route; otherwise null. Changes are tracked per
+ * origin, because a leaf node is not told of its own cluster's interest, and routes are told of each cluster separately.
+ */
 export function originOf(subscription: Subscription): QueueName | null {
   const slot = subscription.slot;
   if (slot == null || slot.kind != SOURCE_LEAF) {
-    return null;
+    return slot != null && slot.kind == SOURCE_ROUTE ? clusterBehind(subscription) : null;
   }
   return subscription.flags & SUB_SHADOW ? noCluster : slot.cluster;
 }

@@ -196,6 +196,7 @@ export function subscribe(
   sidLength: u32,
   flags: u16,
   max: u32 = 0,
+  extension: u32 = 0,
 ): Subscription | null {
   const subscription = newSubscription(sid, sidLength);
   if (subscription == null) {
@@ -204,6 +205,7 @@ export function subscribe(
   subscription.slot = slot;
   subscription.flags |= flags;
   subscription.max = max;
+  subscription.extension = extension;
   if (!insert(account, subscription, subject, length, queue, queueLength)) {
     return null;
   }
@@ -315,12 +317,12 @@ function bumpOfNode(account: Account, record: usize, _isTail: bool): void {
 
 /** Unlinks it everywhere, its shadows with it. */
 export function removeSubscription(subscription: Subscription): void {
-  if (subscription.extension != 0) {
-    removeExtension(subscription);
-  }
   const account = accountOf(subscription);
   if (isFollowed(account)) {
     noteDeparture(account, subscription, subjectScratch, writeSubject(subscription));
+  }
+  if (subscription.extension != 0) {
+    removeExtension(subscription);
   }
   if (subscription.flags & SUB_PATTERN) {
     unlinkPattern(account, subscription);

@@ -17,7 +17,7 @@ import { isFollowed, noteDeparture } from "./interest-feed";
 import { clusterBehind, firstOf } from "./interest-weight";
 import { hidesAny } from "./permission";
 import { findQueueName, giveQueueName, QueueName, queueBytes, takeQueueName } from "./queue-name";
-import { newExtension } from "./shadow";
+import { Extension, freeExtension, newExtension } from "./shadow";
 import { nextWithSid, SUB_FILTERS_DENIED, SUB_LINK, Subscription } from "./subscription";
 import { isValidPattern } from "./trie";
 
@@ -126,6 +126,14 @@ function make(
 ): Subscription | null {
   const permissions = slot.permissions;
   const filters = permissions != null && hidesAny(permissions);
+  const extension: Extension | null = cluster == null ? null : newExtension();
+  if (cluster != null) {
+    if (extension == null) {
+      return null;
+    }
+    cluster.users++;
+    extension.cluster = cluster;
+  }
   const made = subscribe(
     slot,
     account,
@@ -137,18 +145,11 @@ function make(
     KEY_BYTES,
     filters ? SUB_LINK | SUB_FILTERS_DENIED : SUB_LINK,
     weight,
+    <u32>changetype<usize>(extension),
   );
-  if (made == null || cluster == null) {
-    return made;
+  if (made == null && extension != null) {
+    freeExtension(extension);
   }
-  const extension = newExtension();
-  if (extension == null) {
-    removeSubscription(made);
-    return null;
-  }
-  cluster.users++;
-  extension.cluster = cluster;
-  made.extension = <u32>changetype<usize>(extension);
   return made;
 }
 

@@ -96,7 +96,8 @@ function linkOp(dice: Dice): string {
   const verb = dice.pick(["RMSG", "HMSG", "LMSG", "hMsg"]);
   const block = verb === "RMSG" ? "" : headerBlock(dice);
   const payload = block + body(dice);
-  const cluster = verb === "LMSG" && dice.onceIn(2) ? `${dice.pick(["lc", "ld", "other"])} ` : "";
+  const cluster =
+    verb === "LMSG" && dice.onceIn(2) ? `${dice.pick(["lc", "ld", "other", "$REROUTED"])} ` : "";
   const account = dice.onceIn(3) ? "" : `${dice.pick(["ACC0", "ACC0", "ACC1", "none"])} `;
   const reply = replySubject(dice);
   const queues = dice.many(0, 2, () => queueName(dice) || "q").join(" ");

@@ -24,7 +24,7 @@ export interface PlainSubscription {
   readonly subject: string;
   readonly queue: string;
   readonly source: InterestSource;
-  /** Of a leaf node's interest: its cluster; else "". */
+  /** Of a leaf node's interest, also behind a route: its cluster; else "". */
   readonly origin: string;
   readonly sid: string;
   readonly filtersDenied: boolean;

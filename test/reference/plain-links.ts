@@ -59,6 +59,9 @@ export function changedFromHub(link: LinkOptions): Source {
 
 export const fromHere: Source = { kind: 0, cluster: "", queues: null };
 
+/** The origin of a routed message that is passed on once, for its queue groups only. */
+const rerouted = "$REROUTED";
+
 type Offer = (subscription: PlainSubscription) => boolean;
 
 export class LinkDelivery {
@@ -67,6 +70,7 @@ export class LinkDelivery {
   readonly #from: Source;
   readonly #offer: Offer;
   readonly #chosen: PlainSubscription[] = [];
+  #plain: readonly PlainSubscription[] = [];
 
   constructor(state: PlainState, message: Message, from: Source, offer: Offer) {
     this.#state = state;
@@ -98,7 +102,8 @@ export class LinkDelivery {
       this.#state.interest.feed.tellLinks();
     }
     let receivers = 0;
-    for (const one of matched.filter(({ queue }) => queue === "")) {
+    this.#plain = matched.filter(({ queue }) => queue === "");
+    for (const one of this.#isRerouted ? [] : this.#plain) {
       if (one.link === undefined) {
         receivers += this.#offer(one) ? 1 : 0;
       } else if (this.#mayHave(one)) {
@@ -126,6 +131,10 @@ export class LinkDelivery {
     const isOwn =
       name === "_sys_" || (name.startsWith("_midge_") && name.length > "_midge_".length);
     return isOwn && members.some((one) => one.slot === noSlot && this.#offer(one));
+  }
+
+  get #isRerouted(): boolean {
+    return this.#from.kind === route && this.#from.cluster === rerouted;
   }
 
   #link({ slot }: PlainSubscription): LinkOptions {
@@ -184,6 +193,9 @@ export class LinkDelivery {
       return 1;
     }
     const { kind } = this.#link(one);
+    if (this.#isRerouted && (kind === route || this.#plain.some(({ slot }) => slot === one.slot))) {
+      return 0;
+    }
     if (this.#from.kind === route && kind === route) {
       return this.#goesBack(one) ? 0 : 3;
     }
@@ -291,6 +303,14 @@ export class LinkDelivery {
     noteSent(this.#state, slot, this.#messageFor(first));
   }
 
+  #originFor(link: LinkOptions | null): string {
+    const { kind, cluster } = this.#from;
+    if (kind === route) {
+      return link?.isNatsServer === true ? "" : rerouted;
+    }
+    return kind === leaf || kind === hub ? cluster : "";
+  }
+
   #replyFor(link: LinkOptions | null): string {
     const { reply, shown = "", wrap = "" } = this.#message;
     if (reply === "") {
@@ -306,10 +326,9 @@ export class LinkDelivery {
     queues: readonly string[],
     headers: string,
   ): string {
-    const { kind, cluster } = this.#from;
+    const cluster = this.#originFor(link);
     const isRouted = link?.kind === route || link?.kind === gateway;
-    const isFromLeaf = (kind === leaf || kind === hub) && cluster !== "";
-    const tellsOrigin = isFromLeaf && link?.kind === route && link.takesOrigin;
+    const tellsOrigin = cluster !== "" && link?.kind === route && link.takesOrigin;
     const block = options.headers ? headers : "";
     const verb = tellsOrigin
       ? `LMSG ${cluster}`
@@ -466,7 +485,7 @@ export class PlainLinks implements Links {
     return this.#state.interest.add({
       ...{ slot, account, subject, queue, sid: "", filtersDenied, alsoDenied: [] },
       ...{ receiver: null, show: null, primary: null, source: link.kind },
-      origin: link.kind === leaf ? link.cluster : "",
+      origin: link.kind === route ? cluster : link.kind === leaf ? link.cluster : "",
       link: { weight, cluster },
     }).ref;
   }

@@ -222,6 +222,15 @@ describeFabrics("links", ({ create }) => {
     expect([client.received(), other.received()]).toEqual(["MSG a 1 1\r\nx\r\n", ""]);
     client.close();
     arrive(from, "a", "x", { queues: ["q"] });
+    expect(other.received()).toBe("LMSG $REROUTED A a | q 0 1\r\nx\r\n");
+    arrive(from, "a", "x", { queues: ["q"], cluster: "$REROUTED" });
+    expect(other.received()).toBe("");
+  });
+
+  test("a nats-server gets a rerouted queue message without the mark", () => {
+    const [from, other] = [link(route), link(route, { isNatsServer: true })];
+    want(other, "a", "q");
+    arrive(from, "a", "x", { queues: ["q"] });
     expect(other.received()).toBe("RMSG A a | q 1\r\nx\r\n");
   });
 

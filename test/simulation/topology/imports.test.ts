@@ -183,3 +183,34 @@ test.each([0, 1])(
     expect(pulled).toEqual(sent);
   },
 );
+
+test("a queue message that members are denied is passed on once, and not to plain subscribers", async () => {
+  const config = `${cluster("c", 0)}authorization { users: [
+    { user: all, password: all }
+    { user: some, password: some, permissions: { subscribe: { deny: ["job.secret"] } } }
+  ] }`;
+  const servers = started(config, config);
+  const publisher = servers.client(0, "all");
+  const watchers = [0, 1].map((index) => collect(servers.client(index, "all"), "job.*"));
+  const denied = [0, 1].map((index) => collect(servers.client(index, "some"), "job.* q"));
+  await publish(servers, publisher, "job.secret");
+  expect(watchers.map((bodies) => bodies.splice(0))).toEqual([["0"], ["0"]]);
+  const allowed = collect(publisher, "job.* q");
+  const sent = await publish(servers, publisher, "job.secret", 30);
+  expect([allowed.toSorted(), ...watchers, denied.flat()]).toEqual([
+    sent.toSorted(),
+    sent,
+    sent,
+    [],
+  ]);
+});
+
+test("a leaf cluster learns of a hub's subscriber although its own servers want the same subject", async () => {
+  const hub = accounts(false) + cluster("h", 0) + listens;
+  const edge = (at: number): string => accounts(false) + cluster("e", 2) + dials(at, ["Y"]);
+  const servers = started(hub, hub, edge(0), edge(1));
+  collect(servers.client(3, "Y"), "a");
+  await servers.run(settleMillis);
+  const received = collect(servers.client(1, "Y"), "a");
+  expect(received).toEqual(await publish(servers, servers.client(2, "Y"), "a"));
+});

@@ -88,7 +88,11 @@ function checkPlain(message: Message, subscribers: readonly Subscriber[]): void 
 }
 
 function checkGroup(message: Message, all: readonly Subscriber[]): void {
-  const members = all.filter((member) => reach(message, member) !== "unmapped");
+  const members = all
+    .filter(({ received, receivedByTwin }) =>
+      [received, receivedByTwin].some((receipts) => subjectsOf(receipts, message).length > 0),
+    )
+    .filter((member) => reach(message, member) !== "unmapped");
   const matching = members.filter(
     (member) => subjectsOf(member.receivedByTwin, message).length > 0,
   );

@@ -43,5 +43,8 @@ function lineage(site: Site | null): readonly Site[] {
 
 /** The links on the way from one site to another, each named by its lower site. */
 function linksBetween(one: Site, other: Site): readonly Site[] {
-  return [...new Set(lineage(one)).symmetricDifference(new Set(lineage(other)))];
+  const [above, otherAbove] = [lineage(one), lineage(other)];
+  return [...above, ...otherAbove].filter(
+    (site) => above.includes(site) !== otherAbove.includes(site),
+  );
 }

@@ -68,7 +68,12 @@ export class TopologyRun {
 
   async play(): Promise<void> {
     const plan = this.#plan;
-    this.#servers.delay(plan.serverCount, this.#random.below(3), this.#random.below(4));
+    // Without any delay, a forwarding loop would stop the clock instead of failing a check.
+    this.#servers.delay(
+      plan.serverCount,
+      Math.max(1, this.#random.below(3)),
+      this.#random.below(4),
+    );
     this.#servers.start(this.#oracle, oracleConfig(plan));
     this.#forEachServer((index, site) =>
       this.#servers.start(index, serverConfig(plan, site, index)),

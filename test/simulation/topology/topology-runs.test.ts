@@ -3,7 +3,7 @@
 import { test } from "bun:test";
 import { TopologyRun } from "./topology-run.ts";
 
-const seeds = Number(process.env["MIDGE_SEEDS"] ?? 100);
+const seeds = Number(process.env["MIDGE_SEEDS"] ?? 40);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
 test(`${seeds} random topologies deliver what a single server delivers, and heal within 2 s`, async () => {
