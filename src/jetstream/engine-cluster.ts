@@ -130,7 +130,11 @@ export class EngineCluster {
       }),
     );
     this.#advisories = this.#timed.use(this.#makeAdvisories());
-    const routing = new RequestRouting({ ...shared, isUnreplicatedHere: isSoleHere });
+    const routing = new RequestRouting({
+      ...shared,
+      isUnreplicatedHere: isSoleHere,
+      isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
+    });
     this.dispatch = this.#makeDispatch(routing);
     this.catalog = this.#makeCatalog(routing, placement);
   }

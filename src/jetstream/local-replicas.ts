@@ -112,6 +112,11 @@ export class LocalReplicas implements ReplicaHost {
     return state?.kind === "standalone" && !isDeleted ? state.hosted : null;
   }
 
+  isInTransition(account: string, stream: string): boolean {
+    const kind = this.#named({ account, stream })?.state.kind;
+    return kind === "opening" || kind === "promoting" || kind === "demoting";
+  }
+
   /** The stream, if this server leads it and has applied this assignment. */
   configured({ placed: { stream }, config }: KnownStream): AccountStream | null {
     const state = this.#named({ account: stream.account, stream: stream.name })?.state;

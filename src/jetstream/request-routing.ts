@@ -25,6 +25,8 @@ export interface RequestRoutingDeps {
   readonly linked: () => readonly PeerId[];
   /** Whether the stream runs here without a Raft group. */
   readonly isUnreplicatedHere: (account: string, stream: string) => boolean;
+  /** Whether the stream's replica here is being opened, promoted or demoted. */
+  readonly isInTransition: (account: string, stream: string) => boolean;
 }
 
 export class RequestRouting {
@@ -50,7 +52,10 @@ export class RequestRouting {
     }
     const placed = isOfStream ? meta.state?.find(account, stream) : undefined;
     if (placed !== undefined) {
-      return this.#forStream(placed, scope === "show", isLate);
+      const found = this.#forStream(placed, scope === "show", isLate);
+      // The group still has this server as its leader while the stream is closed for a demotion.
+      const isClosed = found.kind === "here" && this.#deps.isInTransition(account, stream);
+      return isClosed ? { kind: isLate ? "unavailable" : "wait" } : found;
     }
     const destination = this.#leaderOf(meta.group, isLate);
     if (destination.kind !== "wait" || meta.isCurrent) {

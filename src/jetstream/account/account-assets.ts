@@ -27,6 +27,7 @@ import type { Tenant } from "../tenant.ts";
 import {
   changesConsumerLimits,
   consumerLimitError,
+  missingStreamError,
   type ValidationScope,
   validateCreate,
   validateUpdate,
@@ -144,7 +145,7 @@ export class AccountAssets implements ApiAccount {
       if (hosted?.offlineReason !== "") {
         done(
           hosted === null
-            ? apiErrors.streamNotFound
+            ? missingStreamError(this.validationScope, wanted, isPedantic)
             : apiErrors.streamOfflineReason(hosted.offlineReason),
           null,
         );

@@ -7,7 +7,7 @@ import type { ApiConsumer } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { StreamCheckContext } from "../stream/config/stream-check.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
-import { checkNewStream } from "../stream/config/stream-config-check.ts";
+import { checkNewStream, checkStreamConfig } from "../stream/config/stream-config-check.ts";
 import { streamConfigJson } from "../stream/config/stream-config-json.ts";
 import { checkStreamUpdate } from "../stream/config/stream-update-check.ts";
 import { type AccountResources, resourcesExceeded } from "../tenancy.ts";
@@ -66,6 +66,18 @@ export function validateUpdate(
   const config = checked.value;
   const error = limitError(scope, config, former) ?? consumerError ?? overlapError(scope, config);
   return error === null ? checked : refused(error);
+}
+
+/** The error for an update of a stream that does not exist. nats-server reports an invalid configuration first. */
+export function missingStreamError(
+  scope: ValidationScope,
+  wanted: StreamConfig,
+  isPedantic: boolean,
+): ApiError {
+  const checked = checkStreamConfig(wanted, contextOf(scope, wanted, isPedantic));
+  return checked.ok
+    ? (overlapError(scope, checked.value) ?? apiErrors.streamNotFound)
+    : checked.refusal;
 }
 
 export function sameStreamConfig(one: StreamConfig, other: StreamConfig): boolean {

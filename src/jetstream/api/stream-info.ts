@@ -91,7 +91,9 @@ export function firstSequenceOf({
   config,
   wasPurged,
 }: ApiStream["access"]): number {
-  return state.lastSequence > 0 || config.firstSequence > 0 || wasPurged ? state.firstSequence : 0;
+  return state.lastSequence > 0 || config.firstSequence === 1 || wasPurged
+    ? state.firstSequence
+    : 0;
 }
 
 /** Also what a backup says of the stream. */

@@ -11,6 +11,7 @@ import type { AccountAssets } from "../account/account-assets.ts";
 import {
   changesConsumerLimits,
   consumerLimitError,
+  missingStreamError,
   sameStreamConfig,
   type ValidationScope,
   validateCreate,
@@ -168,8 +169,12 @@ export class MetaCatalog implements StreamCatalog {
     const known = this.#find(account, stream);
     if (!this.#mayPropose) {
       onDone({ kind: "retry" });
-    } else if (known === null || routing.isOffline(known.placed)) {
-      onDone(resultOf(known === null ? apiErrors.streamNotFound : apiErrors.streamOffline, ""));
+    } else if (known === null) {
+      const scope = this.#scopeOf(account);
+      const error = scope && missingStreamError(scope, change.config, change.isPedantic);
+      onDone(resultOf(error ?? apiErrors.streamNotFound, ""));
+    } else if (routing.isOffline(known.placed)) {
+      onDone(resultOf(apiErrors.streamOffline, ""));
     } else {
       const checked = this.#validate(change, known, consumerError);
       const error = checked.ok ? placement.change(known, checked.value) : checked.refusal;
@@ -267,10 +272,21 @@ export class MetaCatalog implements StreamCatalog {
     known: KnownStream | null,
     consumerError: ApiError | null,
   ): Result<StreamConfig, ApiError> {
+    const scope = this.#scopeOf(name);
+    if (scope === null) {
+      return refused(apiErrors.notEnabledForAccount);
+    }
+    return known === null
+      ? validateCreate(scope, config, isPedantic)
+      : validateUpdate(scope, known.config, config, isPedantic, consumerError);
+  }
+
+  /** The account's streams, including those that are proposed or being restored. Null if it has no JetStream. */
+  #scopeOf(name: string): ValidationScope | null {
     const { account, placement, restores } = this.#deps;
     const assets = account(name);
     if (assets === null) {
-      return refused(apiErrors.notEnabledForAccount);
+      return null;
     }
     const proposed = placement.proposed.filter(({ stream }) => stream.account === name);
     const all = [
@@ -278,7 +294,7 @@ export class MetaCatalog implements StreamCatalog {
       ...this.configs(name),
       ...restores.configs(name),
     ];
-    const scope: ValidationScope = {
+    return {
       ...assets.validationScope,
       isClustered: true,
       configOf: (stream) => all.find((one) => one.name === stream) ?? null,
@@ -290,9 +306,6 @@ export class MetaCatalog implements StreamCatalog {
             other.subjects.some((taken) => subjects.some((subject) => collide(subject, taken))),
         ),
     };
-    return known === null
-      ? validateCreate(scope, config, isPedantic)
-      : validateUpdate(scope, known.config, config, isPedantic, consumerError);
   }
 
   /** A meta leader of the previous release leaves the reply to a successful change to the stream's leader. */

@@ -266,6 +266,9 @@ export class Expiry {
     const { firstSequence, lastSequence } = store.state;
     const most = Math.max(mostUnseen, (lastSequence - this.#lastSeen) * 2);
     this.#lastSeen = lastSequence;
+    if (lastSequence === 0) {
+      return;
+    }
     if (below > lastSequence) {
       commit({ kind: "purge", filter: "", below, isFew: false });
     } else if (below > firstSequence) {

@@ -69,7 +69,9 @@ export class Retention {
     const others = this.#groups.listenerCount - (leaving === null ? 0 : 1);
     if (others === 0) {
       const below = this.#store.state.lastSequence + 1;
-      propose({ kind: "purge", filter: "", below, isFew: false });
+      if (below > 1) {
+        propose({ kind: "purge", filter: "", below, isFew: false });
+      }
       return;
     }
     let next = this.#removeSome(from, leaving);

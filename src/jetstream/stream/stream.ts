@@ -512,7 +512,11 @@ export class Stream implements StreamCore, PublishedStream {
     this.#expiry.configured();
     if (former.retention !== current.retention) {
       this.reconcile();
-      if (current.retention === "interest" && this.listenerCount === 0) {
+      if (
+        current.retention === "interest" &&
+        this.listenerCount === 0 &&
+        this.view.lastSequence > 0
+      ) {
         this.purgeNow({ filter: "", sequence: 0, keep: 0 });
       }
     }
