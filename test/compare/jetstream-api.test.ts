@@ -11,22 +11,16 @@ const config = `server_name: compared
 jetstream { store_dir: "js", max_mem: 1G, max_file: 1G }
 `;
 
-/** Where answers differ on purpose, each with its reason. */
+/** Each hides noise, or a difference that docs/compatibility.md lists. */
 const replacements: readonly (readonly [RegExp, string])[] = [
   [/"(?!0001-)\d{4}-\d\d-\d\dT[\d:.]+Z"/g, '"TIME"'],
-  [/"_nats\.(level|ver)":"[^"]*"/g, '"_nats.$1":"X"'],
-  [/"level":\d+/g, '"level":0'],
+  [/"_nats\.ver":"[^"]*"/g, '"_nats.ver":"X"'],
   [/"pause_remaining":\d+/g, '"pause_remaining":1'],
-  // How soon a source is asked, and found missing, is a matter of time.
+  // Whether a source has been contacted yet, and found missing, depends on timing.
   [/"active":-?\d+(?:,"error":\{[^}]*\})?/g, '"active":1'],
-  // The reference asks its own API when a mirror or a source begins.
+  // Listed: nats-server counts the API requests and consumers of its own mirrors and sources.
   [/"total":\d+,"errors":\d+/g, '"total":1,"errors":1'],
-  // The reference counts those that it makes for mirrors and sources, as soon as they are there.
   [/("streams":\d+),"consumers":\d+,"limits"/g, '$1,"consumers":0,"limits"'],
-  // A list is never null here.
-  [/"streams":null/g, '"streams":[]'],
-  // Of a server whose folder holds other streams' files too.
-  [/"(storage|memory)":\d+,"reserved/g, '"$1":0,"reserved'],
 ];
 
 /** How far each source has come, which the reference tells in any order. */

@@ -67,7 +67,7 @@ async function described(manager: JetStreamManager, name: string): Promise<unkno
     deleted_details: true,
     subjects_filter: ">",
   });
-  const { metadata: _, ...kept } = own;
+  const kept = { ...own, metadata: { ...own.metadata, "_nats.ver": "any" } };
   const consumer = await manager.consumers.info(name, "C");
   const messages: unknown[] = [];
   for (let seq = state.first_seq; seq <= state.last_seq; seq++) {
@@ -84,7 +84,7 @@ async function described(manager: JetStreamManager, name: string): Promise<unkno
   }
   return {
     config: kept,
-    state: { ...state, deleted: state.deleted ?? [] },
+    state,
     messages,
     consumer: {
       delivered: [consumer.delivered.consumer_seq, consumer.delivered.stream_seq],

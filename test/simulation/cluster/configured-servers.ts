@@ -97,24 +97,36 @@ export class ConfiguredServers {
 
   /** Returns the whole HTTP response of a monitoring endpoint. */
   async get(index: number, path: string, port: number = monitorPort): Promise<string> {
-    let response = "";
     let isOver = false;
-    const finish = (): void => {
+    const response = this.#request(index, path, port, () => {
       isOver = true;
-    };
+    });
+    await this.millisUntil(() => isOver, 100);
+    return response.text;
+  }
+
+  /** The JSON body of a monitoring endpoint, for a caller that does not advance the time itself. */
+  async fetchJson(index: number, path: string): Promise<Record<string, unknown>> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const response = this.#request(index, path, monitorPort, resolve);
+    await promise;
+    return JSON.parse(response.text.slice(response.text.indexOf("\r\n\r\n")));
+  }
+
+  #request(index: number, path: string, port: number, onEnd: () => void): { text: string } {
+    const response = { text: "" };
     this.#outside.network.dial(
       { host: ip(index), port, timeoutMillis: 1000 },
       (socket) => {
         const request = new TextEncoder().encode(`GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`);
         socket.write(request, 0, request.length);
         const data = (chunk: Uint8Array): void => {
-          response += new TextDecoder().decode(chunk);
+          response.text += new TextDecoder().decode(chunk);
         };
-        return { data, drain: () => undefined, close: finish };
+        return { data, drain: () => undefined, close: onEnd };
       },
-      finish,
+      onEnd,
     );
-    await this.millisUntil(() => isOver, 100);
     return response;
   }
 
