@@ -21,6 +21,7 @@ import { ROW_INGEST_LIMIT } from "../memory/layout";
 import { Account } from "../subject/account";
 import { contains, PatternSet } from "../subject/permission";
 import { accountNamed } from "../subject/queue-name";
+import { isEnveloped, mayBeEnveloped } from "./envelope";
 import {
   cursor,
   ERROR_ARGUMENTS,
@@ -233,7 +234,8 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
   if (found.header > found.size) {
     return setError(ERROR_HEADERS, start, stop);
   }
-  if (found.size > <i64>slot.maxPayload) {
+  const isOverLimit = found.size > <i64>slot.maxPayload;
+  if (isOverLimit && !mayBeEnveloped(slot, found.header, found.size)) {
     return setError(ERROR_PAYLOAD, start, stop);
   }
   const payload = lineEnd + 1;
@@ -247,6 +249,9 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
   }
   if (load<u16>(payloadEnd) != CRLF) {
     return setError(ERROR_UNKNOWN_OPERATION, payloadEnd, end);
+  }
+  if (isOverLimit && !isEnveloped(payload, <usize>found.header, <usize>found.size)) {
+    return setError(ERROR_PAYLOAD, start, stop);
   }
   cursor.position = payloadEnd + 2;
   if (!mayCome(slot, found.subject, found.subjectStop - found.subject)) {

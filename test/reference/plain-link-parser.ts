@@ -27,6 +27,7 @@ interface Limits {
   readonly maxPayload: number;
 }
 
+const maxEnvelopeBytes = 8192;
 const incomplete: LinkOp = { kind: "incomplete" };
 const broken = (error: ParseError): LinkOp => ({ kind: "broken", error });
 
@@ -60,7 +61,7 @@ export function readLinkOp(input: string, link: LinkOptions, limits: Limits): Li
   if (line === null) {
     return broken(parseError.badArguments);
   }
-  return withPayload(line, input, end + 1, limits.maxPayload);
+  return withPayload(line, input, end + 1, limits.maxPayload, !isRouted);
 }
 
 interface MessageLine extends Omit<RoutedMessage, "headers" | "body"> {
@@ -97,12 +98,22 @@ function readWords(words: string[], link: LinkOptions, verb: string): MessageLin
   return rest.length > 0 ? null : { ...told, reply: mark ?? "", queues: [] };
 }
 
-function withPayload(line: MessageLine, input: string, start: number, most: number): LinkOp {
+function withPayload(
+  line: MessageLine,
+  input: string,
+  start: number,
+  most: number,
+  isLeafnode: boolean,
+): LinkOp {
   const { headerLength, size, ...told } = line;
   if (headerLength > size) {
     return broken(parseError.badHeaders);
   }
-  if (size > most) {
+  const mayBeEnveloped =
+    headerLength > 0
+      ? size - headerLength <= most && size <= most + maxEnvelopeBytes
+      : size <= most + Math.floor(most / 3) + maxEnvelopeBytes;
+  if (size > most && !(isLeafnode && mayBeEnveloped)) {
     return broken(parseError.payloadTooLarge);
   }
   const payload = input.slice(start, start + size);
@@ -114,6 +125,13 @@ function withPayload(line: MessageLine, input: string, start: number, most: numb
     return broken(parseError.unknownOperation);
   }
   const parts = { headers: payload.slice(0, headerLength), body: payload.slice(headerLength) };
+  const isEnveloped =
+    headerLength > 0
+      ? /\nNats-(?:Stream|Request-Info:)/.test(parts.headers)
+      : payload.startsWith('{"type":"io.nats.jetstream.');
+  if (size > most && !isEnveloped) {
+    return broken(parseError.payloadTooLarge);
+  }
   return { kind: "message", message: { ...told, ...parts }, length: start + size + 2 };
 }
 

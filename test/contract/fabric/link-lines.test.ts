@@ -43,6 +43,30 @@ describeFabrics("lines of links", ({ create }) => {
     expect(lines.join()).toBe(expected);
   });
 
+  const response = '{"type":"io.nats.jetstream.api.v1.stream_msg_get_response"';
+  test.each([
+    ["a direct get", leaf, "Nats-Stream: S", 300, "", true],
+    ["an imported request", leaf, "A: b\r\nNats-Request-Info: {}", 300, "", true],
+    ["an API response", leaf, "", 400 + 8192, response, true],
+    ["a larger API response", leaf, "", 401 + 8192, response, false],
+    ["a body above the limit", leaf, "Nats-Stream: S", 301, "", false],
+    ["huge headers", leaf, `Nats-Stream: ${"S".repeat(8192)}`, 300, "", false],
+    ["the publisher's headers", leaf, "Nats-Msg-Id: 1", 300, "", false],
+    ["a plain message", leaf, "", 301, "", false],
+    ["an API response on a route", route, "", 301, response, false],
+  ])("above the payload limit: %s", (_, kind, header, size, start, isDelivered) => {
+    const from = link(kind, false);
+    const block = header === "" ? "" : `NATS/1.0\r\n${header}\r\n\r\n`;
+    const body = start.padEnd(size, "x");
+    const verb = kind === leaf ? "LMSG" : "RMSG";
+    const line = block === "" ? `${verb} a` : `HMSG a ${block.length}`;
+    // As a system link, so that Nats-Request-Info is not handed up to be rewritten.
+    from.set({ maxPayload: 300, isSystem: true });
+    const ops = from.send(`${line} ${block.length + size}\r\n${block}${body}\r\n`);
+    expect(JSON.stringify(ops).includes("payloadTooLarge")).toBe(!isDelivered);
+    expect(client.received().includes(body)).toBe(isDelivered);
+  });
+
   test("a link of one account leaves its name out", () => {
     link(leaf).send("LMSG a 2\r\nhi\r\nLMSG a | q 1\r\nx\r\n");
     link(route, false).send("RMSG a r 1\r\ny\r\n");
