@@ -1,6 +1,7 @@
 // All groups of a server that have replicas elsewhere. At the end of each turn it does for all of them what they want done: one
 // write and one sync, one frame to each peer. Groups without anything to do cost nothing.
 
+import { containedError } from "../base/input-guard.ts";
 import { failureOf } from "../base/server-error.ts";
 import { entryKind } from "../raft/entry.ts";
 import type { RaftLog } from "../raft/log.ts";
@@ -379,9 +380,22 @@ export class Replicator {
     }
   }
 
+  /** The items before the first one that cannot be decoded. */
+  #decode(bytes: Uint8Array): readonly FrameItem[] {
+    const items: FrameItem[] = [];
+    try {
+      for (const item of readFrame(bytes)) {
+        items.push(item);
+      }
+    } catch (error) {
+      this.#options.storage.log.error(`Replication frame: ${containedError(error)}`);
+    }
+    return items;
+  }
+
   #frame(from: PeerId, bytes: Uint8Array): void {
     this.#peers.hear(from);
-    for (const item of readFrame(bytes)) {
+    for (const item of this.#decode(bytes)) {
       if (item.kind === "beat") {
         this.#peers.takeBeat(from, item);
         for (const { group, from: id, term } of item.notLeading) {

@@ -4,9 +4,15 @@ import { afterEach, beforeEach, expect, mock, spyOn, test } from "bun:test";
 import { AssertionError } from "../../../src/base/assert.ts";
 import { Fields } from "../../../src/base/decode.ts";
 import { containedError, unexpectedErrorText } from "../../../src/base/input-guard.ts";
+import { VarintReader } from "../../../src/base/varint-reader.ts";
+import { readMetaMessage } from "../../../src/jetstream/cluster/meta/meta-message.ts";
+import { AckNumbers } from "../../../src/jetstream/consumer/ack/ack-subject.ts";
+import { Place } from "../../../src/jetstream/json-kinds.ts";
+import { NatsHeaders } from "../../../src/jetstream/stream/publish/nats-headers.ts";
 import { Publishing } from "../../../src/jetstream/stream/publish/publishing.ts";
+import { readFrame } from "../../../src/replication/frame.ts";
 import { OptionReader } from "../../../src/system/option-reader.ts";
-import { World } from "./world.ts";
+import { addressOf, World } from "./world.ts";
 
 const trigger = "trigger";
 const login = 'CONNECT {"user":"a","pass":"a","verbose":false}\r\n';
@@ -87,6 +93,69 @@ test("an exception while validating a JetStream request gets an error reply with
   const reply = await world.settled(client.request("$JS.API.STREAM.CREATE.S", config));
   expect(JSON.parse(reply?.body ?? "").error.description).toBe(unexpectedErrorText);
   await expectLoggedAndServing();
+});
+
+function failOnce<T extends object>(owner: T, method: keyof T): void {
+  spyOn(owner, method).mockImplementationOnce((() => {
+    throw new TypeError("planted");
+  }) as never);
+}
+
+test.each([
+  ["reading the headers of a publish", "read"],
+  ["validating the headers of a publish", "number"],
+] as const)("an exception while %s refuses only that message", async (_, method) => {
+  const client = await world.client(0, "a");
+  await world.settled(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
+  failOnce(NatsHeaders.prototype, method);
+  client.publish("S", "x", "reply", "Nats-Expected-Last-Sequence: 0\r\n");
+  await expectLoggedAndServing();
+  const reply = await world.settled(client.request("S", "y"));
+  expect(JSON.parse(reply?.body ?? "").seq).toBe(1);
+});
+
+test("an exception while reading an acknowledgement drops only that one", async () => {
+  const client = await world.client(0, "a");
+  await world.settled(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
+  const consumer = '{"stream_name":"S","config":{"durable_name":"C","ack_policy":"explicit"}}';
+  await world.settled(client.request("$JS.API.CONSUMER.CREATE.S.C", consumer));
+  failOnce(AckNumbers.prototype, "read");
+  client.publish("$JS.ACK.S.C.1.1.1.1.0", "+ACK");
+  await expectLoggedAndServing();
+});
+
+test("an exception while decoding a direct get is logged", async () => {
+  const client = await world.client(0, "a");
+  const config = '{"name":"S","allow_direct":true}';
+  await world.settled(client.request("$JS.API.STREAM.CREATE.S", config));
+  failOnce(Place.prototype, "inside");
+  client.publish("$JS.API.DIRECT.GET.S", '{"seq":1}', "reply");
+  await expectLoggedAndServing();
+});
+
+test.each([
+  ["a replication frame", readFrame.name],
+  ["a meta message", readMetaMessage.name],
+])("an exception while decoding %s drops only that message", async (_, decoder) => {
+  const original = VarintReader.prototype.byte;
+  let isPlanted = true;
+  spyOn(VarintReader.prototype, "byte").mockImplementation(function (this: VarintReader) {
+    const error = new TypeError("planted");
+    if (isPlanted && error.stack?.includes(decoder)) {
+      isPlanted = false;
+      throw error;
+    }
+    return original.call(this);
+  });
+  const routes = `routes: ["nats://${addressOf(1)}:6222", "nats://${addressOf(2)}:6222"]`;
+  const config = `jetstream { store_dir: /store }\ncluster { name: X, listen: 0.0.0.0:6222, ${routes} }`;
+  world.start(config);
+  world.start(config);
+  await world.run(3000);
+  await expectLoggedAndServing();
+  const client = await world.client(1, "a");
+  const reply = await world.settled(client.request("$JS.API.STREAM.CREATE.S", '{"name":"S"}'));
+  expect(JSON.parse(reply?.body ?? "").did_create).toBeTrue();
 });
 
 test("a failed assertion is not contained", async () => {

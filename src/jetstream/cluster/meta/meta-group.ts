@@ -2,6 +2,7 @@
 // the others, joins one that is there, or goes on with the one that it belongs to.
 
 import { newToken } from "../../../base/ids.ts";
+import { containedError } from "../../../base/input-guard.ts";
 import type { PeerTransport } from "../../../replication/peer-transport.ts";
 import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
@@ -104,7 +105,7 @@ export class MetaGroup {
       this.#duties.push({ kind: "save", saved: this.#saved });
     }
     messages.listen(this.#peer, {
-      frame: (from, bytes) => this.#hear(from, readMetaMessage(bytes)),
+      frame: (from, bytes) => this.#hear(from, this.#decode(bytes)),
       connected: (peer) => {
         this.#peers.add(peer);
         this.#ask(peer);
@@ -436,6 +437,15 @@ export class MetaGroup {
 
   #send(to: PeerId, message: MetaMessage): void {
     this.#deps.messages.send(to, encodeMetaMessage(message));
+  }
+
+  #decode(bytes: Uint8Array): MetaMessage | null {
+    try {
+      return readMetaMessage(bytes);
+    } catch (error) {
+      this.#deps.storage.log.error(`JetStream meta message: ${containedError(error)}`);
+      return null;
+    }
   }
 
   #hear(from: PeerId, message: MetaMessage | null): void {

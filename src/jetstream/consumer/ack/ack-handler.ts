@@ -1,12 +1,13 @@
 // Hears acknowledgements, reads them where they lie, and does what they say. A client that wants to know gets its answer
 // when what it said is durable.
 
+import { containedError } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import type { NextHandler } from "../receive/next-handler.ts";
 import { AckNumbers } from "./ack-subject.ts";
-import { ackArgument, ackVerbOf, delayOf } from "./ack-verb.ts";
+import { type AckVerb, ackArgument, ackVerbOf, delayOf } from "./ack-verb.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const nanosPerMilli = 1_000_000;
@@ -19,6 +20,9 @@ export class AckHandler {
   readonly #requests: NextHandler;
   #told: ((sequence: number) => void) | undefined;
   #samplePercent = 0;
+  /** The text after -NAK or +TERM in the current acknowledgement, and the delay that it names. */
+  #argument = "";
+  #delayMillis: number | null = null;
   /** Who waits for what was written in this turn. */
   #replies: Uint8Array[] = [];
 
@@ -39,14 +43,32 @@ export class AckHandler {
     return { deliver: (message) => this.#hear(message, prefixLength) };
   }
 
-  #hear(message: PassingMessage, prefixLength: number): void {
-    const { bytes, subjectStart, subjectLength } = message;
-    const start = subjectStart + prefixLength;
-    if (!numbers.read(bytes, start, subjectStart + subjectLength)) {
-      return;
+  /** Decodes the whole acknowledgement into `numbers`, `#argument` and `#delayMillis`. Null means that it is ignored. */
+  #decode(message: PassingMessage, prefixLength: number): AckVerb | null {
+    const { bytes, subjectStart, subjectLength, bodyStart, bodyLength } = message;
+    try {
+      if (!numbers.read(bytes, subjectStart + prefixLength, subjectStart + subjectLength)) {
+        return null;
+      }
+      const verb = ackVerbOf(bytes, bodyStart, bodyLength);
+      if (verb === "nak" || verb === "term") {
+        this.#argument = bodyLength > "-NAK".length ? ackArgument(message.body, verb) : "";
+        this.#delayMillis =
+          verb === "nak" && this.#argument !== "" ? delayOf(this.#argument) : null;
+      }
+      return verb;
+    } catch (error) {
+      const { parts, where } = this.#core;
+      parts.log.error(`JetStream consumer ${where} acknowledgement: ${containedError(error)}`);
+      return null;
     }
+  }
+
+  #hear(message: PassingMessage, prefixLength: number): void {
     const { bodyStart, bodyLength } = message;
-    switch (ackVerbOf(bytes, bodyStart, bodyLength)) {
+    switch (this.#decode(message, prefixLength)) {
+      case null:
+        break;
       case "ack":
         if (this.acknowledge(numbers.streamSequence, numbers.consumerSequence)) {
           this.#replyLater(message);
@@ -57,7 +79,7 @@ export class AckHandler {
         this.#requests.take(message, bodyStart + "+NXT".length, bodyLength - "+NXT".length);
         break;
       case "nak":
-        this.#refuse(message);
+        this.#refuse();
         this.#replyNow(message);
         break;
       case "progress":
@@ -140,7 +162,7 @@ export class AckHandler {
   }
 
   /** -NAK: deliver it again, at once or later. */
-  #refuse(message: PassingMessage): void {
+  #refuse(): void {
     const core = this.#core;
     const { ledger, advisories, parts } = core;
     const { streamSequence, consumerSequence, deliveries } = numbers;
@@ -150,8 +172,8 @@ export class AckHandler {
     if (!isTold || index === -1) {
       return;
     }
-    const argument = message.bodyLength > "-NAK".length ? ackArgument(message.body, "nak") : "";
-    const delay = argument === "" ? null : delayOf(argument);
+    const argument = this.#argument;
+    const delay = this.#delayMillis;
     advisories.naked(consumerSequence, streamSequence, deliveries);
     if (argument !== "" && delay === null) {
       const what = `bad NAK delay value: ${JSON.stringify(argument)}`;
@@ -180,7 +202,7 @@ export class AckHandler {
   /** +TERM: never again. */
   #terminate(message: PassingMessage): void {
     const { streamSequence, consumerSequence, deliveries } = numbers;
-    const reason = ackArgument(message.body, "term");
+    const reason = this.#argument;
     const isAnswered =
       this.#core.deadLetters === null
         ? this.acknowledge(streamSequence, consumerSequence, false)

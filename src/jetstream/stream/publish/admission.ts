@@ -38,6 +38,8 @@ export interface AdmissionDeps {
   readonly failedReads: number;
   /** Whether some consumer wants this subject. */
   isWanted(subject: string): boolean;
+  /** Logs an unexpected exception from a rule, and returns the error for the publisher. */
+  contain(error: unknown): ApiError;
 }
 
 /** Reused: the answer stands in its fields until the next call. */
@@ -56,7 +58,12 @@ export class AdmissionRules implements Admission {
     this.isUnwanted = false;
     draft.isUnwanted = false;
     const { failedReads } = this.#deps;
-    this.error = this.#refusal(draft, view);
+    try {
+      this.error = this.#refusal(draft, view);
+    } catch (error) {
+      this.duplicateOf = 0;
+      this.error = this.#deps.contain(error);
+    }
     if (this.#deps.failedReads !== failedReads) {
       // Whatever was decided, it was not by what is stored.
       this.duplicateOf = 0;

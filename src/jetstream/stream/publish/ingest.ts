@@ -103,7 +103,12 @@ export class Ingest implements Subscriber {
       draft.headerBytes = bytes;
       draft.headerStart = message.headerStart;
       draft.headerLength = headerLength;
-      readHeaders(draft);
+      try {
+        readHeaders(draft);
+      } catch (error) {
+        this.#publishing.replyError(draft, this.#publishing.contain(error));
+        return;
+      }
     }
     this.#publishing.publish(draft);
   }

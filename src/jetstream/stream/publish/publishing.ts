@@ -1,7 +1,9 @@
 // The path of a publish through its stream: is there room, is it part of a batch, may it in, committed, answered. What
 // is answered waits in the queue until it is durable.
 
+import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
 import type { KeptTrace } from "../../../broker/subscriber.ts";
+import type { Log } from "../../../ports/log.ts";
 import { type RandomNumbers, SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -26,6 +28,7 @@ import { Republisher, type RepublishingStream } from "./republish.ts";
 export interface PublishedStream extends RepublishingStream {
   readonly config: StreamConfig;
   readonly settings: StreamSettings;
+  readonly log: Log;
   readonly failure: string | null;
   readonly store: MessageStore;
   readonly budget: StorageBudget;
@@ -101,6 +104,13 @@ export class Publishing {
 
   isWanted(subject: string): boolean {
     return this.#stream.isWanted(subject);
+  }
+
+  /** Only for exceptions from reading or validating a publish, which change nothing but its draft. */
+  contain(error: unknown): ApiError {
+    const { log, config } = this.#stream;
+    log.error(`JetStream publish to stream '${config.name}': ${containedError(error)}`);
+    return apiErrors.streamStoreFailed(unexpectedErrorText);
   }
 
   /** What a trace tells of a message on this subject. */

@@ -1,6 +1,9 @@
 // What a direct get asks for (ADR-31), decoded and judged. A refusal is the status line's text.
 
 import { utf8Text } from "../../../base/bytes.ts";
+import { isContainedError } from "../../../base/input-guard.ts";
+import { loggable } from "../../../base/loggable.ts";
+import type { Log } from "../../../ports/log.ts";
 import {
   count,
   decodeText,
@@ -45,13 +48,13 @@ const emptyRequest = "408 Empty Request";
 const malformedRequest = "408 Malformed Request";
 
 /** A text is the refusal. */
-export function readRequest(body: Uint8Array): DirectGetRequest | string {
+export function readRequest(body: Uint8Array, log: Log): DirectGetRequest | string {
   if (body.length === 0) {
     return emptyRequest;
   }
   const decoded = decodeText(utf8Text(body), requestShape);
   if (!decoded.ok) {
-    return malformedRequest;
+    return undecodable(decoded.refusal, log);
   }
   const request = decoded.value;
   const asksNothing =
@@ -67,13 +70,17 @@ export function readRequest(body: Uint8Array): DirectGetRequest | string {
 }
 
 /** The form with the subject behind the stream's name: it may only leave out headers. */
-export function readLastRequest(body: Uint8Array, subject: string): DirectGetRequest | string {
+export function readLastRequest(
+  body: Uint8Array,
+  subject: string,
+  log: Log,
+): DirectGetRequest | string {
   if (body.length === 0) {
     return { ...requestShape.zero, last_by_subj: subject };
   }
   const decoded = decodeText(utf8Text(body), requestShape);
   if (!decoded.ok) {
-    return malformedRequest;
+    return undecodable(decoded.refusal, log);
   }
   const request = decoded.value;
   const asksOther =
@@ -86,6 +93,13 @@ export function readLastRequest(body: Uint8Array, subject: string): DirectGetReq
     request.up_to_seq !== 0 ||
     request.up_to_time !== null;
   return asksOther ? badRequest : { ...request, last_by_subj: subject };
+}
+
+function undecodable(reason: string, log: Log): string {
+  if (isContainedError(reason)) {
+    log.error(`JetStream direct get: ${loggable(reason)}`);
+  }
+  return malformedRequest;
 }
 
 function isContradictory(request: DirectGetRequest): boolean {

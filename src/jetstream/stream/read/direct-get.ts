@@ -5,6 +5,7 @@ import { utf8Bytes } from "../../../base/bytes.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
+import type { Log } from "../../../ports/log.ts";
 import { reservedQueue } from "../../../subjects/reserved.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
 import type { AccountClient } from "../../account-client.ts";
@@ -45,6 +46,7 @@ const noResponders = "503";
 
 export interface DirectGetDeps {
   readonly name: string;
+  readonly log: Log;
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
   readonly settings: StreamSettings;
@@ -158,8 +160,9 @@ export class DirectGet implements DirectAnswers {
       this.#sendLast(passing, lastOf);
       return;
     }
+    const { log } = this.#deps;
     const request =
-      lastOf === null ? readRequest(passing.body) : readLastRequest(passing.body, lastOf);
+      lastOf === null ? readRequest(passing.body, log) : readLastRequest(passing.body, lastOf, log);
     if (typeof request === "string") {
       this.#refuse(passing, request);
       return;
