@@ -261,8 +261,8 @@ export class EngineCluster {
     const { storage, unanswered } = this.#deps;
     const missing = this.#service.meta.group === null ? unanswered().join(", ") : "";
     if (missing !== "" && missing !== this.#missing) {
-      const what = `waits for the servers at ${missing} before its first streams are made`;
-      storage.log.notice(`JetStream cluster ${what}; streams that are here are served`);
+      const what = `is waiting for the servers at ${missing} before it creates its first streams`;
+      storage.log.notice(`JetStream cluster ${what}; existing local streams remain available`);
     }
     this.#missing = missing;
   }

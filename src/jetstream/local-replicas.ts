@@ -556,7 +556,9 @@ export class LocalReplicas implements ReplicaHost {
       this.#remove(replica);
     } else {
       replica.state = { kind: "halted", group: group.name };
-      group.halt("its account has no JetStream on this server: it goes on when that is back");
+      group.halt(
+        "JetStream is not enabled for its account on this server; the replica resumes when it is enabled again",
+      );
     }
   }
 
@@ -734,9 +736,9 @@ export class LocalReplicas implements ReplicaHost {
     const folder = `${this.#deps.folder}/aside/${id}`;
     replica.state = { kind: "erasing" };
     await account.host.close(hosted, "shutdown");
-    let reason = "the cluster has another stream of this name";
+    let reason = "the cluster has a different stream with the same name";
     if (hosted.access.config.storage === "memory") {
-      reason += ", and this one was in memory";
+      reason += ", and the local stream was in memory";
     } else {
       const failure = await completion((done) =>
         stores.setAside(place, `${folder}/jetstream`, done),
@@ -746,8 +748,8 @@ export class LocalReplicas implements ReplicaHost {
       }
       reason +=
         failure === null
-          ? `; what was here is in ${folder}, where a server alone finds it by --store_dir`
-          : `; its files stay where they are: ${failure}`;
+          ? `; the local data was moved to ${folder}, which a standalone server can open with --store_dir`
+          : `; its files could not be moved: ${failure}`;
     }
     log.error(`JetStream stream '${place.account} > ${place.stream}' is not served: ${reason}`);
     this.failures.push({ ...place, consumer: "", reason, isOfName: true });
