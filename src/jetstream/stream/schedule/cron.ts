@@ -40,19 +40,19 @@ const numberForm = /^[+-]?\d+$/;
 /** An expression that names nothing within so many years is refused. */
 const yearsAhead = 5;
 
-const shorthands: Readonly<Record<string, string>> = {
-  "@yearly": "0 0 0 1 1 *",
-  "@annually": "0 0 0 1 1 *",
-  "@monthly": "0 0 0 1 * *",
-  "@weekly": "0 0 0 * * 0",
-  "@daily": "0 0 0 * * *",
-  "@midnight": "0 0 0 * * *",
-  "@hourly": "0 0 * * * *",
-};
+const shorthands: ReadonlyMap<string, string> = new Map([
+  ["@yearly", "0 0 0 1 1 *"],
+  ["@annually", "0 0 0 1 1 *"],
+  ["@monthly", "0 0 0 1 * *"],
+  ["@weekly", "0 0 0 * * 0"],
+  ["@daily", "0 0 0 * * *"],
+  ["@midnight", "0 0 0 * * *"],
+  ["@hourly", "0 0 * * * *"],
+]);
 
 /** Null when it is none. */
 export function parseCron(text: string): Cron | null {
-  const fields = (shorthands[text] ?? text).split(/\s+/).filter((field) => field !== "");
+  const fields = (shorthands.get(text) ?? text).split(/\s+/).filter((field) => field !== "");
   const ranges = [secondRange, secondRange, hourRange, dayRange, monthRange, weekdayRange];
   if (fields.length !== ranges.length) {
     return null;

@@ -104,6 +104,8 @@ test.each([
   "-1 * * * * *",
   "@every",
   "@sometimes",
+  "constructor",
+  "__proto__",
 ])("%p is no expression", (expression) => {
   expect(parseCron(expression)).toBeNull();
 });
