@@ -23,6 +23,8 @@ type TlsSocket = Bun.Socket<Securing>;
 
 /** The key log entry with the TLS 1.3 secret under which a client expects the server's first record after the handshake. */
 const serverSecretLabel = "SERVER_TRAFFIC_SECRET_0 ";
+/** The `readyState` of a socket that is open in both directions. */
+const established = 1;
 
 /** Bun hands what is thrown here to its `error` handler, where it would pass for a fault of the connection. */
 function apart(action: () => void): void {
@@ -61,6 +63,12 @@ class Securing implements Disposable {
 
   begin(plain: Bun.Socket<BunSocket>): void {
     const { side, settings, serverName, received } = this.#handshake;
+    if (plain.readyState !== established) {
+      // The peer closed while its first bytes were waiting to be handled. Bun would throw on the upgrade.
+      plain.terminate();
+      setImmediate(apart, () => this.closed(undefined));
+      return;
+    }
     const [raw, tls] = plain.upgradeTLS<Securing>({
       data: this,
       socket: handlers,

@@ -125,6 +125,20 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       expect([near.plain.closes, near.plain.receivedBytes]).toEqual([0, 0]);
     });
 
+    // A busy server can get to the first bytes of a connection after the peer has given up on it.
+    for (const handshake of [asServer, asClient]) {
+      for (const how of ["end", "terminate"] as const) {
+        test(`a ${handshake.side} handshake fails if the peer has already called ${how}`, async () => {
+          const { near, far } = await greet();
+          far.plain.socket[how]();
+          await near.plain.until(() => near.plain.closes > 0);
+          near.secure(tls, handshake);
+          expect(await near.outcome).toBeInstanceOf(NetworkError);
+          expect(near.plain.closes).toBe(1);
+        });
+      }
+    }
+
     test("a client with a certificate is known by it where one is asked for", async () => {
       const { outcomes } = await join({ verifiesPeer: true }, client);
       expect(outcomes[0]).toMatchObject({
