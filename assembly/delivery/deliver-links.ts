@@ -38,6 +38,8 @@ export class Source {
   hub: Slot | null;
   /** Its match, if it was rerouted: see `rerouted`. Otherwise null. */
   reroutedTo: Match | null;
+  /** It has the origin `returnedResponse`. */
+  isReturned: u32;
   /** Numbers each message that came from a link. */
   count: u32;
   // The subscriptions of links that were chosen.
@@ -59,6 +61,23 @@ export const rerouted: QueueName = changetype<QueueName>(memory.data(offsetof<Qu
 rerouted.length = 9;
 store<u8>(queueBytes(rerouted), 36);
 store<u64>(queueBytes(rerouted), 0x444554554f524552, 1);
+
+/**
+ * The origin `$HUB`. It marks a request that this server mapped for its leaf cluster. The request may reach the next server
+ * before the interest in its reply does, which travels over that server's own link to the hub.
+ */
+export const mappedRequest: QueueName = changetype<QueueName>(
+  memory.data(offsetof<QueueName>() + 4),
+);
+mappedRequest.length = 4;
+store<u32>(queueBytes(mappedRequest), 0x42554824);
+
+/** The origin `$TOP`. It marks a response that returns to the server which mapped the request, and may go on to the hub. */
+export const returnedResponse: QueueName = changetype<QueueName>(
+  memory.data(offsetof<QueueName>() + 4),
+);
+returnedResponse.length = 4;
+store<u32>(queueBytes(returnedResponse), 0x504f5424);
 
 /**
  * Whether service imports apply to the current message. They apply once per cluster, on the server where the message
@@ -194,7 +213,7 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
   ) {
     return false;
   }
-  return mayGo(source.kind, slot.kind);
+  return mayGo(source.kind, slot.kind) || (source.isReturned != 0 && slot.kind == KIND_HUB);
 }
 
 const NEVER: u32 = 0;
@@ -367,6 +386,10 @@ function sharesFrame(one: Subscription, other: Subscription): bool {
 function originFor(slot: Slot): QueueName | null {
   if (source.kind == KIND_ROUTE) {
     return slot.linkFlags & LINK_IS_NATS_SERVER ? null : rerouted;
+  }
+  const hub = source.hub;
+  if (hub != null && message.replyLength > 0 && hub.account == message.account) {
+    return mappedRequest;
   }
   return source.kind == KIND_LEAF || source.kind == KIND_HUB ? source.cluster : null;
 }

@@ -14,9 +14,11 @@ import { cursor } from "../protocol/op";
 import { Account } from "../subject/account";
 import { firstOf } from "../subject/interest-weight";
 import { findListeners, matchItems, releaseMatch } from "../subject/match";
+import { QueueName } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { nextOrder, SUB_SHADOW, Subscription } from "../subject/subscription";
 import { isDeniedToSlot } from "./deliver";
+import { returnedResponse } from "./deliver-links";
 import {
   CLUSTER,
   HASH_BYTES,
@@ -49,6 +51,8 @@ class Remembered {
   nextOld: u32;
   /** The slot that the request arrived on. It may have been closed since. */
   origin: Slot | null;
+  /** The response returns over the route as it is, and the wrap is unused: see `rememberForHub`. */
+  isForHub: u32;
   // then the wrap and the reply
 }
 
@@ -151,9 +155,10 @@ export function forgetRepliesOf(account: Account): void {
   }
 }
 
-function remember(account: Account, wrapped: usize, length: usize): void {
-  const hash = hashBytes(wrapped + WRAP_BYTES, length, account.id);
-  const known = find(account, wrapped + WRAP_BYTES, length, hash);
+/** `wrap` is 0 for a response that returns over the route unwrapped. */
+function remember(account: Account, wrap: usize, reply: usize, length: usize): void {
+  const hash = hashBytes(reply, length, account.id);
+  const known = find(account, reply, length, hash);
   if (known != null) {
     forget(known);
   }
@@ -169,7 +174,9 @@ function remember(account: Account, wrapped: usize, length: usize): void {
   record.length = <u32>length;
   record.origin = message.origin;
   record.until = cursor.nowMillis + LATELY_MILLIS;
-  memory.copy(addressOf(record), wrapped, WRAP_BYTES + length);
+  record.isForHub = wrap == 0 ? 1 : 0;
+  memory.copy(addressOf(record), wrap, wrap == 0 ? 0 : WRAP_BYTES);
+  memory.copy(addressOf(record) + WRAP_BYTES, reply, length);
   record.previousOld = newest;
   if (newest == 0) {
     oldest = <u32>piece;
@@ -198,7 +205,35 @@ export function unwrapReply(): void {
 /** When what may stand behind the reply was cut off. */
 export function rememberReply(): void {
   if (message.wrapped != 0) {
-    remember(message.account, message.wrapped, message.replyLength);
+    remember(message.account, message.wrapped, message.reply, message.replyLength);
+  }
+}
+
+/**
+ * For a request that another server of this leaf cluster mapped. If the hub has not yet asked this server for the reply,
+ * responses return through that other server, which it has asked.
+ */
+export function rememberForHub(): void {
+  const reply = message.reply;
+  const length = message.replyLength;
+  if (length == 0 || wrapLength(reply, length) != 0) {
+    return;
+  }
+  const record = findListeners(message.account, reply, length);
+  let isKnown = false;
+  if (record != 0) {
+    const match = changetype<Match>(record);
+    for (let index: u32 = 0; index < match.total; index++) {
+      const member: usize = load<u32>(matchItems(match) + ((<usize>index) << 2));
+      const subscription = changetype<Subscription>(member);
+      const slot = subscription.slot;
+      isKnown =
+        isKnown || (slot != null && slot.kind == KIND_HUB && !(subscription.flags & SUB_SHADOW));
+    }
+    releaseMatch(record);
+  }
+  if (!isKnown) {
+    remember(message.account, 0, reply, length);
   }
 }
 
@@ -213,16 +248,21 @@ export function takePassedTo(): u32 {
 }
 
 /** Sends the message on this wrapped subject to one link; false when that can't take it. */
-function sendWrapped(slot: Slot, subject: usize, length: usize): bool {
+function sendWrapped(
+  slot: Slot,
+  subject: usize,
+  length: usize,
+  origin: QueueName | null = null,
+): bool {
   const bare = message.subject;
   const bareLength = message.subjectLength;
   message.subject = subject;
   message.subjectLength = length;
   const isHop = isFollowed();
-  let isSent = (!isHop || beginHop(slot)) && beginFrame(slot, null);
+  let isSent = (!isHop || beginHop(slot)) && beginFrame(slot, origin);
   if (isSent) {
     putReply(slot, false);
-    isSent = endFrame(slot, null);
+    isSent = endFrame(slot, origin);
   }
   if (isHop) {
     endHop();
@@ -275,10 +315,19 @@ function linkToGateways(account: Account, origin: Slot | null): Slot | null {
 
 /** The link that a remembered response is sent to, or null if it has to follow ordinary interest. */
 function linkFor(known: Remembered): Slot | null {
+  const origin = known.origin;
+  if (known.isForHub != 0) {
+    const isUsable =
+      origin != null &&
+      (origin.flags & FLAG_OPEN) != 0 &&
+      origin.kind == KIND_ROUTE &&
+      ((origin.linkFlags & LINK_NAMES_ACCOUNT) != 0 || origin.account == known.account);
+    return isUsable ? origin : null;
+  }
   if (hasGateways()) {
     return peerWith(addressOf(known) + CLUSTER, KIND_GATEWAY, known.account);
   }
-  const slot = linkToGateways(known.account, known.origin);
+  const slot = linkToGateways(known.account, origin);
   return slot == null || isDeniedToSlot(slot, message.subject, message.subjectLength) ? null : slot;
 }
 
@@ -298,6 +347,9 @@ export function answerByGateway(): bool {
     return false;
   }
   message.wrapped = 0;
+  if (known.isForHub != 0) {
+    return sendWrapped(slot, start, length, returnedResponse);
+  }
   memory.copy(shownPrefix, addressOf(known), WRAP_BYTES + length);
   return sendWrapped(slot, shownPrefix, WRAP_BYTES + length);
 }

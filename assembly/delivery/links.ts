@@ -24,7 +24,9 @@ import {
   chosenAt,
   deliverWithLinks,
   endSource,
+  mappedRequest,
   rerouted,
+  returnedResponse,
   source,
 } from "./deliver-links";
 import { countIn } from "./fast-publish";
@@ -33,6 +35,7 @@ import {
   forgetPeer,
   judgeReply,
   PASSED_ON,
+  rememberForHub,
   rememberReply,
   setPeer,
   takeWrapped,
@@ -210,6 +213,10 @@ export function deliverMatch(
   return receivers;
 }
 
+function isName(name: QueueName, start: usize, length: usize): bool {
+  return length == <usize>name.length && equalBytes(start, queueBytes(name), length);
+}
+
 function deliverMappedFromHub(hub: Slot, match: usize): u32 {
   beginChangedFromHub(hub);
   const receivers = deliver(match);
@@ -238,6 +245,10 @@ export function deliverFromLink(
   const subject = message.subject;
   const subjectLength = message.subjectLength;
   const isOnce = isAcknowledgement(subject, subjectLength);
+  const isMappedRequest = slot.kind == KIND_ROUTE && isName(mappedRequest, cluster, clusterLength);
+  if (isMappedRequest) {
+    rememberForHub();
+  }
   const match = findMatch(account, subject, subjectLength, isOnce);
   if (match == 0) {
     return 0;
@@ -248,18 +259,17 @@ export function deliverFromLink(
   noteAsked(slot);
   compose();
   const origin = findQueueName(cluster, clusterLength);
-  source.isOfFarLeaf = slot.kind == KIND_ROUTE && clusterLength > 0 ? 1 : 0;
-  if (
-    source.isOfFarLeaf != 0 &&
-    clusterLength == <usize>rerouted.length &&
-    equalBytes(cluster, queueBytes(rerouted), clusterLength)
-  ) {
+  source.isOfFarLeaf = slot.kind == KIND_ROUTE && clusterLength > 0 && !isMappedRequest ? 1 : 0;
+  source.isReturned =
+    source.isOfFarLeaf != 0 && isName(returnedResponse, cluster, clusterLength) ? 1 : 0;
+  if (source.isOfFarLeaf != 0 && isName(rerouted, cluster, clusterLength)) {
     source.reroutedTo = changetype<Match>(match);
   }
   const receivers = isMappedFromHub
     ? deliverMappedFromHub(slot, match)
     : deliverMatch(slot, changetype<Match>(match), queues, queuesLength, origin);
   source.isOfFarLeaf = 0;
+  source.isReturned = 0;
   source.reroutedTo = null;
   message.shownLength = 0;
   message.wrapped = 0;

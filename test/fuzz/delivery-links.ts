@@ -97,7 +97,9 @@ function linkOp(dice: Dice): string {
   const block = verb === "RMSG" ? "" : headerBlock(dice);
   const payload = block + body(dice);
   const cluster =
-    verb === "LMSG" && dice.onceIn(2) ? `${dice.pick(["lc", "ld", "other", "$REROUTED"])} ` : "";
+    verb === "LMSG" && dice.onceIn(2)
+      ? `${dice.pick(["lc", "ld", "other", "$REROUTED", "$HUB", "$TOP"])} `
+      : "";
   const account = dice.onceIn(3) ? "" : `${dice.pick(["ACC0", "ACC0", "ACC1", "none"])} `;
   const reply = replySubject(dice);
   const queues = dice.many(0, 2, () => queueName(dice) || "q").join(" ");

@@ -383,7 +383,10 @@ export class PlainFabric implements Fabric {
       headers === undefined && original.shown !== undefined ? { shown: original.shown } : {};
     const address = { account, origin, subject, reply, skipsShadows: true, ...isShown };
     const link = this.#state.slots.get(via)?.link;
-    const from = link?.kind === linkKind.hub ? changedFromHub(link) : undefined;
+    const from =
+      link?.kind === linkKind.hub
+        ? changedFromHub(link, this.#state.slot(via).options.account)
+        : undefined;
     return this.#deliver(address, block, original.body, from);
   }
 

@@ -68,6 +68,13 @@ export class PlainGatewayReplies {
     if (known === undefined || known.until <= this.#state.now) {
       return null;
     }
+    if (known.wrap === "") {
+      const back = this.#state.slots.get(known.origin);
+      const isUsable =
+        back?.link?.kind === linkKind.route &&
+        (back.link.namesAccount || back.options.account === account);
+      return isUsable ? { to: back, subject } : null;
+    }
     const to =
       this.name === null
         ? this.#linkToGateways(account, known.origin, subject)
@@ -86,6 +93,17 @@ export class PlainGatewayReplies {
       links.find(({ source }) => source === linkKind.hub);
     const slot = found === undefined ? null : this.#state.slot(found.slot);
     return slot === null || this.#state.permissionsOf(slot)?.deniesDelivery(subject) ? null : slot;
+  }
+
+  /** Responses to a request that another server of this leaf cluster mapped return through it, until the hub asks here. */
+  rememberForHub(account: AccountIndex, reply: string, origin: SlotIndex): void {
+    const isKnown = (): boolean =>
+      this.#state.interest
+        .match(account, reply)
+        .some(({ source, primary }) => source === linkKind.hub && primary === null);
+    if (reply !== "" && this.read(reply) === null && !isKnown()) {
+      this.remember(account, reply, "", origin);
+    }
   }
 
   /** The newest link of that kind to whom this hash belongs. */

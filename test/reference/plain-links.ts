@@ -49,18 +49,26 @@ export interface Source {
   readonly queues: readonly string[] | null;
   /** The hub that it came from, if an import or a mapping of this server changed it. */
   readonly changedFrom?: LinkOptions;
+  /** That hub's account. */
+  readonly hubAccount?: LinkMessage["account"];
   /** A mapping did, so its reply was already examined as that of a link's message. */
   readonly isMapped?: boolean;
 }
 
-export function changedFromHub(link: LinkOptions): Source {
-  return { kind: 0, cluster: link.cluster, queues: null, changedFrom: link };
+export function changedFromHub(link: LinkOptions, hubAccount: LinkMessage["account"]): Source {
+  return { kind: 0, cluster: link.cluster, queues: null, changedFrom: link, hubAccount };
 }
 
 export const fromHere: Source = { kind: 0, cluster: "", queues: null };
 
 /** The origin of a routed message that is passed on once, for its queue groups only. */
 const rerouted = "$REROUTED";
+
+/** The origin of a request that another server of this leaf cluster has mapped. */
+const mappedRequest = "$HUB";
+
+/** The origin of a response that returns to that server, and may go on to the hub. */
+const returnedResponse = "$TOP";
 
 type Offer = (subscription: PlainSubscription) => boolean;
 
@@ -157,7 +165,7 @@ export class LinkDelivery {
   get #isOfLeaf(): boolean {
     const { origin } = this.#message;
     return (
-      (this.#from.kind === route && this.#from.cluster !== "") ||
+      (this.#from.kind === route && !["", mappedRequest].includes(this.#from.cluster)) ||
       (origin !== noSlot && this.#state.slot(origin).link?.kind === leaf)
     );
   }
@@ -183,7 +191,8 @@ export class LinkDelivery {
       !isDenied &&
       !this.#hasOwnCopy(this.#link(one)) &&
       !(this.#link(one).isIsolated === true && one.primary === null && this.#isOfLeaf) &&
-      hops[this.#from.kind].includes(to)
+      (hops[this.#from.kind].includes(to) ||
+        (to === hub && this.#from.kind === route && this.#from.cluster === returnedResponse))
     );
   }
 
@@ -308,6 +317,9 @@ export class LinkDelivery {
     if (kind === route) {
       return link?.isNatsServer === true ? "" : rerouted;
     }
+    if (this.#message.reply !== "" && this.#from.hubAccount === this.#message.account) {
+      return mappedRequest;
+    }
     return kind === leaf || kind === hub ? cluster : "";
   }
 
@@ -345,15 +357,25 @@ export class LinkDelivery {
 
 const nobody: Offer = () => false;
 
-function sendWrapped(state: PlainState, message: Message, to: PlainSlot, subject: string): void {
-  new LinkDelivery(state, { ...message, subject }, fromHere, nobody).sendTo(to);
+function sendWrapped(
+  state: PlainState,
+  message: Message,
+  to: PlainSlot,
+  subject: string,
+  from: Source = fromHere,
+): void {
+  new LinkDelivery(state, { ...message, subject }, from, nobody).sendTo(to);
 }
 
 /** Whether a gateway waits for this answer: it goes there, and nowhere else. */
 export function answersByGateway(state: PlainState, message: Message): boolean {
   const answer = state.gatewayReplies.answer(message.account, message.subject);
   if (answer !== null) {
-    sendWrapped(state, { ...message, wrap: "" }, answer.to, answer.subject);
+    const isReturned = answer.to.link?.kind === route;
+    const from: Source = isReturned
+      ? { kind: leaf, cluster: returnedResponse, queues: null }
+      : fromHere;
+    sendWrapped(state, { ...message, wrap: "" }, answer.to, answer.subject, from);
   }
   return answer !== null;
 }
@@ -520,7 +542,9 @@ export class PlainLinks implements Links {
       return 0;
     }
     const isMapped = isMappedFromHub === true && found.from !== fromHere;
-    const from = isMapped ? { ...changedFromHub(this.#linkAt(link)), isMapped } : found.from;
+    const from = isMapped
+      ? { ...changedFromHub(this.#linkAt(link), slot.options.account), isMapped }
+      : found.from;
     return this.#deliver(found.message, from);
   }
 }
@@ -532,7 +556,7 @@ export function arrived(
   account: LinkMessage["account"],
   told: Omit<RoutedMessage, "account">,
 ): { readonly message: Message; readonly from: Source } | null {
-  const { subject, reply, queues, cluster, headers, body } = told;
+  const { subject, reply, headers, body } = told;
   const size = headers.length + body.length;
   slot.counters.countIn(size);
   state.account(account).counters.countIn(size);
@@ -568,6 +592,19 @@ export function arrived(
   if (state.interest.match(account, subject).length > 0) {
     noteAsked(state, slot, message.reply);
   }
-  const first = isOfLeaf ? (slot.link?.cluster ?? "") : cluster;
-  return { message, from: { kind, cluster: first, queues } };
+  return { message, from: sourceOf(state, slot, account, told) };
+}
+
+function sourceOf(
+  state: PlainState,
+  slot: PlainSlot,
+  account: LinkMessage["account"],
+  { reply, cluster, queues }: Omit<RoutedMessage, "account">,
+): Source {
+  const kind = slot.link?.kind ?? 0;
+  if (kind === route && cluster === mappedRequest) {
+    state.gatewayReplies.rememberForHub(account, reply, slot.index);
+  }
+  const first = kind === leaf || kind === hub ? (slot.link?.cluster ?? "") : cluster;
+  return { kind, cluster: first, queues };
 }

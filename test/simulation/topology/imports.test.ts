@@ -214,3 +214,18 @@ test("a leaf cluster learns of a hub's subscriber although its own servers want 
   const received = collect(servers.client(1, "Y"), "a");
   expect(received).toEqual(await publish(servers, servers.client(2, "Y"), "a"));
 });
+
+test("a request that a leaf cluster maps is answered before the hub has asked the responder's server for the reply", async () => {
+  const hub = cluster("h", 0) + listens;
+  const edge = (at: number): string =>
+    `${cluster("e", 2)}mappings { old: new }\nleafnodes { remotes: [{ url: "nats://${ip(at)}:7422" }] }`;
+  const servers = started(hub, hub, edge(0), edge(1));
+  const [requester, responder] = [servers.client(0), servers.client(3)];
+  responder.subscribe("new", ({ reply }) => responder.publish(reply, "done"));
+  servers.simulation.network.link(ip(0), ip(1)).delayMillis = 100;
+  await servers.run(2000);
+  const responses = collect(requester, "fresh");
+  requester.publish("old", "", "fresh");
+  await servers.run(settleMillis);
+  expect(responses).toEqual(["done"]);
+});
