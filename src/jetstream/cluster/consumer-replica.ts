@@ -13,6 +13,7 @@ import {
   snapshotOf,
 } from "../consumer/state/consumer-state.ts";
 import { dropMissing } from "../consumer/state/missing-messages.ts";
+import { firstExisting } from "../store/message-reads.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -86,14 +87,14 @@ export class ConsumerReplica implements StreamListener {
       ledger.forget(sequence);
     }
     if (isPurged) {
-      ledger.purgeBelow(this.#stream.store.state.firstSequence);
+      ledger.purgeBelow(firstExisting(this.#stream.store));
     }
   }
 
   onPurged(): void {
     const { ledger } = this;
     const { store } = this.#stream;
-    ledger.purgeBelow(store.state.firstSequence);
+    ledger.purgeBelow(firstExisting(store));
     dropMissing(ledger, store, (index) => ledger.dropPurged(index));
   }
 

@@ -1,6 +1,7 @@
 // What the parts of one consumer share: its configuration as it is now, its ledger, its place in the stream, and the few
 // steps that more than one of them takes.
 
+import { firstExisting } from "../store/message-reads.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import { type AckSubjectParts, flowControlPrefix } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
@@ -284,7 +285,7 @@ export class ConsumerCore {
   purgeBelowFirst(): void {
     const { store } = this.parts.stream;
     this.removedTicket = store.written;
-    this.ledger.purgeBelow(store.state.firstSequence);
+    this.ledger.purgeBelow(firstExisting(store));
   }
 
   /** At the start: the stream lost messages, or they were removed and that was never written down. */

@@ -1,6 +1,7 @@
 // One consumer: its parts, joined, and its life from start to stop. It knows a stream by what stream-access.ts says of it.
 
 import type { ApiError } from "../api-error.ts";
+import { firstExisting } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -451,7 +452,7 @@ export class Consumer implements StreamListener, CoreOwner {
         ledger.cutTo(lastSequence);
         core.stateStore.moved();
       }
-      const { firstSequence } = store.state;
+      const firstSequence = firstExisting(store);
       if (ledger.deliveredStream < firstSequence - 1) {
         ledger.purgeBelow(firstSequence);
       } else {

@@ -140,3 +140,31 @@ test.each(["workqueue", "interest"])(
     });
   },
 );
+
+test("a new leader that has lost the first messages does not let its consumer skip them", async () => {
+  const cluster = new StreamCluster(1);
+  await cluster.play(async () => {
+    const [intact = 0, damaged = 0, lagging = 0] = await createQueue(cluster);
+    cluster.kill(lagging);
+    await publishAll(cluster, intact);
+    await cluster.pause(trimMillis);
+    await cluster.stop(damaged);
+    cluster.kill(damaged);
+    const { disk } = cluster.machine(damaged);
+    for (const [path, bytes] of disk.files()) {
+      if (path.endsWith(".log")) {
+        disk.openFile(path, "update").truncate(Buffer.from(bytes).indexOf("xxxx"));
+      }
+    }
+    cluster.kill(intact);
+    cluster.start(damaged);
+    cluster.start(lagging);
+    await cluster.pause(5000);
+    cluster.start(intact);
+    await cluster.pause(10_000);
+    const sequences = (await pullAll(cluster, damaged)).map(
+      ({ headers }) => /m\d+/.exec(headers)?.[0],
+    );
+    expect(sequences).toEqual(Array.from({ length: count }, (_, at) => `m${at + 1}`));
+  });
+});
