@@ -146,7 +146,7 @@ function makeTopic(random: SimulatedRandom, all: readonly Site[], number: number
       sites.push(site);
     }
   }
-  // An import on both ends of a link that restricts its subjects is applied by both: see docs/clustering.md.
+  // An import on both ends of a link that restricts its subjects is applied by both: see docs/leaf-nodes.md.
   const mayDeny = sites.length === 1 && all.length > 1 && random.isOne(3);
   const deniedAt = mayDeny ? random.pick(all.slice(1)) : null;
   return { number, kind, accounts, sites, deniedAt, naming: pickNaming(random, kind) };

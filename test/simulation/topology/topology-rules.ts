@@ -1,5 +1,5 @@
-// States where a topology is allowed to differ from a single server. These are the rules under "Imports and mappings across
-// links" in docs/clustering.md; everywhere else the oracle decides.
+// States where a topology is allowed to differ from a single server. These are the rules under "Imports and mappings"
+// in docs/leaf-nodes.md; everywhere else the oracle decides.
 
 import { secretKey } from "./topology-config.ts";
 import type { Site, Topic } from "./topology-plan.ts";

@@ -1,0 +1,140 @@
+// Runs the shell procedures of the manual as written, except that the example ports are replaced with free ones. It needs `bash`, `jq`
+// and the `nats` CLI in the PATH, and is skipped with a message otherwise.
+//
+// A comment directly before an `sh` block makes the block a step of a procedure:
+//
+//   <!-- test: PROCEDURE; retry; wait for: TEXT -->
+//
+// The steps of one procedure run in order in one shell, and every command must succeed. `wait for` names output that the step, or a
+// background job, must then print. `retry` repeats a step that a reader would run only after an election or a link has settled.
+
+import { describe, test } from "bun:test";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { filesBelow } from "../architecture/source-files.ts";
+import { HeldPorts } from "../support/held-ports.ts";
+import { serverCommand } from "../support/server-process.ts";
+import { waitUntil } from "../support/wait-until.ts";
+
+interface Step {
+  readonly procedure: string;
+  readonly script: string;
+  readonly isRetried: boolean;
+  readonly expected: string;
+}
+
+const maxStepMillis = 60_000;
+/** How long one attempt of a retried step waits for its expected output. */
+const maxAttemptMillis = 2000;
+const maxProcedureMillis = 300_000;
+
+const markedBlock =
+  /^( *)<!-- test: ([\w-]+)(; retry)?(?:; wait for: (.*))? -->\n *```sh\n([\s\S]*?)^ *```/gm;
+const examplePort = /\b[4678][24]2\d\b/g;
+
+function readSteps(): readonly Step[] {
+  // Other pages continue with the server that the getting started page starts, so that page comes first.
+  const rank = (path: string): number => (path === "docs/getting-started.md" ? 0 : 1);
+  return filesBelow("docs", ".md")
+    .toSorted((a, b) => rank(a.path) - rank(b.path))
+    .flatMap(({ text }) => [...text.matchAll(markedBlock)])
+    .map(([, indent = "", procedure = "", retry, expected = "", script = ""]) => ({
+      procedure,
+      script: script.replace(new RegExp(`^${indent}`, "gm"), ""),
+      isRetried: retry !== undefined,
+      expected,
+    }));
+}
+
+function withFreePorts(steps: readonly Step[]): readonly Step[] {
+  using held = new HeldPorts();
+  const used = new Set(steps.flatMap(({ script }) => script.match(examplePort) ?? []));
+  const ports = new Map([...used].map((port) => [port, held.take()]));
+  return steps.map((step) => ({
+    ...step,
+    script: step.script.replace(examplePort, (port) => `${ports.get(port)}`),
+  }));
+}
+
+/** A Bash session in an empty directory, in which `midge` is the server under test. */
+class Shell implements AsyncDisposable {
+  readonly #directory = mkdtempSync(join(tmpdir(), "midge-manual-"));
+  readonly #bash: Bun.Subprocess<"pipe", "ignore", "ignore">;
+
+  constructor() {
+    const command = serverCommand().map((word) => Bun.$.escape(word));
+    writeFileSync(join(this.#directory, "midge"), `#!/bin/sh\nexec ${command.join(" ")} "$@"\n`, {
+      mode: 0o755,
+    });
+    writeFileSync(join(this.#directory, "output"), "");
+    this.#bash = Bun.spawn(["bash"], {
+      cwd: this.#directory,
+      // A clean environment and home directory hide the user's own `nats` contexts.
+      env: { PATH: `${this.#directory}:${process.env["PATH"]}`, HOME: this.#directory },
+      stdin: "pipe",
+      stdout: "ignore",
+      stderr: "ignore",
+    });
+    this.#send("exec >>output 2>&1; set -o pipefail; trap 'result=failed' ERR");
+  }
+
+  /** Everything that the commands and their background jobs have printed. */
+  get output(): string {
+    return readFileSync(join(this.#directory, "output"), "utf8");
+  }
+
+  /** Runs a step once, and returns whether it succeeded. Waits until the servers that it starts are ready. */
+  async attempt({ script, expected, isRetried }: Step): Promise<boolean> {
+    const start = this.output.length;
+    const printed = (): string => this.output.slice(start);
+    writeFileSync(join(this.#directory, "step.sh"), script);
+    this.#send('result=passed; source ./step.sh </dev/null; echo "[step $result]"');
+    const [, result] = await waitUntil(
+      "the end of the step",
+      () => /\[step (passed|failed)\]/.exec(printed()),
+      maxStepMillis,
+    );
+    const servers = script.match(/^midge .*&$/gm)?.length ?? 0;
+    const isComplete = (): boolean =>
+      printed().split("Server is ready").length > servers && printed().includes(expected);
+    const limit = isRetried ? maxAttemptMillis : maxStepMillis;
+    return result === "passed" && waitUntil("the output", isComplete, limit).catch(() => false);
+  }
+
+  #send(line: string): void {
+    this.#bash.stdin.write(`${line}\n`);
+    this.#bash.stdin.flush();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#send("kill -9 $(jobs -p); wait; exit");
+    await this.#bash.exited;
+    rmSync(this.#directory, { recursive: true, force: true });
+  }
+}
+
+const missing = ["bash", "jq", "nats"].filter((program) => Bun.which(program) === null);
+if (missing.length > 0) {
+  const names = missing.join(" and ");
+  process.stderr.write(`Skipping the manual's procedures: ${names} not found in the PATH.\n`);
+}
+
+describe.if(missing.length === 0)("a procedure in the manual", () => {
+  const steps = readSteps();
+  test.each([...new Set(steps.map(({ procedure }) => procedure))])(
+    "works as written: %s",
+    async (name) => {
+      await using shell = new Shell();
+      for (const step of withFreePorts(steps.filter(({ procedure }) => procedure === name))) {
+        const deadline = performance.now() + (step.isRetried ? maxStepMillis : 0);
+        while (!(await shell.attempt(step))) {
+          if (performance.now() > deadline) {
+            throw new Error(`This step failed:\n${step.script}\n${shell.output.slice(-4000)}`);
+          }
+        }
+      }
+    },
+    maxProcedureMillis,
+  );
+});
