@@ -54,7 +54,9 @@ function optionsOf(
       { ...axis, size: 24, space: 70, values: (_plot, splits) => timesOf(splits) },
       {
         ...axis,
-        ...{ size: 56, space: 34, values: (_plot, splits) => splits.map(show) },
+        size: 56,
+        space: 34,
+        values: (_plot, splits) => splits.map(show),
         ...(isWhole ? { incrs: wholeSteps } : {}),
       },
     ],

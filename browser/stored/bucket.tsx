@@ -92,7 +92,8 @@ export function Bucket({ stream }: { readonly stream: string }): JSX.Element {
         {(value?.shown ?? []).map((message) => (
           <Key
             key={message.subject}
-            {...{ stream, message }}
+            stream={stream}
+            message={message}
             name={message.subject.slice(prefix.length)}
             onChanged={again}
           />

@@ -111,7 +111,13 @@ export function Messages({ stream, lastSequence, isEditable }: MessagesProps): J
       ) : null}
       <ol class="messages">
         {(value ?? []).map((message) => (
-          <Message key={message.seq} {...{ message, stream, isEditable }} onGone={again} />
+          <Message
+            key={message.seq}
+            message={message}
+            stream={stream}
+            isEditable={isEditable}
+            onGone={again}
+          />
         ))}
       </ol>
       {value === null && trouble === "" ? <p class="quiet">Loading…</p> : null}

@@ -2,6 +2,7 @@
 // type is reported, never cast or converted.
 
 import { accepted, type Result, refused } from "./result.ts";
+import { messageOf } from "./server-error.ts";
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
@@ -16,7 +17,7 @@ export function parseJson(text: string): Result<unknown, string> {
   try {
     return accepted(JSON.parse(text));
   } catch (error) {
-    return refused(error instanceof Error ? error.message : String(error));
+    return refused(messageOf(error));
   }
 }
 

@@ -1,8 +1,8 @@
 // Times and durations in the notation of Go, which tools that read our JSON expect. It knows no clock and no time zone.
 
+import { bigNanosPerSecond } from "./time-units.ts";
 import { trimEnd } from "./trim.ts";
 
-const nanosPerSecond = 1_000_000_000n;
 const secondsPerDay = 86_400n;
 /** Days of one Gregorian cycle of 400 years, and from its start (a 1 March) to 1 January 1970. */
 const daysPerCycle = 146_097;
@@ -10,8 +10,8 @@ const daysBeforeEpoch = 719_468;
 
 /** RFC 3339 in UTC with as many decimals as it takes. */
 export function goTime(nanos: bigint): string {
-  const second = floorDivide(nanos, nanosPerSecond);
-  const fraction = Number(nanos - second * nanosPerSecond);
+  const second = floorDivide(nanos, bigNanosPerSecond);
+  const fraction = Number(nanos - second * bigNanosPerSecond);
   const day = floorDivide(second, secondsPerDay);
   const ofDay = Number(second - day * secondsPerDay);
   const time = [Math.floor(ofDay / 3600), Math.floor(ofDay / 60) % 60, ofDay % 60];
@@ -47,7 +47,7 @@ export function goDuration(nanos: number): string {
 
 /** How long something has been up: whole seconds, with days and years. "3d4h5m6s", "0s". */
 export function goUptime(nanos: bigint): string {
-  const seconds = nanos > 0n ? Number(nanos / nanosPerSecond) : 0;
+  const seconds = nanos > 0n ? Number(nanos / bigNanosPerSecond) : 0;
   const minutes = Math.floor(seconds / 60);
   const hours = Math.floor(minutes / 60);
   const days = Math.floor(hours / 24);

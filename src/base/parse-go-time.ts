@@ -1,6 +1,7 @@
 // Times and durations as Go writes them, read back: the other direction of go-time.ts. It knows no clock and no zone.
 
-const nanosPerSecond = 1_000_000_000n;
+import { bigNanosPerSecond } from "./time-units.ts";
+
 const secondsPerDay = 86_400;
 /** Days of one Gregorian cycle of 400 years, and from its start (a 1 March) to 1 January 1970. */
 const daysPerCycle = 146_097;
@@ -16,9 +17,9 @@ const unitNanos: Readonly<Record<string, bigint>> = {
   µs: 1_000n,
   μs: 1_000n,
   ms: 1_000_000n,
-  s: nanosPerSecond,
-  m: 60n * nanosPerSecond,
-  h: 3_600n * nanosPerSecond,
+  s: bigNanosPerSecond,
+  m: 60n * bigNanosPerSecond,
+  h: 3_600n * bigNanosPerSecond,
 };
 
 /** RFC 3339 to nanoseconds since 1970 (below 0 before it); null when it is no such time. */
@@ -40,7 +41,7 @@ export function parseGoTime(text: string): bigint | null {
   const seconds =
     daysSinceEpoch(year, month, day) * secondsPerDay + hour * 3600 + minute * 60 + second - zone;
   const fraction = (found[7] ?? "").slice(0, 9).padEnd(9, "0");
-  return BigInt(seconds) * nanosPerSecond + BigInt(fraction);
+  return BigInt(seconds) * bigNanosPerSecond + BigInt(fraction);
 }
 
 /** "1h2m3.5s", "-2ms", "0" to nanoseconds; null when it is no duration or longer than 63 bits. */

@@ -27,3 +27,16 @@ export function failureOf(work: () => void): ServerError | null {
     return failure;
   }
 }
+
+/** Returns the message of any thrown value. */
+export function messageOf(failure: unknown): string {
+  return failure instanceof Error ? failure.message : String(failure);
+}
+
+/** Returns the message of a ServerError. Any other value is a bug, and is thrown again. */
+export function messageOrRethrow(failure: unknown): string {
+  if (failure instanceof ServerError) {
+    return failure.message;
+  }
+  throw failure;
+}

@@ -1,6 +1,6 @@
 // `doctor`: what is wrong with a store or a running server, what was lost, and what can be done.
 
-import { DiskError, ServerError } from "../base/server-error.ts";
+import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
 import { withoutLogin } from "../config/link-url.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options.ts";
@@ -64,7 +64,7 @@ function reasonOf(failure: unknown): string {
   if (failure instanceof DiskError && failure.code === "EWOULDBLOCK") {
     return "the store is in use by a running server; run doctor with that server's monitoring URL instead";
   }
-  return failure instanceof Error ? failure.message : String(failure);
+  return messageOf(failure);
 }
 
 function askedBy(args: readonly string[]): Asked | null {

@@ -190,7 +190,10 @@ function tlsOf(fromFile: TlsOptions | null, flags: Flags): TlsOptions | null {
   const { ciphers, curves, minVersion, place } = defaultTlsOptions;
   return {
     ...(fromFile ?? defaultTlsOptions),
-    ...{ ciphers, curves, minVersion, place },
+    ciphers,
+    curves,
+    minVersion,
+    place,
     certificates: [{ certificate: tlsCertificate, key: tlsKey }],
     authorityFile: tlsAuthority || null,
     verifiesClients: tlsVerify ?? false,

@@ -60,7 +60,10 @@ function clusterChanges(old: Options, next: Options): LinkChanges {
   const changes: LinkChange[] = [];
   const rest = (cluster: ClusterOptions, { clusterName }: Options): unknown => ({
     ...cluster,
-    ...{ clusterName, listen: null, routes: null, tls: withoutPlace(cluster.tls) },
+    clusterName,
+    listen: null,
+    routes: null,
+    tls: withoutPlace(cluster.tls),
   });
   if (!sameValue(rest(before, old), rest(after, next))) {
     changes.push({ kind: "cluster", old: before, text: "Reloaded: cluster" });
@@ -117,7 +120,10 @@ function fixedLeafnodeParts(leafnodes: LeafnodeOptions): Readonly<Record<string,
   const users = authorization?.users ?? [];
   return {
     ...rest,
-    ...{ listen: null, remotes: null, tls: tls !== null, user: authorization?.user ?? null },
+    listen: null,
+    remotes: null,
+    tls: tls !== null,
+    user: authorization?.user ?? null,
     users: Object.fromEntries(users.map((user) => [user.name, user])),
   };
 }
@@ -181,7 +187,8 @@ function gatewayChanges({ gateway: before }: Options, { gateway: after }: Option
   const fixed = (gateway: GatewayOptions | null): unknown =>
     gateway && {
       ...gateway,
-      ...{ listen: null, tls: gateway.tls !== null },
+      listen: null,
+      tls: gateway.tls !== null,
       gateways: gateway.gateways.map(({ name, urls }) => ({ name, urls })),
     };
   const secured = (gateway: GatewayOptions | null): unknown =>

@@ -2,6 +2,7 @@
 
 import { goDuration } from "../base/go-time.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
 import { quote } from "./quote.ts";
 
 const suffixes: ReadonlyMap<string, bigint> = new Map([
@@ -41,7 +42,6 @@ export function parseInteger(text: string): Result<bigint, string> {
     : refused(`integer '${text}' is out of the range`);
 }
 
-const nanosPerMilli = 1_000_000;
 const nanosPerUnit: ReadonlyMap<string, number> = new Map([
   ["ns", 1],
   ["us", 1e3],

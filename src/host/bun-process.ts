@@ -2,11 +2,11 @@
 
 import { availableParallelism, hostname, totalmem } from "node:os";
 import { basename } from "node:path";
+import { microsPerSecond } from "../base/time-units.ts";
 import type { ProcessInfo } from "../ports/process.ts";
 
 /** Over a shorter time the work of answering who asks would count as load. */
 const leastSampleMillis = 500;
-const microsPerSecond = 1_000_000;
 
 /** A compiled program's main file stands in a file system that only it sees. */
 function isCompiled(): boolean {

@@ -82,8 +82,12 @@ export class ClusterAdvisories implements Disposable {
     const { serverName: server, serverId, clusterName, system, log } = this.#deps;
     log.warn(`JetStream meta quorum lowered from ${before} to ${now} by an operator`);
     system.send(`${prefix}.SERVER.META_RESCUE`, `${typePrefix}.meta_rescue`, {
-      ...{ server, server_id: serverId, prev_quorum: before, new_quorum: now },
-      ...{ cluster: clusterName(), domain: this.#domain },
+      server,
+      server_id: serverId,
+      prev_quorum: before,
+      new_quorum: now,
+      cluster: clusterName(),
+      domain: this.#domain,
     });
   }
 

@@ -3,6 +3,7 @@
 
 import { omitEmpty } from "../base/go-json.ts";
 import { goDuration, goTime } from "../base/go-time.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
 import type { ReplicaGroup } from "../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../replication/replica-id.ts";
 import type { Replicator } from "../replication/replicator.ts";
@@ -13,7 +14,6 @@ import type { PlacedStream } from "./cluster/meta/meta-state.ts";
 import type { KnownStream } from "./cluster-streams.ts";
 import { decodeStreamDescription, placementJson } from "./stream/config/stream-config-json.ts";
 
-const nanosPerMilli = 1_000_000;
 /** How tools call the group of all servers. */
 const metaName = "_meta_";
 /** How Go shows a time that is not set. */
@@ -193,7 +193,10 @@ export class ClusterView implements ClusterStatus {
       pindex: log.lastIndex,
       system_account: true,
       traffic_account: this.#deps.systemAccount,
-      ...{ ipq_proposal_len: 0, ipq_entry_len: 0, ipq_resp_len: 0, ipq_apply_len: 0 },
+      ipq_proposal_len: 0,
+      ipq_entry_len: 0,
+      ipq_resp_len: 0,
+      ipq_apply_len: 0,
       wal: {
         messages: entriesIn(group),
         bytes: log.bytes,

@@ -79,11 +79,19 @@ export class EngineCluster {
       },
     });
     this.#service = new ClusterService({
-      ...{ storage, folder, sealer, frames, messages, others, wantTurnEnd },
+      storage,
+      folder,
+      sealer,
+      frames,
+      messages,
+      others,
+      wantTurnEnd,
       mayDecide: deps.mayDecide,
       host: this.#replicas,
       facts: () => ({
-        ...{ name: deps.serverName, cluster: deps.clusterName(), tags: deps.tags() },
+        name: deps.serverName,
+        cluster: deps.clusterName(),
+        tags: deps.tags(),
         fileBytes: accountDeps.settings.maxStore,
         memoryBytes: accountDeps.settings.maxMemory,
       }),

@@ -71,7 +71,10 @@ export class Engine {
     this.#cluster =
       cluster &&
       new EngineCluster({
-        ...{ ...cluster, serverName, serverId, accountDeps: this.#accountDeps },
+        ...cluster,
+        serverName,
+        serverId,
+        accountDeps: this.#accountDeps,
         systemClient: deps.systemClient,
         context: () => this.context,
         execute: (request, execution) => this.#router.execute(request, execution),

@@ -10,8 +10,14 @@ function ignore(): void {
 }
 
 const noAnswers: Answers = {
-  ...{ count: 0, setText: ignore, addNumber: ignore, addNumbers: ignore, add: ignore },
-  ...{ release: ignore, fail: ignore, [Symbol.dispose]: ignore },
+  count: 0,
+  setText: ignore,
+  addNumber: ignore,
+  addNumbers: ignore,
+  add: ignore,
+  release: ignore,
+  fail: ignore,
+  [Symbol.dispose]: ignore,
 };
 
 export class NullAccountClient implements AccountClient {

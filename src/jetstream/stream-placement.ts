@@ -245,7 +245,9 @@ export class StreamPlacement {
     const chosen = choosePeers(
       candidates,
       {
-        ...{ replicas, staying, ...rules() },
+        replicas,
+        staying,
+        ...rules(),
         excluded: [...excluded, ...state.leaving],
         clusters: placement?.cluster ? [placement.cluster] : this.#clustersNear(near),
         tags: [...(placement?.tags ?? []), ...tags],

@@ -2,6 +2,7 @@
 
 import type { JsonObject } from "../base/decode.ts";
 import type { Result } from "../base/result.ts";
+import type { SubjectLists } from "../config/options.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
 /** What servers understand of each other: 2 is interest by accounts, 3 also traced messages. */
@@ -163,4 +164,12 @@ export function linkInfoLine(info: LinkInfo): Uint8Array {
 /** The refusal says what is wrong with it, and quotes no more than the name of a field. */
 export function readLinkInfo(json: Uint8Array): Result<LinkInfo, string> {
   return readRecord(table, json);
+}
+
+/** The fields of INFO that describe JetStream on the sending server. */
+export type StoresTold = Pick<LinkInfo, "jetstream" | "hasReplicas" | "peer" | "streamGroup">;
+
+/** As permissions of routes are written, also to other servers. */
+export function listsShown({ allow, deny }: SubjectLists): JsonObject {
+  return { ...(allow && { allow }), ...(deny.length > 0 && { deny }) };
 }

@@ -29,7 +29,9 @@ export function messageOf(
 ): LinkMessage {
   const bodyStart = op.headerStart + op.headerLength;
   return {
-    ...{ link, account, cluster },
+    link,
+    account,
+    cluster,
     subject: byteTextAt(op.bytes, op.subjectStart, op.subjectLength),
     reply: byteTextAt(op.bytes, op.replyStart, op.replyLength),
     queues: wordsAt(op, op.queueStart, op.queueLength),

@@ -111,7 +111,10 @@ export abstract class LinkSession implements Link {
 
   record(): ConnectionRecord {
     const facts = {
-      ...{ name: this.remoteName, language: "", version: "", user: "" },
+      name: this.remoteName,
+      language: "",
+      version: "",
+      user: "",
       account: this.account?.name ?? "",
     };
     const { connection, deps } = this;

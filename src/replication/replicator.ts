@@ -4,13 +4,12 @@
 import { containedError } from "../base/input-guard.ts";
 import { failureOf } from "../base/server-error.ts";
 import { entryKind } from "../raft/entry.ts";
-import type { RaftLog } from "../raft/log.ts";
-import type { Changes, SavedMember } from "../raft/member-store.ts";
+import { RaftLog } from "../raft/log.ts";
+import { type Changes, noState, type SavedMember } from "../raft/member-store.ts";
 import { allOf, type MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
-import { type Beginning, savedFounder } from "./beginning.ts";
 import { type FrameItem, type NotLeading, readFrame } from "./frame.ts";
 import { GroupNeeds } from "./group-needs.ts";
 import { Journal } from "./journal/journal.ts";
@@ -21,6 +20,14 @@ import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
 import { StateCopies } from "./state-copies.ts";
 import { Ticker } from "./ticker.ts";
+
+export interface Beginning {
+  readonly founders: readonly MemberId[];
+  /** Of the state that was there before the group. */
+  readonly index: number;
+  /** The highest term in which a lost predecessor with the same id may have voted; 0 if there was none. */
+  readonly lostTerm: number;
+}
 
 const tickMillis = 100;
 /** How often logs are looked through for what they can give away. */
@@ -87,8 +94,11 @@ export class Replicator {
     const incarnation = 1 + storage.random.below(2 ** 32 - 1);
     this.#peers = new Peers(transport, this, incarnation, storage.clock.monotonicMillis());
     this.#ticker = new Ticker({
-      ...{ timers: storage.timers, tickMillis, restTicks: beatTicks },
-      ...{ isAtRest: () => this.isAtRest, onTick: () => this.#tick() },
+      timers: storage.timers,
+      tickMillis,
+      restTicks: beatTicks,
+      isAtRest: () => this.isAtRest,
+      onTick: () => this.#tick(),
     });
     this.#copies = new StateCopies(storage.random, (item) => this.post(item.to, item));
     transport.listen(this.peer, {
@@ -611,4 +621,13 @@ export class Replicator {
 function dataEntriesOf(log: RaftLog): readonly CommittedEntry[] {
   const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
   return entries.filter(({ kind }) => kind === entryKind.data);
+}
+
+export function savedFounder({ founders, index, lostTerm }: Beginning): SavedMember {
+  const members = { voters: founders, leaving: [], learners: [] };
+  const term = index > 0 ? 1 : 0;
+  return {
+    state: { ...noState, term: Math.max(term, lostTerm), lostTerm },
+    log: new RaftLog({ index, term, members }),
+  };
 }

@@ -2,6 +2,7 @@
 
 import { goTime } from "../base/go-time.ts";
 import { ServerError } from "../base/server-error.ts";
+import { bigNanosPerMilli } from "../base/time-units.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -9,7 +10,6 @@ import type { Timers } from "../ports/timers.ts";
 const lookMillis = 60 * 1000;
 const dayMillis = 24 * 60 * 60 * 1000;
 const warnDays = 14;
-const nanosPerMilli = 1_000_000n;
 
 /** What is watched. */
 export interface Renewable {
@@ -79,7 +79,7 @@ export class CertificateWatch implements Disposable {
     const isSoon = expiry !== null && expiry - now < warnDays * dayMillis;
     if (isSoon && now - this.#warnedAtMillis >= dayMillis) {
       this.#warnedAtMillis = now;
-      const when = goTime(BigInt(expiry) * nanosPerMilli);
+      const when = goTime(BigInt(expiry) * bigNanosPerMilli);
       this.#log.warn(
         `A TLS certificate ${expiry > now ? "expires" : "expired"} at ${when}: replace the file with a renewed certificate; the server loads it within a minute`,
       );

@@ -11,7 +11,14 @@ import type { LinkUrl } from "../config/link-options.ts";
 import type { Options } from "../config/options.ts";
 import { sameValue } from "../config/same-value.ts";
 import { LinkCompression } from "../links/compression/link-compression.ts";
-import { emptyLinkInfo, type LinkInfo, linkProtocol, meshVersion } from "../links/link-info.ts";
+import type { StoresTold } from "../links/link-info.ts";
+import {
+  emptyLinkInfo,
+  type LinkInfo,
+  linkProtocol,
+  listsShown,
+  meshVersion,
+} from "../links/link-info.ts";
 import { LinkListener } from "../links/link-listener.ts";
 import { authenticateServer } from "../links/mesh-login.ts";
 import { MissingLinkLog } from "../links/missing-links.ts";
@@ -22,7 +29,6 @@ import { RouteMesh } from "../links/route/route-mesh.ts";
 import { RouteSession } from "../links/route/route-session.ts";
 import type { RouteAim } from "../links/route/route-target.ts";
 import { UndecidedInterest } from "../links/undecided-interest.ts";
-import { listsShown } from "../monitor/pages/routez.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
@@ -31,7 +37,6 @@ import type { SlotOptions } from "../wasm/fabric.ts";
 import { addressOf } from "./address.ts";
 import { acceptMember, diallingMembers } from "./mesh-security.ts";
 import type { ServerTls } from "./server-tls.ts";
-import type { StoresTold } from "./stores-told.ts";
 
 export interface ClusterDeps {
   readonly host: Host;
@@ -99,24 +104,26 @@ export class Cluster {
         tls: () => this.#options.tls,
         configured: deps.options().cluster?.routes ?? [],
       }),
-      ...{ timers: host.timers, random: host.random },
-      ...{ clock: host.clock, log: host.log, options: deps.options },
+      timers: host.timers,
+      random: host.random,
+      clock: host.clock,
+      log: host.log,
+      options: deps.options,
       resolver: host.network,
       mesh: () => this.mesh,
       onProgress: () => this.#missingLog.update(),
       open: (socket, aim) => this.#open(socket, aim, null),
     });
     this.mesh = new RouteMesh({
-      ...{
-        accounts,
-        fabric: broker.fabric,
-        random: host.random,
-        name,
-        dials: this.#dials,
-        onNameChanged: deps.onChanged,
-      },
+      accounts,
+      fabric: broker.fabric,
+      random: host.random,
+      name,
+      dials: this.#dials,
+      onNameChanged: deps.onChanged,
       interest: new UndecidedInterest({
-        ...{ fabric: broker.fabric, accounts },
+        fabric: broker.fabric,
+        accounts,
         permissions: () => this.#permissions?.permissions ?? null,
       }),
       timers: host.timers,
@@ -297,8 +304,16 @@ export class Cluster {
     const urls = noAdvertise ? { clients: [], websockets: [] } : this.#deps.ownUrls();
     return {
       ...emptyLinkInfo,
-      ...{ serverId, serverName, version, gitCommit, go, domain, ...address },
-      ...{ protocol: linkProtocol, cluster: text, clusterDynamic: isDynamic },
+      serverId,
+      serverName,
+      version,
+      gitCommit,
+      go,
+      domain,
+      ...address,
+      protocol: linkProtocol,
+      cluster: text,
+      clusterDynamic: isDynamic,
       ...this.#deps.stores(),
       ip: advertise === null ? "" : `nats-route://${addressOf(address.host, address.port)}/`,
       headers: !broker.limits.noHeaderSupport,

@@ -25,7 +25,9 @@ export function gatewayFacts(
       gateway.isDialled ? interestOf(gateway, broker, account) : accountsTold(accounts(), account),
   });
   return {
-    ...{ name, host, port },
+    name,
+    host,
+    port,
     outbound: mesh.outbound.map(recordOf),
     inbound: mesh.inbound.map(recordOf),
     urlsOf: (cluster) => mesh.clusterNamed(cluster)?.urls ?? [],

@@ -1,36 +1,54 @@
 // Composes the gateway listener and the gateway mesh of a server, and builds the INFO that other clusters receive.
 
+import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { byteTextOf } from "../base/byte-text.ts";
+import { messageOf } from "../base/server-error.ts";
+import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { defaultGatewayOptions, type GatewayOptions } from "../config/gateway-options.ts";
 import type { LinkUrl } from "../config/link-options.ts";
+import type { Options } from "../config/options.ts";
 import { gatewayHash } from "../links/gateway/gateway-hash.ts";
 import { dialTlsOf, GatewayMesh } from "../links/gateway/gateway-mesh.ts";
 import { type GatewayAim, GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { RemoteCluster } from "../links/gateway/remote-cluster.ts";
+import type { StoresTold } from "../links/link-info.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.ts";
 import { LinkListener } from "../links/link-listener.ts";
 import { authenticateServer } from "../links/mesh-login.ts";
 import { UndecidedInterest } from "../links/undecided-interest.ts";
+import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
 import { addressOf } from "./address.ts";
-import type { GatewayNews } from "./cluster.ts";
+import type { Cluster, GatewayNews } from "./cluster.ts";
 import { acceptMember, diallingMembers } from "./mesh-security.ts";
-import type { Server } from "./server.ts";
-import { listenError, messageOf } from "./start-error.ts";
-import { storesOf } from "./stores-told.ts";
+import type { ServerTls } from "./server-tls.ts";
+import { listenError } from "./start-error.ts";
 import { serverVersion } from "./version.ts";
+
+/** The parts of the server that gateways use. `options` and `cluster` are read on each use. */
+export interface GatewaysDeps {
+  readonly id: string;
+  readonly name: string;
+  readonly options: Options;
+  readonly host: Host;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly tls: ServerTls;
+  readonly cluster: Cluster;
+  jetStreamInfo(): StoresTold;
+}
 
 export class Gateways implements GatewayNews, Disposable {
   readonly mesh: GatewayMesh;
-  readonly #server: Server;
+  readonly #server: GatewaysDeps;
   readonly #listener: LinkListener;
   /** Servers of this cluster that were told where messages go from here. */
   #neighbours: ReadonlySet<string> = new Set();
   #urls: readonly string[] = [];
 
-  constructor(server: Server) {
+  constructor(server: GatewaysDeps) {
     const { host, broker, accounts } = server;
     this.#server = server;
     this.#listener = new LinkListener("gateway", {
@@ -41,11 +59,15 @@ export class Gateways implements GatewayNews, Disposable {
     });
     this.mesh = new GatewayMesh({
       dials: {
-        ...{ timers: host.timers, random: host.random, clock: host.clock, log: host.log },
+        timers: host.timers,
+        random: host.random,
+        clock: host.clock,
+        log: host.log,
         options: () => server.options,
         networkFor: (cluster, configured) =>
           diallingMembers(host, server.tls, {
-            ...{ kind: "gateway", configured },
+            kind: "gateway",
+            configured,
             tls: () => dialTlsOf(this.#options, cluster),
           }),
         open: (cluster, socket, to) => this.#dialled(cluster, socket, to),
@@ -61,7 +83,8 @@ export class Gateways implements GatewayNews, Disposable {
         }),
       isOwnName: (name) => this.#isOwnName(name),
       interest: new UndecidedInterest({
-        ...{ fabric: broker.fabric, accounts },
+        fabric: broker.fabric,
+        accounts,
         permissions: () => null,
       }),
       onNearest: (clusters) => broker.applyAlternates(clusters),
@@ -184,11 +207,16 @@ export class Gateways implements GatewayNews, Disposable {
     const { id, name, options } = this.#server;
     const { login, tls, name: gateway } = this.#options;
     return {
-      ...{ ...emptyLinkInfo, serverId: id, serverName: name, version: serverVersion },
-      ...{ ...this.#listener.dialAddress, protocol: linkProtocol, gateway },
+      ...emptyLinkInfo,
+      serverId: id,
+      serverName: name,
+      version: serverVersion,
+      ...this.#listener.dialAddress,
+      protocol: linkProtocol,
+      gateway,
       headers: !options.noHeaderSupport,
       maxPayload: options.maxPayload,
-      ...storesOf(this.#server),
+      ...this.#server.jetStreamInfo(),
       authRequired: login !== null,
       tlsRequired: tls !== null,
       tlsVerify: tls !== null,

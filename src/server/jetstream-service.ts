@@ -4,7 +4,8 @@
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
 import { goDuration } from "../base/go-time.ts";
-import { DiskError, failureOf, ServerError } from "../base/server-error.ts";
+import { DiskError, failureOf, messageOf, ServerError } from "../base/server-error.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
 import type { Broker } from "../broker/broker.ts";
 import { type ClientInfo, clientInfo, type Requester } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -40,7 +41,6 @@ import {
 import { clusterSealer, openClusterStorage, openStores } from "./jetstream-stores.ts";
 import { serverVersion } from "./version.ts";
 
-const nanosPerMilli = 1_000_000;
 const hashAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const hashLength = 8;
 /** Of the folder beside that of the streams, for what servers decide together. */
@@ -309,7 +309,8 @@ export class JetStreamService {
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
     return {
       clusterName: () => clusterName.text,
-      ...{ storage, folder },
+      storage,
+      folder,
       sealer: clusterSealer({ host, options: options().jetStream, folder }, storage),
       frames: new SystemTransport(client, framesPrefix, host.timers, isNear),
       messages,
@@ -493,8 +494,4 @@ function startFailure(cause: unknown): JetStreamError {
 
 function isHeld(cause: unknown): boolean {
   return cause instanceof DiskError && cause.code === "EWOULDBLOCK";
-}
-
-function messageOf(failure: unknown): string {
-  return failure instanceof Error ? failure.message : String(failure);
 }

@@ -2,6 +2,7 @@
 // machine it runs on.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
 import { trimEnd } from "../base/trim.ts";
 import type {
   AccountJetStreamOptions,
@@ -16,7 +17,6 @@ import type { Host } from "../ports/host.ts";
 import { allowsExtension } from "./hub-extension.ts";
 
 const defaultRequestQueueLimit = 10_000;
-const nanosPerMilli = 1_000_000;
 const ownNameLength = 16;
 /** Of what there is, when nothing is said. */
 const shareOfMachine = 0.75;

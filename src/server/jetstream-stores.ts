@@ -28,7 +28,13 @@ export interface StoresDeps {
 export function openClusterStorage(host: Host): LogDeps {
   const { disk, clock, timers, random, log, checksumModule, memory } = host;
   return makeStorage({
-    ...{ disk, clock, timers, random, log, checksumModule, copyBytes: memory.copy },
+    disk,
+    clock,
+    timers,
+    random,
+    log,
+    checksumModule,
+    copyBytes: memory.copy,
     syncIntervalMillis: 0,
     wake: () => undefined,
   });

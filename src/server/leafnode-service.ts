@@ -2,6 +2,7 @@
 // src/links/leafnode/ knows.
 
 import type { Account } from "../accounts/account.ts";
+import { messageOf } from "../base/server-error.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { deafHandlers } from "../broker/connection/connection-opener.ts";
 import { openEntrance } from "../broker/connection/entrance.ts";
@@ -32,8 +33,7 @@ import { addressOf } from "./address.ts";
 import { allowsExtension, haveSameHub, isWaitedFor, systemRemotes } from "./hub-extension.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
-import { listenError, messageOf } from "./start-error.ts";
-import { ownUrls } from "./told-info.ts";
+import { listenError } from "./start-error.ts";
 import { gitCommit, runtime, serverVersion } from "./version.ts";
 import { websocketDialling } from "./websocket-dialling.ts";
 
@@ -69,7 +69,11 @@ export class LeafnodeService implements Disposable {
     });
     this.leafnodes = new Leafnodes(random);
     this.#deps = {
-      ...{ broker, clock, random, log, leafnodes: this.leafnodes },
+      broker,
+      clock,
+      random,
+      log,
+      leafnodes: this.leafnodes,
       info: () => this.#info(),
       isSystemAccount: (account) => accounts.isSystem(account),
       hasGateways: server.options.gateway !== null,
@@ -294,7 +298,12 @@ export class LeafnodeService implements Disposable {
     const { reconnectMillis, dialTimeoutMillis } = this.#options;
     const deps: HubDeps = {
       clock: host.clock,
-      ...{ network, timers, random, crypto, reconnectMillis, dialTimeoutMillis },
+      network,
+      timers,
+      random,
+      crypto,
+      reconnectMillis,
+      dialTimeoutMillis,
       sessions: this.#deps,
       readText: (path) => disk.readText(path),
       timing: () => this.#listener.timing(true),
@@ -341,8 +350,15 @@ export class LeafnodeService implements Disposable {
     const { host, port } = this.#listener.address;
     return {
       ...emptyLinkInfo,
-      ...{ serverId: id, serverName: name, version: serverVersion, protocol: linkProtocol },
-      ...{ gitCommit, go: runtime, host, port, ip: this.#ownUrls[0] ?? "" },
+      serverId: id,
+      serverName: name,
+      version: serverVersion,
+      protocol: linkProtocol,
+      gitCommit,
+      go: runtime,
+      host,
+      port,
+      ip: this.#ownUrls[0] ?? "",
       headers: !options.noHeaderSupport,
       authRequired: true,
       tlsRequired: tls !== null,
@@ -358,7 +374,7 @@ export class LeafnodeService implements Disposable {
       infoOnConnect: true,
       negotiatesImports: true,
       leafnodeUrls: this.#allUrls,
-      websocketConnectUrls: ownUrls(this.#server).websockets,
+      websocketConnectUrls: this.#server.ownUrls().websockets,
     };
   }
 }

@@ -2,6 +2,7 @@
 
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
+import { messageOf } from "../base/server-error.ts";
 import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
@@ -11,7 +12,7 @@ import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../port
 import { addressOf } from "./address.ts";
 import { PortLogin } from "./port-login.ts";
 import type { Server } from "./server.ts";
-import { listenError, messageOf } from "./start-error.ts";
+import { listenError } from "./start-error.ts";
 
 /** A browser that is logged in must not load pages for other sites, which could read them as scripts. */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };
@@ -55,7 +56,9 @@ export class MonitorPort implements Disposable {
     this.pages.loopDelays = this.#loopDelay.delays;
     const { basePath } = this.pages;
     this.#dashboard = new Dashboard({
-      ...{ view: this.#view, host, basePath },
+      view: this.#view,
+      host,
+      basePath,
       accept: (socket, requiresSecret) =>
         this.#server.broker.accept(socket, dashboardOrigin(requiresSecret)),
       isGuarded: () => this.#login.isOn,

@@ -11,6 +11,7 @@ import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/token-users.ts
 import type { Trust } from "../auth/jwt/trust.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { messageOf } from "../base/server-error.ts";
 import { Expiries } from "../broker/admission/expiries.ts";
 import type { OperatorModeOptions } from "../config/operator-mode-options.ts";
 import { emptyAccount, type Options } from "../config/options.ts";
@@ -481,8 +482,4 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#keep(claims.value, text ?? "");
     return null;
   }
-}
-
-function messageOf(failure: unknown): string {
-  return failure instanceof Error ? failure.message : String(failure);
 }

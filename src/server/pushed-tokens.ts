@@ -4,6 +4,7 @@ import { decodeToken, decodeTokenOf, issueTimeOf, type Token } from "../auth/jwt
 import { isPublicNkey } from "../auth/nkey.ts";
 import { Fields } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
+import { messageOf } from "../base/server-error.ts";
 import type { Host } from "../ports/host.ts";
 import type { ClaimsAnswer, ClaimsKeeper } from "../system/claims-requests.ts";
 import type { TokenFolder } from "./token-folder.ts";
@@ -242,8 +243,4 @@ export class PushedTokens implements ClaimsKeeper {
       ? refused("not allowed to delete system account")
       : accepted({ names, issuedAt });
   }
-}
-
-function messageOf(failure: unknown): string {
-  return failure instanceof Error ? failure.message : String(failure);
 }

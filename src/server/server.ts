@@ -3,20 +3,28 @@
 import { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
+import { messageOf } from "../base/server-error.ts";
 import { Broker } from "../broker/broker.ts";
 import type { ConnectionOrigin } from "../broker/connection/connection-origin.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/feature-flags.ts";
 import type { Options } from "../config/options.ts";
+import { apiLevel } from "../jetstream/engine-settings.ts";
+import type { StoresTold } from "../links/link-info.ts";
 import { ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
 import type { WebsocketListener } from "../ports/websocket.ts";
-import { addressOf } from "./address.ts";
+import { emptyServerInfo, type ServerInfo } from "../protocol/server-info.ts";
+import type { PeerId } from "../replication/replica-id.ts";
+import { addressOf, splitAddress } from "./address.ts";
 import { CertificateWatch } from "./certificate-watch.ts";
-import { Cluster } from "./cluster.ts";
+import { Cluster, type ConnectUrls } from "./cluster.ts";
+import { connectUrls } from "./connect-urls.ts";
 import { Gateways } from "./gateways.ts";
-import { JetStreamService } from "./jetstream-service.ts";
+import { insistsOnHub } from "./hub-extension.ts";
+import { type BesideStores, JetStreamService } from "./jetstream-service.ts";
+import { hasReplicas } from "./jetstream-settings.ts";
 import { LameDuck } from "./lame-duck.ts";
 import { LeafnodeService } from "./leafnode-service.ts";
 import { MemoryManager } from "./memory-manager.ts";
@@ -26,13 +34,11 @@ import { DiscoveryFiles } from "./ports-file.ts";
 import { ReloadQueue } from "./reload-queue.ts";
 import { type RunningState, ServerFacts } from "./server-facts.ts";
 import { ServerTls } from "./server-tls.ts";
-import { listenError, messageOf, StartError } from "./start-error.ts";
-import { storesBeside, storesOf } from "./stores-told.ts";
+import { listenError, StartError } from "./start-error.ts";
 import { systemControls } from "./system-controls.ts";
 import { openSystemService, type SystemService } from "./system-service.ts";
 import { Tenancy } from "./tenancy.ts";
-import { ownUrls, toldInfo, toldWebsocketInfo } from "./told-info.ts";
-import { gitCommit, runtime, serverVersion } from "./version.ts";
+import { gitCommit, protocolVersion, runtime, serverVersion } from "./version.ts";
 import { openWebsocketListener } from "./websocket-listener.ts";
 
 const seedBytes = 4;
@@ -109,20 +115,7 @@ export class Server implements RunningState {
       },
     });
     this.gateways = new Gateways(this);
-    this.cluster = new Cluster({
-      ...{ host, broker: this.broker, accounts: this.accounts, name: this.clusterName },
-      ...{ tls: this.tls, options: () => this.#options },
-      serverInfo: () => toldInfo(this),
-      ownUrls: () => ownUrls(this),
-      wantAccount: (name) => this.tenancy.want(name),
-      leafnodeUrls: () => this.leafnodes.toldUrls,
-      onServersChanged: () => {
-        this.system?.announce();
-        this.leafnodes.tellUrls();
-      },
-      onChanged: () => this.renewServerInfo(),
-      ...{ gateways: this.gateways, stores: () => storesOf(this) },
-    });
+    this.cluster = this.#openCluster();
     this.leafnodes = new LeafnodeService(this);
     const view = new ServerFacts({
       host,
@@ -140,7 +133,8 @@ export class Server implements RunningState {
       view,
       controls: systemControls(this),
       requestCounts: () => this.monitor.pages.requestCounts(),
-      ...{ isLinked: isLinked(options), hasReplicas: () => this.jetStream.hasReplicas },
+      isLinked: isLinked(options),
+      hasReplicas: () => this.jetStream.hasReplicas,
       claimsKeeper: this.tenancy.claimsKeeper,
       sharesStreams: (cluster) => this.gateways.mesh.sharesStreams(cluster),
     });
@@ -151,6 +145,16 @@ export class Server implements RunningState {
 
   get options(): Options {
     return this.#options;
+  }
+
+  /** What this server advertises about JetStream to other servers. */
+  jetStreamInfo(): StoresTold {
+    return storesOf(this);
+  }
+
+  /** The addresses at which clients reach this server. */
+  ownUrls(): ConnectUrls {
+    return ownUrls(this);
   }
 
   get configLoadNanos(): bigint {
@@ -318,8 +322,10 @@ export class Server implements RunningState {
       return;
     }
     const ports = {
-      ...{ client: this.clientPort, monitor: this.monitorPort },
-      ...{ websocket: this.websocketPort, cluster: this.cluster.port },
+      client: this.clientPort,
+      monitor: this.monitorPort,
+      websocket: this.websocketPort,
+      cluster: this.cluster.port,
     };
     this.#tolerating("write ports file", () =>
       this.files.writePorts(portsFileDir, this.#options, ports),
@@ -449,6 +455,29 @@ export class Server implements RunningState {
 
   // --- making the modules
 
+  #openCluster(): Cluster {
+    const { host } = this;
+    return new Cluster({
+      host,
+      broker: this.broker,
+      accounts: this.accounts,
+      name: this.clusterName,
+      tls: this.tls,
+      options: () => this.#options,
+      serverInfo: () => toldInfo(this),
+      ownUrls: () => ownUrls(this),
+      wantAccount: (name) => this.tenancy.want(name),
+      leafnodeUrls: () => this.leafnodes.toldUrls,
+      onServersChanged: () => {
+        this.system?.announce();
+        this.leafnodes.tellUrls();
+      },
+      onChanged: () => this.renewServerInfo(),
+      gateways: this.gateways,
+      stores: () => storesOf(this),
+    });
+  }
+
   #openBroker(): Broker {
     const { clock, timers, random, log } = this.host;
     const seed = new DataView(random.bytes(seedBytes).buffer).getUint32(0);
@@ -478,4 +507,127 @@ function accountsOf(options: Options, { random }: Host): AccountRegistry {
     throw new StartError("accounts", built.refusal.join("\n"));
   }
   return built.value;
+}
+
+/** Also while the server is being made: the broker, which says this, comes before JetStream and the cluster. */
+function toldInfo(server: Server): ServerInfo {
+  const { client, clientAdvertise } = server.options;
+  const advertised = clientAdvertise === null ? null : splitAddress(clientAdvertise);
+  const engine = (server.jetStream as Server["jetStream"] | undefined)?.engine ?? null;
+  const cluster = server.cluster as Server["cluster"] | undefined;
+  return {
+    ...emptyServerInfo,
+    serverId: server.id,
+    serverName: server.name,
+    version: serverVersion,
+    protocol: protocolVersion,
+    gitCommit,
+    go: runtime,
+    host: advertised?.host ?? client.host,
+    port: advertised?.port ?? server.clientPort,
+    cluster: server.clusterName.text,
+    connectUrls: cluster?.connectUrls(server.isLameDuck).clients ?? [],
+    ...server.tls.info,
+    jetstream: engine !== null,
+    domain: engine?.settings.domain ?? "",
+    apiLevel,
+  };
+}
+
+/** The same for those that come by websocket. */
+function toldWebsocketInfo(server: Server, info: ServerInfo): ServerInfo {
+  const { websocket } = server.options;
+  return websocket === null
+    ? info
+    : {
+        ...info,
+        ...server.tls.websocketInfo,
+        host: websocket.host,
+        port: server.websocketPort,
+        connectUrls: server.cluster.connectUrls(server.isLameDuck).websockets,
+      };
+}
+
+/** Where clients reach this server itself. */
+function ownUrls({ options, host, clientPort, websocketPort }: Server): ConnectUrls {
+  const { client, clientAdvertise, websocket } = options;
+  const addresses = (): readonly string[] => host.network.interfaceAddresses();
+  return {
+    clients: connectUrls(clientAdvertise, { ...client, port: clientPort }, addresses),
+    websockets:
+      websocket === null
+        ? []
+        : connectUrls(
+            websocket.advertise,
+            { host: websocket.host, port: websocketPort },
+            addresses,
+          ),
+  };
+}
+
+function storesOf({ jetStream }: Server): StoresTold {
+  const { engine } = jetStream;
+  const { peer, group } = engine?.cluster?.identity ?? { peer: "", group: "" };
+  return {
+    jetstream: engine !== null,
+    hasReplicas: jetStream.hasReplicas,
+    peer,
+    streamGroup: group,
+  };
+}
+
+/** All other servers with streams, by whom of them can be reached; null: somebody is missing. */
+function othersAmong(server: Server, reached: readonly PeerId[]): readonly PeerId[] | null {
+  const linked = [...server.cluster.mesh.servers, ...server.gateways.mesh.outbound];
+  const isKnown = linked.every(({ info: { peer } }) => peer === "" || isIn(reached, peer));
+  return isKnown && unanswered(server).length === 0 ? reached : null;
+}
+
+/** What JetStream asks of the links to other servers, which are made after it. */
+function storesBeside(server: Server): BesideStores {
+  // Remotes may change by a reload; whether streams belong to a cluster may not.
+  const isBelowHub = insistsOnHub(server.options, server.accounts);
+  return {
+    hasReplicas: () => hasReplicas(server.options, server.accounts, isBelowHub),
+    mayDecide: (cluster) =>
+      cluster === server.clusterName.text || server.gateways.mesh.sharesStreams(cluster),
+    others: (reached) => othersAmong(server, reached),
+    unanswered: () => unanswered(server),
+    hasStreams: (serverName) =>
+      [...server.cluster.mesh.servers, ...server.gateways.mesh.outbound].some(
+        ({ info }) => info.hasReplicas && info.serverName === serverName,
+      ),
+    flushLinksTo: (serverName, onFlushed) => flushLinksTo(server, serverName, onFlushed),
+    isNear: (peer) => [...server.cluster.mesh.servers].some(({ info }) => info.peer === peer),
+  };
+}
+
+/** Covers the links on which that server is told of interest. If there are none, it calls back at once. */
+function flushLinksTo(server: Server, serverName: string, onFlushed: () => void): void {
+  const { cluster, gateways, leafnodes } = server;
+  const links = [
+    ...cluster.mesh.routes,
+    ...gateways.mesh.inbound,
+    ...leafnodes.leafnodes.joined,
+  ].filter(({ remoteName }) => remoteName === serverName);
+  let left = links.length + 1;
+  const countDown = (): void => {
+    left -= 1;
+    if (left === 0) {
+      onFlushed();
+    }
+  };
+  for (const link of links) {
+    link.flush(countDown);
+  }
+  countDown();
+}
+
+function isIn(reached: readonly string[], peer: string): boolean {
+  return reached.includes(peer);
+}
+
+/** Addresses where others may be. A cluster that is cut off might found one of its own. */
+function unanswered({ cluster, gateways, leafnodes }: Server): readonly string[] {
+  return [...cluster.unanswered, ...gateways.mesh.unreached, ...leafnodes.awaitedHubs];
 }

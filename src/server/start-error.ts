@@ -16,7 +16,3 @@ export function listenError(message: string, cause: unknown): StartError {
   const advice = cause instanceof ServerError ? adviceOn[cause.code] : undefined;
   return new StartError("listen", advice ? `${message} (${advice})` : message, cause);
 }
-
-export function messageOf(failure: unknown): string {
-  return failure instanceof Error ? failure.message : String(failure);
-}

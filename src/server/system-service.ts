@@ -159,7 +159,12 @@ export class SystemService implements Disposable {
     const { host, broker, accounts, view } = this.#deps;
     const { clock, timers, log } = host;
     const others = new OtherServers({
-      ...{ channel, stamps, clock, timers, log, serverId: view.identity().id },
+      channel,
+      stamps,
+      clock,
+      timers,
+      log,
+      serverId: view.identity().id,
       accounts: {
         isKnown: (name) => (accounts.find(name) ?? null) !== null,
         count: (name, serverId, clients, leafnodes) => {

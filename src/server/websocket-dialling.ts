@@ -27,7 +27,9 @@ export function websocketDialling(
           const request = {
             host: hostAndPort(address),
             path: `${folder}/${leafnodePath}`,
-            ...{ compresses: compressesWebsocket, isUnmasked: noMasking, maxCompressedBytes },
+            compresses: compressesWebsocket,
+            isUnmasked: noMasking,
+            maxCompressedBytes,
             timeoutMillis: address.timeoutMillis,
           };
           return websockets.ask(

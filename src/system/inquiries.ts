@@ -2,6 +2,7 @@
 
 import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { omitEmpty } from "../base/go-json.ts";
+import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { PermissionOptions } from "../config/options.ts";
 import { headerValue } from "../protocol/headers.ts";
@@ -20,8 +21,6 @@ const base64 = /^[A-Za-z0-9+/]+={0,2}$/;
 const accountToken = 3;
 const badRequest = 400;
 const noOrigin = 0;
-const nanosPerMilli = 1_000_000;
-const nanosPerSecond = 1_000_000_000;
 
 export interface InquiryDeps {
   readonly channel: SystemChannel;

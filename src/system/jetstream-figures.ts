@@ -2,8 +2,8 @@
 // the members that tools know out.
 
 import { omitEmpty } from "../base/go-json.ts";
+import { nanosPerMilli } from "../base/time-units.ts";
 
-const nanosPerMilli = 1_000_000;
 /** Shown when everything is synced always: what the reference would use else. */
 const defaultSyncMillis = 120_000;
 

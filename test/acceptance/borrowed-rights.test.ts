@@ -173,7 +173,8 @@ test("a leaf node that may answer acknowledges what it is delivered", async () =
 accounts { A { jetstream: enabled, users: [
   { user: a, password: p }, { user: leaf, password: p, permissions: { ${lists}, allow_responses: true } }
 ] } }`,
-    ...{ login: "leaf:p", hubUser: { user: "a", pass: "p" } },
+    login: "leaf:p",
+    hubUser: { user: "a", pass: "p" },
   });
   const manager = await jetstreamManager(pair.atHub);
   await manager.streams.add({ name: "S", subjects: ["s"] });

@@ -33,7 +33,8 @@ function openProxy(asked: string[]): Bun.TCPSocketListener<Line> {
         asked.push(text.replaceAll(/\d{4,5}/g, "PORT"));
         const port = Number(/^CONNECT 127\.0\.0\.1:(\d+)/.exec(text)?.[1] ?? 0);
         near.data.far = await Bun.connect({
-          ...{ hostname: "127.0.0.1", port },
+          hostname: "127.0.0.1",
+          port,
           socket: {
             data: (_far, bytes) => void near.write(Uint8Array.from(bytes)),
             close: () => void near.end(),
@@ -51,7 +52,7 @@ test("a hub is reached by a websocket through a proxy", async () => {
   using proxy = openProxy(asked);
   await using pair = await startLeafnodePair({
     hubConfig: 'websocket { listen: "127.0.0.1:-1", no_tls: true }',
-    ...{ scheme: "ws" },
+    scheme: "ws",
     remote: `proxy { url: "http://127.0.0.1:${proxy.port}", username: u, password: p }`,
   });
   expect(pair.atLeaf.isClosed()).toBeFalse();
@@ -97,7 +98,8 @@ test("who may only answer as a leaf node does, so often as its user may", async 
     hubConfig: `accounts { A { users: [{ user: a, password: a }, { user: l, password: p, permissions {
       publish: ["linked.*", "_INBOX.>"], subscribe: ">", allow_responses: { max: 2, expires: "1m" }
     } }] } }`,
-    ...{ login: "l:p", hubUser: { user: "a", pass: "a" } },
+    login: "l:p",
+    hubUser: { user: "a", pass: "a" },
   });
   const { atHub, atLeaf } = pair;
   atLeaf.subscribe("service", {

@@ -207,11 +207,15 @@ async function checkLeaders(checks: BrowserChecks): Promise<void> {
   const page = await checks.open(`http://127.0.0.1:${mesh.at(0).monitoringPort}`);
   for (const wanted of [
     {
-      ...{ title: "Move the leader", user: "app", place: "#/stream/APP/ORDERS" },
+      title: "Move the leader",
+      user: "app",
+      place: "#/stream/APP/ORDERS",
       leader: async () => (await manager.streams.info("ORDERS")).cluster?.leader,
     },
     {
-      ...{ title: "Move the meta leader", user: "admin", place: "#/" },
+      title: "Move the meta leader",
+      user: "admin",
+      place: "#/",
       leader: async () => {
         const { meta_cluster: meta } = await mesh.at(0).page("/jsz");
         return (meta as { readonly leader?: string }).leader;

@@ -52,7 +52,10 @@ async function checkAccounts(checks: BrowserChecks): Promise<void> {
   });
   await checks.check("users of the system account disconnect clients, if they may", async () => {
     const client = await connect({
-      ...{ servers: server.url, user: "app", pass: "secret", name: "to-be-closed" },
+      servers: server.url,
+      user: "app",
+      pass: "secret",
+      name: "to-be-closed",
       reconnect: false,
     });
     const closed = client.closed();
@@ -102,7 +105,8 @@ async function checkCredentials(checks: BrowserChecks): Promise<void> {
       await goTo(page, "#/login");
       await page.locator(".login select").selectOption("key");
       await page.locator(".login [type=file]").setInputFiles({
-        ...{ name: "user.creds", mimeType: "text/plain" },
+        name: "user.creds",
+        mimeType: "text/plain",
         buffer: Buffer.from(owner.credentials()),
       });
       const text = page.locator(".login textarea");

@@ -20,7 +20,8 @@ function startMix(mix: string, cluster: string): Promise<ServerMesh> {
   const commands = { m: serverCommand(), r: referenceCommand };
   return ServerMesh.start(
     Array.from(mix, (letter) => ({
-      ...{ config, cluster },
+      config,
+      cluster,
       command: letter === "m" ? commands.m : commands.r,
     })),
   );

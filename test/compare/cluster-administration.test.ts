@@ -85,7 +85,9 @@ const moreMillis = 50;
 
 async function answersTo(client: NatsConnection, subject: string, body = ""): Promise<string[]> {
   const answers = await client.requestMany(`$JS.API.${subject}`, body, {
-    ...{ strategy: "stall", maxWait: 5000, stall: moreMillis },
+    strategy: "stall",
+    maxWait: 5000,
+    stall: moreMillis,
   });
   return (await Array.fromAsync(answers)).map((answer) => answer.string());
 }

@@ -14,7 +14,8 @@ const mixes = hasReference ? ["mm", "mr", "rm"] : ["mm"];
 function startMix(mix: string, config: string, account: string): Promise<ServerMesh> {
   return ServerMesh.start(
     Array.from(mix, (letter) => ({
-      ...{ config, cluster: `accounts: [${account}]` },
+      config,
+      cluster: `accounts: [${account}]`,
       command: letter === "m" ? serverCommand() : referenceCommand,
     })),
   );

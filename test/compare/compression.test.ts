@@ -85,7 +85,8 @@ describe.skipIf(!hasReference)(`leaf nodes with compression${skipNote}`, () => {
   for (const [name, hubCommand, leafCommand] of pairs) {
     test.each(modes)(`${name}: %s and %s`, async (hub, leaf) => {
       await using pair = await startLeafnodePair({
-        ...{ hubCommand, leafCommand },
+        hubCommand,
+        leafCommand,
         hubLeafnodes: `compression: ${hub}`,
         remote: `compression: ${leaf}`,
       });

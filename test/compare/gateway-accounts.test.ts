@@ -16,7 +16,8 @@ const mixes = hasReference ? ["mm", "mr", "rm"] : ["mm"];
 function startRegions(mix: string, ...configs: readonly string[]): Promise<Supercluster> {
   return Supercluster.start(
     ["east", "west"].map((name, index) => ({
-      ...{ name, config: configs[index] ?? configs[0] ?? "" },
+      name,
+      config: configs[index] ?? configs[0] ?? "",
       commands: [mix[index] === "m" ? serverCommand() : referenceCommand],
     })),
   );

@@ -42,7 +42,10 @@ describe.skipIf(!hasReference)(`around gateways${skipNote}`, () => {
       const gateway = `tls { ${memberTls} }, authorization { user: g, password: secret }`;
       await using all = await Supercluster.start(
         commands.map((command, index) => ({
-          ...{ name: `r${index}`, commands: [command], gateway, files: meshFiles },
+          name: `r${index}`,
+          commands: [command],
+          gateway,
+          files: meshFiles,
         })),
       );
       const clients = await Promise.all(all.servers.map(({ port }) => connect({ port })));

@@ -23,7 +23,8 @@ const ways: readonly (readonly [string, PairOptions])[] = [
     {
       hubConfig: accounts,
       hubLeafnodes: "authorization { user: l, password: p, account: B }",
-      ...{ login: "l:p", hubUser: asB },
+      login: "l:p",
+      hubUser: asB,
     },
   ],
   [
@@ -32,7 +33,8 @@ const ways: readonly (readonly [string, PairOptions])[] = [
       hubConfig: accounts,
       hubLeafnodes:
         "authorization { users: [{ user: x, password: y }, { user: l, password: p, account: A }] }",
-      ...{ login: "l:p", hubUser: asA },
+      login: "l:p",
+      hubUser: asA,
     },
   ],
   [
@@ -40,14 +42,16 @@ const ways: readonly (readonly [string, PairOptions])[] = [
     {
       hubConfig: accounts,
       hubLeafnodes: `authorization { nkey: ${keys.getPublicKey()}, account: A }`,
-      ...{ remote: `nkey: ${seed}`, hubUser: asA },
+      remote: `nkey: ${seed}`,
+      hubUser: asA,
     },
   ],
   [
     "a key of an account",
     {
       hubConfig: `accounts { A { users: [{ nkey: ${keys.getPublicKey()} }, { user: a, password: a }] } }`,
-      ...{ remote: `nkey: ${seed}`, hubUser: asA },
+      remote: `nkey: ${seed}`,
+      hubUser: asA,
     },
   ],
   [
@@ -77,7 +81,9 @@ describe.skipIf(!hasReference)(`a leaf node comes in${skipNote}`, () => {
       const credentials = new TextDecoder().decode(account.credentials());
       await using pair = await startLeafnodePair({
         ...mix,
-        ...{ hubConfig: config, leafConfig: config, credentials },
+        hubConfig: config,
+        leafConfig: config,
+        credentials,
         remote: `account: ${account.id}, credentials: "leaf.creds"`,
       });
       expect(pair.atLeaf.isClosed()).toBeFalse();
@@ -89,7 +95,8 @@ describe.skipIf(!hasReference)(`a leaf node comes in${skipNote}`, () => {
         ...mix,
         hubConfig: streams,
         leafConfig: `${accounts}\ndefault_js_domain { B: hub }`,
-        ...{ remote: "account: B", leafUser: asB },
+        remote: "account: B",
+        leafUser: asB,
       });
       const manager = await jetstreamManager(pair.atLeaf);
       await manager.streams.add({ name: "S", subjects: ["s"] });

@@ -91,7 +91,8 @@ describe.skipIf(!hasReference)(`leaf nodes${skipNote}`, () => {
       await using pair = await startLeafnodePair({
         ...mix,
         hubConfig: 'websocket { listen: "127.0.0.1:-1", no_tls: true, compression: true }',
-        ...{ scheme: "ws", remote },
+        scheme: "ws",
+        remote,
       });
       await exchange(pair.atHub, pair.atLeaf);
       await exchange(pair.atLeaf, pair.atHub);
@@ -121,7 +122,9 @@ describe.skipIf(!hasReference)(`leaf nodes${skipNote}`, () => {
       }`;
       await using pair = await startLeafnodePair({
         ...mix,
-        ...{ hubConfig: trading, login: "a:a", hubUser: { user: "a", pass: "a" } },
+        hubConfig: trading,
+        login: "a:a",
+        hubUser: { user: "a", pass: "a" },
       });
       const heard = [collect(pair.atLeaf, "from.>"), collect(pair.atLeaf, "from.news.*", "g")];
       await crossed(pair.atHub, pair.atLeaf);
@@ -149,8 +152,12 @@ describe.skipIf(!hasReference)(`leaf nodes${skipNote}`, () => {
       }`;
       await using pair = await startLeafnodePair({
         ...mix,
-        ...{ hubConfig: trading, leafConfig: trading, login: "a:a", remote: "account: A" },
-        ...{ hubUser: { user: "a", pass: "a" }, leafUser: { user: "a", pass: "a" } },
+        hubConfig: trading,
+        leafConfig: trading,
+        login: "a:a",
+        remote: "account: A",
+        hubUser: { user: "a", pass: "a" },
+        leafUser: { user: "a", pass: "a" },
       });
       const { hub, leaf, atHub, atLeaf } = pair;
       for (const [server, asker] of [

@@ -53,7 +53,8 @@ describe.skipIf(!hasReference)(`encrypted routes${skipNote}`, () => {
       const { clusterPort } = mesh.at(0);
       const routes = `routes: ["nats://127.0.0.1:${clusterPort}"]`;
       await using dialling = await ServerProcess.start({
-        ...{ command: second, files: meshFiles },
+        command: second,
+        files: meshFiles,
         config: `cluster { name: mesh, listen: "127.0.0.1:-1", ${routes}, tls { ${wanted} } }`,
       });
       await waitUntil("a refusal", () => dialling.log().includes("TLS route handshake error: "));
@@ -75,7 +76,9 @@ describe.skipIf(!hasReference)(`encrypted leaf nodes${skipNote}`, () => {
   for (const [name, hubCommand, leafCommand] of pairs) {
     test.each(leafnodeTls)(`${name}: %s`, async (_, hub, leaf) => {
       await using pair = await startLeafnodePair({
-        ...{ hubCommand, leafCommand, files: meshFiles },
+        hubCommand,
+        leafCommand,
+        files: meshFiles,
         hubLeafnodes: `tls { ${hub} }`,
         remote: `tls { ${leaf} }`,
       });
@@ -85,12 +88,14 @@ describe.skipIf(!hasReference)(`encrypted leaf nodes${skipNote}`, () => {
     test(`${name}: a hub with a certificate for another name is refused`, async () => {
       const files = meshFiles;
       await using hub = await ServerProcess.start({
-        ...{ command: hubCommand, files },
+        command: hubCommand,
+        files,
         config: `leafnodes { listen: "127.0.0.1:-1", tls { ${otherTls} } }`,
       });
       const url = `nats-leaf://127.0.0.1:${await leafnodePortOf(hub)}`;
       await using leaf = await ServerProcess.start({
-        ...{ command: leafCommand, files },
+        command: leafCommand,
+        files,
         config: `leafnodes { remotes: [{ url: "${url}", tls { ${memberTls} } }] }`,
       });
       await waitUntil("a refusal", () => leaf.log().includes("TLS leafnode handshake error: "));
@@ -108,12 +113,14 @@ describe.skipIf(!hasReference)(`encrypted gateways${skipNote}`, () => {
   test.each(pairs)("%s: what is asked of certificates can be reloaded", async (_, east, west) => {
     const files = meshFiles;
     await using first = await ServerProcess.start({
-      ...{ command: east, files },
+      command: east,
+      files,
       config: gatewayConfig("east", otherTls),
     });
     const port = Number(/Listening for gateways connections on \S*:(\d+)/.exec(first.log())?.[1]);
     await using second = await ServerProcess.start({
-      ...{ command: west, files },
+      command: west,
+      files,
       config: gatewayConfig("west", memberTls, port),
     });
     await waitUntil("a refusal", () => second.log().includes("TLS gateway handshake error: "));

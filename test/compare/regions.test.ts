@@ -74,10 +74,14 @@ const requests: readonly Request[] = [
 function shown({ type, error, cluster, config: made, streams, alternates }: Answer): object {
   const regions = [cluster?.leader, ...(cluster?.replicas ?? []).map(({ name }) => name)];
   return {
-    ...{ type, error, streams, alternates },
+    type,
+    error,
+    streams,
+    alternates,
     cluster: cluster?.name,
     regions: regions.filter((name) => name !== undefined).map((name) => name.slice(0, 4)),
-    ...{ placement: made?.placement, answersForOrigin: made?.mirror_direct },
+    placement: made?.placement,
+    answersForOrigin: made?.mirror_direct,
   };
 }
 

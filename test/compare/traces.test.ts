@@ -174,8 +174,12 @@ async function overGateway(mix: string): Promise<readonly object[]> {
 
 async function overLeafnode(mix: string, isFromHub: boolean): Promise<readonly object[]> {
   await using pair = await startLeafnodePair({
-    ...{ hubCommand: commandOf(mix[0]), leafCommand: commandOf(mix[1]) },
-    ...{ hubConfig: account, leafConfig: account, login: "a:p", remote: "account: A" },
+    hubCommand: commandOf(mix[0]),
+    leafCommand: commandOf(mix[1]),
+    hubConfig: account,
+    leafConfig: account,
+    login: "a:p",
+    remote: "account: A",
   });
   const { atHub, atLeaf } = pair;
   return isFromHub ? await conversation(atHub, atLeaf) : await conversation(atLeaf, atHub);

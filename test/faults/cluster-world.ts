@@ -109,7 +109,9 @@ export class ClusterWorld implements AsyncDisposable {
     );
     await again(() =>
       manager.consumers.add(stream, {
-        ...{ durable_name: consumer, ack_policy: "explicit", ack_wait: 3_000_000_000 },
+        durable_name: consumer,
+        ack_policy: "explicit",
+        ack_wait: 3_000_000_000,
       }),
     );
     const work = Array.from({ length: publishers }, (_, at) => this.#publish(`p${at}`));
@@ -293,8 +295,12 @@ export class ClusterWorld implements AsyncDisposable {
     return again(() =>
       connect({
         servers: this.#ports.map(({ client }) => `127.0.0.1:${client}`),
-        ...{ reconnectTimeWait: 50, maxReconnectAttempts: -1, ignoreClusterUpdates: true },
-        ...{ pingInterval: 2000, maxPingOut: 1, timeout: 3000 },
+        reconnectTimeWait: 50,
+        maxReconnectAttempts: -1,
+        ignoreClusterUpdates: true,
+        pingInterval: 2000,
+        maxPingOut: 1,
+        timeout: 3000,
       }),
     );
   }

@@ -152,10 +152,14 @@ export function linkStep(dice: Dice): LinkStep {
   const of = dice.pick([route, route, gateway, leaf, hub]);
   const hasCluster = of === leaf || of === hub || !dice.onceIn(3);
   return {
-    ...{ kind: "link", link: dice.below(linkCount), account: dice.onceIn(5) ? 1 : 0 },
+    kind: "link",
+    link: dice.below(linkCount),
+    account: dice.onceIn(5) ? 1 : 0,
     of,
     cluster: hasCluster ? dice.pick(["lc", "ld"]) : "",
-    ...{ headers: !dice.onceIn(4), takesOrigin: !dice.onceIn(3), act: action(dice) },
+    headers: !dice.onceIn(4),
+    takesOrigin: !dice.onceIn(3),
+    act: action(dice),
     ...(dice.onceIn(3) && { permissions: permissionsSpec(dice) }),
   };
 }

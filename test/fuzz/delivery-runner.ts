@@ -277,7 +277,13 @@ export class DeliveryRunner {
     const { subject, queue, sid, filtersDenied, alsoDenied = [] } = wanted;
     const before = this.#fabric.findSubscription(slot, sid);
     const reference = this.#fabric.subscribe({
-      ...{ slot, account, subject, queue, sid, filtersDenied, alsoDenied },
+      slot,
+      account,
+      subject,
+      queue,
+      sid,
+      filtersDenied,
+      alsoDenied,
     });
     this.#transcript.note(`subscribed ${before === 0 || before === reference}`);
     this.#transcript.note(this.#transcript.detailText(this.#fabric.describe(reference)));

@@ -148,7 +148,9 @@ function publishStep(dice: Dice): Step {
 
 function internalStep(dice: Dice): Step {
   return {
-    ...{ kind: "inside", receiver: dice.below(receiverCount), account: account(dice) },
+    kind: "inside",
+    receiver: dice.below(receiverCount),
+    account: account(dice),
     subject: validPattern(dice),
     // A service import is never a queue member.
     ...(dice.onceIn(3)
@@ -168,8 +170,12 @@ const makers: readonly (readonly [weight: number, make: Maker])[] = [
   [
     5,
     (dice) => ({
-      ...{ kind: "subscribe", client: dice.below(clientCount), subject: validPattern(dice) },
-      ...{ queue: queueName(dice), sid: sid(dice), filtersDenied: dice.onceIn(2) },
+      kind: "subscribe",
+      client: dice.below(clientCount),
+      subject: validPattern(dice),
+      queue: queueName(dice),
+      sid: sid(dice),
+      filtersDenied: dice.onceIn(2),
       ...(dice.onceIn(3) ? { alsoDenied: dice.many(0, 2, () => validPattern(dice)) } : {}),
     }),
   ],
@@ -178,16 +184,22 @@ const makers: readonly (readonly [weight: number, make: Maker])[] = [
   [
     4,
     (dice) => ({
-      ...{ kind: "shadow", client: dice.below(clientCount), sid: sid(dice) },
-      ...{ account: account(dice), subject: validPattern(dice), show: template(dice) },
+      kind: "shadow",
+      client: dice.below(clientCount),
+      sid: sid(dice),
+      account: account(dice),
+      subject: validPattern(dice),
+      show: template(dice),
     }),
   ],
   [6, publishStep],
   [
     1,
     (dice) => ({
-      ...{ kind: "noResponders", client: dice.below(clientCount) },
-      ...{ reply: replySubject(dice) || "c", subject: literalSubject(dice) },
+      kind: "noResponders",
+      client: dice.below(clientCount),
+      reply: replySubject(dice) || "c",
+      subject: literalSubject(dice),
     }),
   ],
   [1, (dice) => ({ kind: "write", client: dice.below(clientCount), bytes: `W${body(dice)}` })],
@@ -216,7 +228,8 @@ const makers: readonly (readonly [weight: number, make: Maker])[] = [
   [
     4,
     (dice) => ({
-      ...{ kind: "mapped", account: account(dice) },
+      kind: "mapped",
+      account: account(dice),
       patterns: dice.onceIn(3) ? [] : ["map.*", ...dice.many(0, 1, () => validPattern(dice))],
     }),
   ],

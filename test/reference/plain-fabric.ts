@@ -244,8 +244,17 @@ export class PlainFabric implements Fabric {
       return present.ref;
     }
     const added = this.#add({
-      ...{ slot, account, subject, queue, sid, filtersDenied, alsoDenied },
-      ...{ receiver: null, show: null, primary: null, source: interestSource.local },
+      slot,
+      account,
+      subject,
+      queue,
+      sid,
+      filtersDenied,
+      alsoDenied,
+      receiver: null,
+      show: null,
+      primary: null,
+      source: interestSource.local,
     });
     record.subscriptions.set(sid, added);
     return added.ref;
@@ -260,8 +269,17 @@ export class PlainFabric implements Fabric {
   ): SubscriptionRef {
     assert(receiver >>> 0 === receiver, "a receiver is a whole number below 2^32");
     return this.#add({
-      ...{ slot: noSlot, account, subject, queue, sid: "", filtersDenied: false, alsoDenied: [] },
-      ...{ receiver, show: null, primary: null, source },
+      slot: noSlot,
+      account,
+      subject,
+      queue,
+      sid: "",
+      filtersDenied: false,
+      alsoDenied: [],
+      receiver,
+      show: null,
+      primary: null,
+      source,
     }).ref;
   }
 
@@ -282,8 +300,17 @@ export class PlainFabric implements Fabric {
     const origin = source === interestSource.leaf ? noCluster : "";
     return this.#add({
       ...(link && { link: { weight: link.weight, cluster: "" }, origin, importNumber }),
-      ...{ slot, account, subject, queue, sid, filtersDenied, alsoDenied },
-      ...{ receiver, show: show === null ? null : checkedText(show), primary: original, source },
+      slot,
+      account,
+      subject,
+      queue,
+      sid,
+      filtersDenied,
+      alsoDenied,
+      receiver,
+      show: show === null ? null : checkedText(show),
+      primary: original,
+      source,
     }).ref;
   }
 

@@ -23,8 +23,12 @@ interface Noted {
 }
 
 const incomplete: InterestChange = {
-  ...{ account: 0 as AccountIndex, subject: "", queue: "", source: interestSource.local },
-  ...{ weight: 0, isIncomplete: true },
+  account: 0 as AccountIndex,
+  subject: "",
+  queue: "",
+  source: interestSource.local,
+  weight: 0,
+  isIncomplete: true,
 };
 
 type Changes = Map<string, Noted>;

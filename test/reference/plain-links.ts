@@ -505,8 +505,17 @@ export class PlainLinks implements Links {
     }
     const filtersDenied = this.#state.permissionsOf(this.#state.slot(slot)) !== null;
     return this.#state.interest.add({
-      ...{ slot, account, subject, queue, sid: "", filtersDenied, alsoDenied: [] },
-      ...{ receiver: null, show: null, primary: null, source: link.kind },
+      slot,
+      account,
+      subject,
+      queue,
+      sid: "",
+      filtersDenied,
+      alsoDenied: [],
+      receiver: null,
+      show: null,
+      primary: null,
+      source: link.kind,
       origin: link.kind === route ? cluster : link.kind === leaf ? link.cluster : "",
       link: { weight, cluster },
     }).ref;
@@ -567,8 +576,14 @@ export function arrived(
   const kind = slot.link?.kind ?? 0;
   const isOfLeaf = kind === leaf || kind === hub;
   const plain = {
-    ...{ account, origin: slot.index, subject, headers, body, reply },
-    ...{ headerText: `${headers.length}`, sizeText: `${size}` },
+    account,
+    origin: slot.index,
+    subject,
+    headers,
+    body,
+    reply,
+    headerText: `${headers.length}`,
+    sizeText: `${size}`,
   };
   const answer = state.gatewayReplies.name === null ? null : state.gatewayReplies.read(subject);
   const bare = answer === null ? subject : takeWrapped(state, slot, plain, answer);
@@ -579,7 +594,9 @@ export function arrived(
   const isJudged = isOfLeaf && answer === null && asked === null;
   const ownWrap = isJudged ? state.gatewayReplies.wrapFor(account, reply) : "";
   const message = {
-    ...{ ...plain, subject: bare, ...splitReply(asked?.bare ?? reply) },
+    ...plain,
+    subject: bare,
+    ...splitReply(asked?.bare ?? reply),
     wrap: asked === null ? ownWrap : `_GR_.${asked.cluster}.${asked.server}.`,
     isWrapped: asked !== null,
   };

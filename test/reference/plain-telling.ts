@@ -50,7 +50,10 @@ export class PlainTelling {
 
   tell(slot: PlainSlot, link: LinkOptions, share: AccountShare): void {
     this.#told.set(slot.index, {
-      ...{ slot, link, share, hasMore: true },
+      slot,
+      link,
+      share,
+      hasMore: true,
       introduced: new Set(),
     });
   }

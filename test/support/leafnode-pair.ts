@@ -97,7 +97,11 @@ leafnodes { reconnect: "50ms", remotes: [{ url: "${url}"\n${remote} }] }`,
   await untilLinked(atLeaf, atHub);
   const resources = starting.move();
   return {
-    ...{ hub, leaf, atHub, atLeaf, line },
+    hub,
+    leaf,
+    atHub,
+    atLeaf,
+    line,
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
   };
 }

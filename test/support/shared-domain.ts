@@ -66,7 +66,9 @@ leafnodes { remotes: [${remote("a", "A")}, ${remote("s", "SYS")}] }`,
   const fromNear = await jetstreamManager(atNear);
   const resources = starting.move();
   return {
-    ...{ far: atFar, fromFar, fromNear },
+    far: atFar,
+    fromFar,
+    fromNear,
     [Symbol.asyncDispose]: () => resources.disposeAsync(),
   };
 }

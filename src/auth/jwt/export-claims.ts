@@ -1,6 +1,7 @@
 // One export in the claims of an account.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ExportOptions, LatencyOptions } from "../../config/options.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { anyToken, tokenAt } from "../../subjects/tokens.ts";
@@ -24,7 +25,6 @@ const responseTypes: Readonly<Record<string, ExportOptions["responseType"]>> = {
   Stream: "stream",
   Chunked: "chunked",
 };
-const nanosPerMilli = 1_000_000;
 
 export function readExport(object: JsonObject, findings: ClaimFindings): ClaimedExport {
   const fields = new Fields(object);

@@ -3,6 +3,7 @@
 import { Fields } from "../../base/decode.ts";
 import { goTime } from "../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { bigNanosPerSecond } from "../../base/time-units.ts";
 import type { OperatorModeOptions } from "../../config/operator-mode-options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { isPublicNkey } from "../nkey.ts";
@@ -27,7 +28,6 @@ export interface TrustContext {
   readonly serverVersion: string;
 }
 
-const nanosPerSecond = 1_000_000_000n;
 const versionForm = /^(\d{1,9})\.(\d{1,9})\.(\d{1,9})$/;
 
 export class Trust {
@@ -95,7 +95,7 @@ export class Trust {
     }
     return (
       last &&
-      `trusted operator "${last.subject}" JWT expired at ${goTime(BigInt(last.expires) * nanosPerSecond)}`
+      `trusted operator "${last.subject}" JWT expired at ${goTime(BigInt(last.expires) * bigNanosPerSecond)}`
     );
   }
 

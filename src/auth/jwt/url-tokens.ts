@@ -1,5 +1,6 @@
 // Tokens of accounts from an account server: one GET for each, the account's public key behind the address.
 
+import { messageOf } from "../../base/server-error.ts";
 import { withoutLogin } from "../../config/link-url.ts";
 import type { HttpClient } from "../../ports/http-client.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
@@ -38,8 +39,4 @@ export class UrlTokens implements AccountTokens {
   get #shown(): string {
     return withoutLogin(this.#url);
   }
-}
-
-function messageOf(failure: unknown): string {
-  return failure instanceof Error ? failure.message : String(failure);
 }

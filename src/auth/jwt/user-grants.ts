@@ -2,6 +2,7 @@
 // was signed; then the user's says none of it.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
 import type { PermissionOptions } from "../../config/options.ts";
 import { type ClaimFindings, nameSet } from "./claim-reader.ts";
 
@@ -38,7 +39,6 @@ export interface UserGrants {
   readonly connectionTypes: readonly string[];
 }
 
-const nanosPerMilli = 1_000_000;
 const timeForm = /^([01]?\d|2[0-3]):([0-5]?\d):([0-5]?\d)$/;
 const permissionFields = nameSet("pub sub resp");
 const listFields = nameSet("allow deny");

@@ -2,8 +2,10 @@
 // handles publishing and delivery, and the session's Admission handles authentication and limits.
 
 import type { Account } from "../../accounts/account.ts";
-import { claimLabel, claimOf, shownUser } from "../../auth/claim.ts";
+import type { Permissions } from "../../accounts/permissions.ts";
+import { claimLabel, claimOf, claimText, shownUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
+import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { parseJsonObject } from "../../base/decode.ts";
 import type { ConnectionType } from "../../config/options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
@@ -18,8 +20,22 @@ import {
   withoutSecrets,
 } from "../../protocol/connect-options.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
-import { violation } from "../../protocol/violation.ts";
-import { opKind, type PendingOp } from "../../wasm/fabric.ts";
+import {
+  publishViolation,
+  replyViolation,
+  revokedSubscriptionViolation,
+  subscriptionViolation,
+  tooManyTokensViolation,
+  violation,
+} from "../../protocol/violation.ts";
+import { reservedQueue } from "../../subjects/reserved.ts";
+import { isValidSubject } from "../../subjects/subject.ts";
+import {
+  opKind,
+  type PendingOp,
+  type SubscribeOptions,
+  type SubscriptionDetail,
+} from "../../wasm/fabric.ts";
 import type { Admission, AdmittedSession } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
 import { withOffered } from "../connection/connection-origin.ts";
@@ -30,14 +46,13 @@ import {
   tokenFactsOf,
 } from "../connection/connection-record.ts";
 import { connectedSlotOptions } from "../connection/slot-options.ts";
+import type { PublishRefusals } from "../trace/message-trace.ts";
 import type { Client } from "./client.ts";
 import type { PersonalInfo } from "./info-lines.ts";
 import type { PermissionSet } from "./permission-sets.ts";
-import { endByError } from "./protocol-errors.ts";
-import { decidePublish, traceTooLarge } from "./publishing.ts";
+import { announcedSize, endByError } from "./protocol-errors.ts";
 import { type Verdict, verdict } from "./session.ts";
 import type { SessionDeps } from "./session-deps.ts";
-import { decideSubscription, recheckSubscriptions } from "./subscribing.ts";
 
 const decoder: TextDecoder = new TextDecoder();
 const connectionTypes: Readonly<Record<Connection["kind"], ConnectionType>> = {
@@ -409,4 +424,218 @@ export class ClientSession implements Client, AdmittedSession {
 
 function textOf(op: PendingOp, start: number, length: number): string {
   return decoder.decode(op.bytes.subarray(start, start + length));
+}
+
+function decidePublish(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
+  switch (op.kind) {
+    case opKind.publishDenied:
+      refusePublish(deps, session, textOf(op, op.subjectStart, op.subjectLength));
+      break;
+    case opKind.replyDenied:
+      refuseReply(deps, session, textOf(op, op.replyStart, op.replyLength));
+      break;
+    case opKind.mapped:
+      publishMapped(deps, session, op);
+      break;
+    default:
+      deps.traces.publish(session, op, refusalsOf(deps, session));
+  }
+}
+
+/** A publish with headers is too large, which ends its connection: who wanted its trace is told. */
+function traceTooLarge(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
+  if (op.headerLength > 0) {
+    const size = Number(announcedSize(op));
+    deps.traces.tooLarge(session, op, size, refusalsOf(deps, session));
+  }
+}
+
+function publishMapped(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
+  const { imports } = deps;
+  const reply = textOf(op, op.replyStart, op.replyLength);
+  const subject = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
+  const receivers = imports.publishMapped(session.connection.slot, session.account.index, subject);
+  if (receivers === -1) {
+    refusePublish(deps, session, readableText(imports.lastMappedSubject));
+  } else if (receivers === -2) {
+    refuseReply(deps, session, reply);
+  }
+}
+
+function refusalsOf(deps: SessionDeps, session: ClientSession): PublishRefusals {
+  return {
+    refusePublish: (subject) => refusePublish(deps, session, subject),
+    refuseReply: (reply) => refuseReply(deps, session, reply),
+    logError: (text) => deps.log.error(`${session.connection.label} - ${text}`),
+  };
+}
+
+function refusePublish(deps: SessionDeps, session: ClientSession, subject: string): void {
+  const { connection } = session;
+  connection.tell(publishViolation(subject));
+  deps.log.error(`${connection.label} - Publish Violation - Subject ${goQuote(subject)}`);
+}
+
+function refuseReply(deps: SessionDeps, session: ClientSession, reply: string): void {
+  const { connection } = session;
+  connection.tell(replyViolation(reply));
+  deps.log.error(`${connection.label} - Publish Violation - Reply ${goQuote(reply)}`);
+}
+
+function decideSubscription(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
+  const { connection, account } = session;
+  const { fabric, imports } = deps;
+  const subject = textOf(op, op.subjectStart, op.subjectLength);
+  const queue = textOf(op, op.queueStart, op.queueLength);
+  const sid = textOf(op, op.sidStart, op.sidLength);
+  const sidInBytes = byteTextAt(op.bytes, op.sidStart, op.sidLength);
+  if (!maySubscribe(deps, session, subject, queue, sid)) {
+    return;
+  }
+  const { slot } = connection;
+  if (fabric.findSubscription(slot, sidInBytes) !== 0) {
+    accept(session);
+    return;
+  }
+  if (!isValidSubject(subject)) {
+    connection.tell(violation.invalidSubject);
+    return;
+  }
+  const permissions = session.permissionSet?.permissions;
+  const subscription = fabric.subscribe({
+    slot,
+    account: account.index,
+    subject: byteTextAt(op.bytes, op.subjectStart, op.subjectLength),
+    queue: byteTextAt(op.bytes, op.queueStart, op.queueLength),
+    sid: sidInBytes,
+    ...denials(permissions, subject, queue),
+  });
+  if (subscription === 0) {
+    session.admission.exceed(session.account, violation.tooManySubscriptions);
+    return;
+  }
+  if (imports.hasStreamImports(account.index)) {
+    imports.addShadows(subscription, account.index, subject);
+  }
+  accept(session);
+}
+
+/** What of the permissions must be looked at again for every message of a subscription. */
+function denials(
+  permissions: Permissions | undefined,
+  subject: string,
+  queue: string,
+): Pick<SubscribeOptions, "filtersDenied" | "alsoDenied"> {
+  if (permissions?.needsDenyFilter(subject, queue) !== true) {
+    return { filtersDenied: false };
+  }
+  return { filtersDenied: true, alsoDenied: permissions.deniedToQueue(queue).map(byteTextOf) };
+}
+
+/** Tells the client when it may not. */
+function maySubscribe(
+  deps: SessionDeps,
+  session: ClientSession,
+  subject: string,
+  queue: string,
+  sid: string,
+): boolean {
+  const { connection } = session;
+  const { limits } = deps;
+  const permissions = session.permissionSet?.permissions;
+  if (queue === reservedQueue || permissions?.maySubscribe(subject, queue) === false) {
+    connection.tell(subscriptionViolation(subject, queue));
+    const shownQueue = queue === "" ? "" : `, Queue: ${goQuote(queue)}`;
+    const what = `Subject ${goQuote(subject)}${shownQueue}, SID ${sid}`;
+    deps.log.error(`${connection.label} - Subscription Violation - ${what}`);
+    return false;
+  }
+  const { maxSubscriptionTokens } = limits;
+  if (maxSubscriptionTokens > 0 && subject.split(".").length > maxSubscriptionTokens) {
+    connection.tell(tooManyTokensViolation(subject));
+    const what = `Subject ${goQuote(subject)}, SID ${sid}`;
+    deps.log.error(`${connection.label} - Subscription Violation Too Many Tokens - ${what}`);
+    return false;
+  }
+  if (session.admission.isAtSubscriptionLimit(session.account)) {
+    session.admission.exceed(session.account, violation.tooManySubscriptions);
+    return false;
+  }
+  return true;
+}
+
+/** After a reload: takes away what is no longer allowed, and tells the client. */
+function recheckSubscriptions(
+  deps: SessionDeps,
+  session: ClientSession,
+  former: PermissionSet | null,
+): void {
+  const permissions = session.permissionSet?.permissions;
+  if (permissions === undefined || session.permissionSet === former) {
+    return;
+  }
+  const { fabric } = deps;
+  for (const subscription of fabric.subscriptionsOf(session.connection.slot)) {
+    const subject = readableText(subscription.subject);
+    const queue = readableText(subscription.queue);
+    if (subscription.isShadow) {
+      continue;
+    }
+    if (!permissions.maySubscribe(subject, queue)) {
+      fabric.unsubscribe(subscription.ref);
+      revoke(deps, session, subject, queue, readableText(subscription.sid));
+    } else if (hasOtherDenials(permissions, former?.permissions, subject, queue)) {
+      const filter = denials(permissions, subject, queue);
+      filterFromNow(deps, subscription, filter);
+    }
+  }
+}
+
+/** Whether a standing subscription must be made anew, its filter being decided when it is made. */
+function hasOtherDenials(
+  permissions: Permissions,
+  former: Permissions | undefined,
+  subject: string,
+  queue: string,
+): boolean {
+  const needed = permissions.needsDenyFilter(subject, queue);
+  const before = former?.needsDenyFilter(subject, queue) ?? false;
+  const ofQueue = permissions.deniedToQueue(queue).join(" ");
+  const ofQueueBefore = former?.deniedToQueue(queue).join(" ") ?? "";
+  return (needed && !before) || ofQueue !== ofQueueBefore;
+}
+
+function revoke(
+  deps: SessionDeps,
+  session: ClientSession,
+  subject: string,
+  queue: string,
+  sid: string,
+): void {
+  session.connection.tell(revokedSubscriptionViolation(subject, queue, sid));
+  const shownQueue = queue === "" ? "" : ` using queue ${goQuote(queue)}`;
+  const user = session.identity === null ? 'User "N/A"' : claimText(session.identity.claim);
+  deps.log.notice(
+    `Removed sub ${goQuote(subject)}${shownQueue} (sid ${goQuote(sid)}) for ${user} - not authorized`,
+  );
+}
+
+/** Made anew, since whether deliveries are filtered is decided when a subscription is made. Its count begins again. */
+function filterFromNow(
+  deps: SessionDeps,
+  subscription: SubscriptionDetail,
+  filter: ReturnType<typeof denials>,
+): void {
+  const { slot, account, subject, queue, sid, ref } = subscription;
+  deps.fabric.unsubscribe(ref);
+  const made = deps.fabric.subscribe({ slot, account, subject, queue, sid, ...filter });
+  if (made !== 0 && deps.imports.hasStreamImports(account)) {
+    deps.imports.addShadows(made, account, readableText(subject));
+  }
+}
+
+function accept(session: ClientSession): void {
+  if (session.isVerbose) {
+    session.connection.write(okLine);
+  }
 }

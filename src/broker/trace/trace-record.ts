@@ -104,7 +104,9 @@ export class TraceRecord {
   linked({ kind, cid, name, account }: TracedConnection, error: string): void {
     this.#hops += 1;
     this.#add("eg", {
-      ...{ kind, cid, name: omitEmpty(name) },
+      kind,
+      cid,
+      name: omitEmpty(name),
       hop: `${readableText(this.hopStart)}${this.#hops}`,
       acc: account === this.#origin.account ? undefined : omitEmpty(account),
       error: omitEmpty(error),

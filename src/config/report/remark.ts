@@ -34,20 +34,23 @@ export function remarkIn(severity: Remark["severity"], text: string, file: strin
   if (path !== undefined) {
     return {
       // Places count columns from 0 on the first line, and from 1 on all others.
-      ...{
-        severity,
-        file: path,
-        line: Number(line),
-        column: Number(column) + Number(line === "1"),
-      },
-      ...{ reason: reason ?? "", meant: null },
+      severity,
+      file: path,
+      line: Number(line),
+      column: Number(column) + Number(line === "1"),
+      reason: reason ?? "",
+      meant: null,
     };
   }
   const [, named, rest] = inFile.exec(text) ?? [];
   const isNamed = file !== "" && named === file;
   return {
-    ...{ severity, file, line: Number(onLine.exec(text)?.[1] ?? 0), column: 0 },
-    ...{ reason: isNamed ? (rest ?? "") : text, meant: null },
+    severity,
+    file,
+    line: Number(onLine.exec(text)?.[1] ?? 0),
+    column: 0,
+    reason: isNamed ? (rest ?? "") : text,
+    meant: null,
   };
 }
 

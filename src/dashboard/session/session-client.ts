@@ -110,8 +110,15 @@ export class SessionClient {
     this.#inbox = `${inboxPrefix}.${token}.`;
     const connect = {
       ...credentials,
-      ...{ verbose: false, pedantic: false, echo: true, headers: true, no_responders: true },
-      ...{ protocol: 1, name: "dashboard", lang: "browser", version: "" },
+      verbose: false,
+      pedantic: false,
+      echo: true,
+      headers: true,
+      no_responders: true,
+      protocol: 1,
+      name: "dashboard",
+      lang: "browser",
+      version: "",
     };
     const { promise, resolve } = Promise.withResolvers<string | null>();
     this.#joining = resolve;
@@ -144,7 +151,9 @@ export class SessionClient {
       pending.finish(isAnswered ? accepted(answers) : refused(unanswered));
     });
     const pending: Pending = {
-      ...{ subject: wanted.subject, answers, isForAll },
+      subject: wanted.subject,
+      answers,
+      isForAll,
       finish: (outcome) => {
         timer[Symbol.dispose]();
         this.#pending.delete(reply);

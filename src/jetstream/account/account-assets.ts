@@ -2,6 +2,7 @@
 // carries out requests for streams, one after the other for each name; in a cluster the meta leader does that.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
+import { messageOf } from "../../base/server-error.ts";
 import type { AccountClient } from "../account-client.ts";
 import { Advisories } from "../advisories.ts";
 import type {
@@ -34,7 +35,7 @@ import {
 } from "./account-checks.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { AccountRestore, type RestoreOptions } from "./account-restore.ts";
-import { openStore, reasonOf } from "./account-stores.ts";
+import { openStore } from "./account-stores.ts";
 import type { AccountStream } from "./account-stream.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
 import { StreamHost } from "./stream-host.ts";
@@ -223,7 +224,7 @@ export class AccountAssets implements ApiAccount {
           },
         });
       } catch (failure) {
-        refuse(apiErrors.streamStoreFailed(reasonOf(failure)));
+        refuse(apiErrors.streamStoreFailed(messageOf(failure)));
         return;
       }
       this.#restores.add(restore);

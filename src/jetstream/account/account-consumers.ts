@@ -1,7 +1,7 @@
 // The consumers of one stream: made, changed, found again and removed. What is promised is on disk before it is
 // answered. What a consumer does is its own business.
 
-import { ServerError } from "../../base/server-error.ts";
+import { messageOf, ServerError } from "../../base/server-error.ts";
 import type { Advisories } from "../advisories.ts";
 import type {
   AccountUsageLimits,
@@ -42,7 +42,6 @@ import type { StreamPlace } from "../store/stores.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import { type AccountResources, nothing } from "../tenancy.ts";
 import type { AccountDeps } from "./account-deps.ts";
-import { reasonOf } from "./account-stores.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
 
 export interface ConsumersDeps {
@@ -313,7 +312,7 @@ export class AccountConsumers {
       if (begun !== undefined) {
         this.#remove(begun, "asked", () => undefined);
       }
-      onDone(this.#storeFault(name, reasonOf(failure)), null);
+      onDone(this.#storeFault(name, messageOf(failure)), null);
       return;
     }
     // Who may be gone in seconds anyway need not survive a loss of power.
@@ -472,7 +471,7 @@ export class AccountConsumers {
       return;
     }
     running.delete(reason).then(removeFiles, (failure: unknown) => {
-      onDone(apiErrors.consumerStoreFailed(reasonOf(failure)));
+      onDone(apiErrors.consumerStoreFailed(messageOf(failure)));
     });
   }
 

@@ -2,6 +2,8 @@
 // kept offline with the reason; it never hides another, and nothing is removed.
 
 import { goDuration } from "../../base/go-time.ts";
+import { messageOf } from "../../base/server-error.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
 import { requiredLevelOf } from "../asset-level.ts";
 import {
   type ConsumerDescription,
@@ -22,7 +24,6 @@ import { OfflineConsumer } from "./account-offline.ts";
 import type { AccountStream } from "./account-stream.ts";
 
 const decoder: TextDecoder = new TextDecoder();
-const nanosPerMilli = 1_000_000;
 const lenientStream = shape("description", { created: timeNanos, config: streamConfigKind });
 const lenientConsumer = shape("description", { created: timeNanos, config: consumerConfigKind });
 
@@ -204,8 +205,4 @@ function withCommas(count: number): string {
   return count < 1000
     ? String(count)
     : `${withCommas(Math.floor(count / 1000))},${String(count % 1000).padStart(3, "0")}`;
-}
-
-function messageOf(failure: unknown): string {
-  return failure instanceof Error ? failure.message : String(failure);
 }

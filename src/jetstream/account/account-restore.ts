@@ -1,6 +1,7 @@
 // A stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all of its
 // messages are durable.
 
+import { messageOf } from "../../base/server-error.ts";
 import type { OnStream } from "../api/api-context.ts";
 import type { RestoredConsumer, StreamRestore } from "../api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -8,7 +9,6 @@ import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { resourcesExceeded } from "../tenancy.ts";
 import type { AccountDeps } from "./account-deps.ts";
-import { reasonOf } from "./account-stores.ts";
 import type { AccountStream } from "./account-stream.ts";
 import type { HostAccount, StreamHost } from "./stream-host.ts";
 
@@ -103,7 +103,7 @@ export class AccountRestore implements StreamRestore {
         hosted = this.#account.host.open(description, this.store);
       } catch (thrown) {
         this.abandon();
-        onDone(apiErrors.streamStoreFailed(reasonOf(thrown)), null);
+        onDone(apiErrors.streamStoreFailed(messageOf(thrown)), null);
         return;
       }
       this.#isHosted = true;

@@ -22,8 +22,3 @@ export function openStore(
     },
   );
 }
-
-/** Why something that was thrown was thrown. */
-export function reasonOf(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.message : String(thrown);
-}

@@ -1,13 +1,12 @@
 // A consumer that is led elsewhere, as pages show it: where it stands by what the log has of it, and nothing can be asked of it.
 
+import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import type { ConsumerReplica } from "../cluster/consumer-replica.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
-
-const nanosPerMilli = 1_000_000n;
 
 export class FollowedConsumer implements ApiConsumer {
   readonly name: string;
@@ -30,7 +29,7 @@ export class FollowedConsumer implements ApiConsumer {
   status(): ConsumerStatus {
     const { ledger, pending } = this.#replica;
     const { maxDeliver, pauseUntilNanos } = this.config;
-    const now = BigInt(Math.round(this.#clock.wallMillis)) * nanosPerMilli;
+    const now = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
     const left = (pauseUntilNanos ?? now) - now;
     return {
       delivered: {

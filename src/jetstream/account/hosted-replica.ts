@@ -42,7 +42,12 @@ export function hostReplica(
   // What is replicated is on disk in the journal anyway: replicas of memory streams survive a restart, too, and what is written here
   // is synced when the journal is to let go of it.
   const store = deps.stores.openMessages(files, {
-    ...{ storage: "file", cost: storage, compression, isAsync: true, isRetold: true, isNew },
+    storage: "file",
+    cost: storage,
+    compression,
+    isAsync: true,
+    isRetold: true,
+    isNew,
     firstSequence: Math.max(firstSequence, 1),
   });
   const made: { hosted: AccountStream | null } = { hosted: null };

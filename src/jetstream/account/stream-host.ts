@@ -2,6 +2,7 @@
 // replicas both go through it. It validates nothing, and keeps the subject index and the reservations in step with each stream's
 // configuration.
 
+import { messageOf } from "../../base/server-error.ts";
 import type { AccountClient } from "../account-client.ts";
 import type { Advisories } from "../advisories.ts";
 import type { OnApiDone } from "../api/api-context.ts";
@@ -19,7 +20,7 @@ import { Stream } from "../stream/stream.ts";
 import type { AccountResources } from "../tenancy.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { OfflineStream } from "./account-offline.ts";
-import { openStore, reasonOf } from "./account-stores.ts";
+import { openStore } from "./account-stores.ts";
 import { AccountStream } from "./account-stream.ts";
 import type { LedConsumers } from "./led-consumers.ts";
 import { TakenSubjects } from "./taken-subjects.ts";
@@ -70,7 +71,7 @@ export class StreamHost {
     try {
       hosted = this.open(description, openStore(stores, this.#account.name, config, true));
     } catch (failure) {
-      report(reasonOf(failure));
+      report(messageOf(failure));
       onDone(null);
       return;
     }
@@ -248,7 +249,7 @@ export class StreamHost {
     };
     release().then(
       () => this.#deps.stores.removeStream(files, onDone),
-      (failure: unknown) => onDone(reasonOf(failure)),
+      (failure: unknown) => onDone(messageOf(failure)),
     );
   }
 

@@ -2,6 +2,7 @@
 // durable. It changes nothing about how they are served.
 
 import { goDuration } from "../../base/go-time.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { ApiCall } from "./api-call.ts";
@@ -10,7 +11,6 @@ import type { ApiCall } from "./api-call.ts";
 const slowMillis = 1000;
 /** The next one is told after so long; those between are counted. */
 const quietMillis = 1000;
-const nanosPerMilli = 1_000_000;
 
 export type Serve = (call: ApiCall) => void;
 

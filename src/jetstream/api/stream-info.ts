@@ -3,6 +3,7 @@
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { apiErrors } from "../api-error.ts";
 import { shownMetadata } from "../asset-level.ts";
 import { exactInteger } from "../exact-json.ts";
@@ -21,7 +22,6 @@ const subjectsAtOnce = 1000;
 /** Sequences of deleted messages in one answer: more would take too much memory to say. */
 const maxDeletedDetails = 1_000_000;
 
-const nanosPerMicro = 1000n;
 /** How Go shows a time that is not set. */
 export const zeroTime = "0001-01-01T00:00:00Z";
 
@@ -205,7 +205,7 @@ export function sourceStatusJson(status: SourceStatus): object {
 export function timeOf(micros: number, restNanos: number): string {
   return micros === 0 && restNanos === 0
     ? zeroTime
-    : goTime(BigInt(micros) * nanosPerMicro + BigInt(restNanos));
+    : goTime(BigInt(micros) * bigNanosPerMicro + BigInt(restNanos));
 }
 
 function deletedOf(stream: ApiStream): readonly number[] {

@@ -2,6 +2,7 @@
 
 import { readableText } from "../../base/byte-text.ts";
 import { goTime } from "../../base/go-time.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
 import {
   flag,
@@ -24,8 +25,6 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiCall } from "./api-call.ts";
-
-const nanosPerMicro = 1000n;
 
 const deleteKind = shape("server.JSApiMsgDeleteRequest", { seq: sequence, no_erase: flag });
 
@@ -142,7 +141,7 @@ function find(access: StreamAccess, wanted: GetRequest, view: MessageView): Read
   const from =
     time === null
       ? wanted.seq
-      : attemptRead(store, () => store.sequenceAt(Number(time / nanosPerMicro)));
+      : attemptRead(store, () => store.sequenceAt(Number(time / bigNanosPerMicro)));
   if (from === "unavailable") {
     return from;
   }

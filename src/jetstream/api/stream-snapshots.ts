@@ -3,6 +3,7 @@
 
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { apiErrors } from "../api-error.ts";
 import type { JsonValue } from "../exact-json.ts";
@@ -30,7 +31,6 @@ import { changeOf } from "./streams.ts";
 
 const chunkBounds = { least: 1024, most: 1 << 20, usual: 128 << 10 };
 const windowBounds = { least: 1024, most: 32 << 20, usual: 8 << 20 };
-const nanosPerMicro = 1000n;
 const pathSeparators = /[\\/]/;
 const createdType = "io.nats.jetstream.api.v1.stream_create_response";
 
@@ -174,7 +174,7 @@ function receiveBackup(
   const { name } = restore.config;
   const where = `'${account.name} > ${name}'`;
   const began = clock.wallNanos();
-  const nowMicros = Number(began / nanosPerMicro);
+  const nowMicros = Number(began / bigNanosPerMicro);
   const subject = `$JS.SNAPSHOT.RESTORE.${name}.${context.newId()}`;
   log.notice(`Starting restore for stream ${where}`);
   advise(call, "restore_create", `STREAM.RESTORE_CREATE.${name}`, { stream: name });

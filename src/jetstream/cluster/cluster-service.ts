@@ -63,7 +63,10 @@ export class ClusterService {
     const { segmentBytes, wantTurnEnd } = deps;
     this.#deps = deps;
     this.replicator = new Replicator({
-      ...{ storage, folder: `${folder}/journal`, sealer, transport: frames },
+      storage,
+      folder: `${folder}/journal`,
+      sealer,
+      transport: frames,
       ...(segmentBytes === undefined ? {} : { segmentBytes }),
       ...(wantTurnEnd === undefined ? {} : { wantTurnEnd }),
     });
@@ -87,17 +90,28 @@ export class ClusterService {
         ),
     };
     this.#ticker = new Ticker({
-      ...{ timers: storage.timers, tickMillis, restTicks },
+      timers: storage.timers,
+      tickMillis,
+      restTicks,
       isAtRest: () => this.meta.isSettled,
       onTick: () => this.#tick(),
     });
     const metaFolder = `${folder}/meta`;
     this.meta = new MetaGroup({
-      ...{ storage, folder: metaFolder, sealer, replicator, messages, others, facts, listener },
+      storage,
+      folder: metaFolder,
+      sealer,
+      replicator,
+      messages,
+      others,
+      facts,
+      listener,
       mayDecide: deps.mayDecide,
     });
     this.#replicas = new PlacedReplicas({
-      ...{ replicator, meta: this.meta, host },
+      replicator,
+      meta: this.meta,
+      host,
       lookSoon: () => this.lookSoon(),
     });
   }

@@ -1,6 +1,7 @@
 // What the parts of one consumer share: its configuration as it is now, its ledger, its place in the stream, and the few
 // steps that more than one of them takes.
 
+import { nanosPerMilli } from "../../base/time-units.ts";
 import { firstExisting } from "../store/message-reads.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import { type AckSubjectParts, flowControlPrefix } from "./ack/ack-subject.ts";
@@ -20,7 +21,6 @@ import { ConsumerLedger } from "./state/consumer-ledger.ts";
 import type { ConsumerStore } from "./state/consumer-store.ts";
 import { dropMissing } from "./state/missing-messages.ts";
 
-const nanosPerMilli = 1_000_000;
 /** Why a message that was deleted needs no acknowledgement any more. */
 const deletedReason = "Unacknowledged message was deleted";
 

@@ -1,5 +1,6 @@
 // One consumer: its parts, joined, and its life from start to stop. It knows a stream by what stream-access.ts says of it.
 
+import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ApiError } from "../api-error.ts";
 import { firstExisting } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -14,7 +15,7 @@ import { filtersOf } from "./config/consumer-config-check.ts";
 import { checkConsumerUpdate } from "./config/consumer-update-check.ts";
 import { ConsumerCore, type CoreOwner } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-parts.ts";
-import type { ConsumerStatus } from "./consumer-status.ts";
+import type { ConsumerStatus, PriorityGroupStatus } from "./consumer-status.ts";
 import { Delivery } from "./delivery.ts";
 import { Inactivity } from "./inactivity.ts";
 import { Pacing } from "./pacing.ts";
@@ -24,7 +25,6 @@ import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
 import { PushLife } from "./receive/push-life.ts";
 import { releaseUnwanted, startOfReset } from "./restart.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
-import { statusOf } from "./status-of.ts";
 
 /** Why a consumer goes: asked for, for nobody used it, or with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
@@ -494,4 +494,49 @@ export class Consumer implements StreamListener, CoreOwner {
 
 function sortedPatterns(filter: SubjectFilter): string {
   return filter.isAll ? ">" : [...filter.patterns].sort().join(" ");
+}
+
+function statusOf(core: ConsumerCore): ConsumerStatus {
+  const { ledger, config, pull, push, now } = core;
+  pull?.dropDead(now);
+  return {
+    delivered: {
+      consumerSequence: ledger.deliveredConsumer,
+      streamSequence: ledger.deliveredStream,
+      lastActiveNanos: wallNanosOf(core, core.lastDelivered),
+    },
+    ackFloor: {
+      consumerSequence: ledger.floorConsumer,
+      streamSequence: ledger.floorStream,
+      lastActiveNanos: wallNanosOf(core, core.lastAcknowledged),
+    },
+    ackPending: ledger.pending.size,
+    redelivered: config.maxDeliver === 1 ? 0 : ledger.redelivered,
+    waiting: pull?.waiting ?? 0,
+    pending: core.cursor.pending,
+    isPushBound: push?.isActive ?? false,
+    pauseRemainingNanos: pauseLeft(core),
+    priorityGroups: priorityGroups(core),
+    deadLetters: core.deadLetters?.status ?? null,
+  };
+}
+
+/** Null is never. */
+function wallNanosOf(core: ConsumerCore, time: number): bigint | null {
+  const ago = Math.round((core.now - time) * nanosPerMilli);
+  return time === 0 ? null : core.parts.clock.wallNanos() - BigInt(Math.max(0, ago));
+}
+
+function pauseLeft(core: ConsumerCore): bigint {
+  const { pauseUntilNanos } = core.config;
+  const left = pauseUntilNanos === null ? 0n : pauseUntilNanos - core.parts.clock.wallNanos();
+  return left > 0n ? left : 0n;
+}
+
+function priorityGroups(core: ConsumerCore): readonly PriorityGroupStatus[] {
+  const [group] = core.config.priorityGroups;
+  const { pin } = core;
+  return group === undefined
+    ? []
+    : [{ group, pinnedClientId: pin?.id ?? "", pinnedNanos: pin?.pinnedNanos ?? null }];
 }

@@ -2,6 +2,7 @@
 // number is kept exact by counting once and then only what comes, what goes, and what was taken.
 
 import { ServerError } from "../../base/server-error.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { unreadableNow } from "../api-error.ts";
 import {
   attemptRead,
@@ -16,7 +17,6 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 
-const nanosPerMicro = 1000n;
 /** A consumer that asks for more waits for what never comes. */
 const highestStart = BigInt(Number.MAX_SAFE_INTEGER - 1);
 
@@ -261,7 +261,7 @@ function placeOf(sequences: Float64Array, from: number, wanted: number): number 
 /** The first message that is not older. */
 function sequenceAtTime(stream: StreamAccess, nanos: bigint, view: MessageView): number {
   const { store } = stream;
-  let sequence = store.sequenceAt(Number(nanos / nanosPerMicro));
+  let sequence = store.sequenceAt(Number(nanos / bigNanosPerMicro));
   while (store.read(sequence, view) && view.timeNanos < nanos) {
     sequence++;
   }

@@ -3,6 +3,7 @@
 // under the same id, and stored once. What grows too old before it was ever delivered stays in the stream until then.
 
 import { readableText } from "../../base/byte-text.ts";
+import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { PassingMessage } from "../../broker/message.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { RetryTimer } from "../retry-timer.ts";
@@ -28,8 +29,6 @@ const rememberedMost = 1000;
 /** What goes on failing is told so often. */
 const tellEveryMillis = 60_000;
 
-const nanosPerMicro = 1000n;
-const microsPerMilli = 1000;
 const noAnswer = "no stream responded";
 const reserved = "the subject is reserved by the server";
 const nothing: Disposable = { [Symbol.dispose]: (): void => undefined };
@@ -306,7 +305,7 @@ export class DeadLetters implements Keeper {
     if (config.maxDeliver > 0 && deliveries >= config.maxDeliver) {
       return "max_deliver";
     }
-    const maxAgeMicros = Number(parts.stream.config.maxAgeNanos / nanosPerMicro);
+    const maxAgeMicros = Number(parts.stream.config.maxAgeNanos / bigNanosPerMicro);
     const endsMicros = Math.min(
       maxAgeMicros > 0 ? timeMicros + maxAgeMicros : Number.POSITIVE_INFINITY,
       expiresMicros > 0 ? expiresMicros : Number.POSITIVE_INFINITY,

@@ -1,10 +1,10 @@
 // When a consumer was left alone for so long that it goes: ephemeral ones, and those with a threshold. It does not know
 // what use is; it asks.
 
+import { nanosPerMilli } from "../../base/time-units.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-const nanosPerMilli = 1_000_000;
 /** Pull consumers live a little longer, each by another while, for clients that ask again in that rhythm. */
 const graceMillis = 100;
 const graceRangeMillis = 900;

@@ -1,9 +1,9 @@
 // When the next message may leave, beside everything else: not faster than a rate, and, where old times are replayed,
 // as far apart as the messages were stored. Time is passed in.
 
+import { microsPerMilli, millisPerSecond } from "../../base/time-units.ts";
+
 const bitsPerByte = 8;
-const millisPerSecond = 1000;
-const microsPerMilli = 1000;
 
 export class Pacing {
   #bytesPerMilli = 0;

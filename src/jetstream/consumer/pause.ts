@@ -1,9 +1,8 @@
 // A consumer's rest until a given time.
 
+import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
-
-const nanosPerMilli = 1_000_000n;
 
 export class Pause {
   readonly #clock: Clock;
@@ -24,7 +23,7 @@ export class Pause {
     if (untilNanos === null || left <= 0n) {
       return false;
     }
-    const millis = Number(left / nanosPerMilli) + 1;
+    const millis = Number(left / bigNanosPerMilli) + 1;
     this.#timer = this.#timers.after(millis, () => {
       this.#timer = null;
       // Long waits are cut short, and clocks are set.

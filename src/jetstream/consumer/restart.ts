@@ -1,6 +1,7 @@
 // A consumer that starts from elsewhere, or wants other messages than before: where it may start, and which messages it
 // lets go of.
 
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
@@ -9,7 +10,6 @@ import type { ConsumerCore } from "./consumer-core.ts";
 /** Messages looked at in one step: a millisecond or two. */
 const releasedAtOnce = 500;
 
-const nanosPerMicro = 1000n;
 const highest = BigInt(Number.MAX_SAFE_INTEGER - 1);
 
 /** A text says why it may not; 0 is behind the ack floor. */
@@ -26,7 +26,7 @@ export function startOfReset(core: ConsumerCore, sequence: bigint): number | str
     case "by_start_sequence":
       return sequence < config.optStartSequence ? "below start seq" : wanted;
     case "by_start_time": {
-      const first = store.sequenceAt(Number((config.optStartTimeNanos ?? 0n) / nanosPerMicro));
+      const first = store.sequenceAt(Number((config.optStartTimeNanos ?? 0n) / bigNanosPerMicro));
       return wanted < first ? "below start time" : wanted;
     }
     default:

@@ -3,7 +3,7 @@
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
-import { failureOf, ServerError } from "../../base/server-error.ts";
+import { failureOf, messageOrRethrow } from "../../base/server-error.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Log } from "../../ports/log.ts";
@@ -404,7 +404,7 @@ class FileStores implements Stores {
       const sealer: Sealer | null = this.#sealerOf(folder, context);
       return sealer === null ? content : sealer.open(content).slice();
     } catch (failure) {
-      log.error(`JetStream: ${path}: ${messageOf(failure)}`);
+      log.error(`JetStream: ${path}: ${messageOrRethrow(failure)}`);
       return null;
     }
   }
@@ -422,8 +422,8 @@ class FileStores implements Stores {
             .sort()
         : [];
     } catch (failure) {
-      log.error(`JetStream: ${folder}: ${messageOf(failure)}`);
-      this.#failure ??= messageOf(failure);
+      log.error(`JetStream: ${folder}: ${messageOrRethrow(failure)}`);
+      this.#failure ??= messageOrRethrow(failure);
       return [];
     }
   }
@@ -479,11 +479,4 @@ function byPlace({ place: one }: FoundStream, { place: other }: FoundStream): nu
   const [first, second] =
     one.account === other.account ? [one.stream, other.stream] : [one.account, other.account];
   return first < second ? -1 : 1;
-}
-
-function messageOf(failure: unknown): string {
-  if (failure instanceof ServerError) {
-    return failure.message;
-  }
-  throw failure;
 }

@@ -2,8 +2,8 @@
 // next read sees another message.
 
 import { byteTextAt } from "../../base/byte-text.ts";
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 
-const nanosPerMicro = 1000n;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 export class MessageView {
@@ -39,6 +39,6 @@ export class MessageView {
   }
 
   get timeNanos(): bigint {
-    return BigInt(this.timeMicros) * nanosPerMicro + BigInt(this.restNanos);
+    return BigInt(this.timeMicros) * bigNanosPerMicro + BigInt(this.restNanos);
   }
 }

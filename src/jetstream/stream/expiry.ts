@@ -3,6 +3,7 @@
 
 import { utf8Text } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go-time.ts";
+import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { headerBlock } from "../../protocol/headers.ts";
@@ -20,8 +21,6 @@ import type { StoredView } from "./stored-view.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
-const nanosPerMicro = 1000n;
-const microsPerMilli = 1000;
 /** Timers fire no sooner: what expires meanwhile goes together. */
 const leastWaitMillis = 25;
 /** Checked one by one and removed in one go; the rest in the next turn. */
@@ -86,7 +85,7 @@ export class Expiry {
   }
 
   configured(): void {
-    this.#maxAgeMicros = Number(this.#deps.view.config.maxAgeNanos / nanosPerMicro);
+    this.#maxAgeMicros = Number(this.#deps.view.config.maxAgeNanos / bigNanosPerMicro);
     this.#agesFrom = 1;
     this.#lastSeen = this.#deps.store.state.lastSequence;
     this.#disarm();

@@ -1,5 +1,6 @@
 // The view of what is stored. The local committer leaves nothing in flight, so that this is all there is.
 
+import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { messageCost } from "../store/message-cost.ts";
 import { isAwaited } from "../store/message-reads.ts";
@@ -13,8 +14,6 @@ import type { IdHash } from "./publish/id-hash.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
 import type { StreamDeps } from "./stream-parts.ts";
 import type { RetentionView } from "./stream-view.ts";
-
-const nanosPerMicro = 1000n;
 
 type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers" | "openIds">;
 
@@ -46,7 +45,7 @@ export class StoredView implements RetentionView {
 
   set config(config: StreamConfig) {
     this.#config = config;
-    this.#windowMicros = Number(config.duplicateWindowNanos / nanosPerMicro);
+    this.#windowMicros = Number(config.duplicateWindowNanos / bigNanosPerMicro);
   }
 
   get windowMicros(): number {

@@ -127,8 +127,11 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     const said = url.user === "" ? options().login : url;
     return {
       ...emptyLinkConnect,
-      ...{ name: serverId, gateway, tlsRequired: dialTlsOf(options(), name) !== null },
-      ...{ user: said?.user ?? "", password: said?.password ?? "" },
+      name: serverId,
+      gateway,
+      tlsRequired: dialTlsOf(options(), name) !== null,
+      user: said?.user ?? "",
+      password: said?.password ?? "",
     };
   }
 
@@ -310,7 +313,10 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
 
   #gossipOf({ name, urls }: RemoteCluster, serverId: string): LinkInfo {
     return {
-      ...{ ...emptyLinkInfo, serverId, gateway: name, gatewayUrls: urls },
+      ...emptyLinkInfo,
+      serverId,
+      gateway: name,
+      gatewayUrls: urls,
       gatewayCommand: gatewayCommand.gossip,
     };
   }

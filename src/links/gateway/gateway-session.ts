@@ -69,8 +69,13 @@ export class GatewaySession extends LinkSession {
 
   #open(): void {
     this.deps.broker.fabric.links.open(this.connection.slot, {
-      ...{ kind: linkKind.gateway, cluster: "", namesAccount: true, takesOrigin: false },
-      ...{ peer: this.aim?.hash ?? "", isOnly: true, takesTraces: this.takesTraces },
+      kind: linkKind.gateway,
+      cluster: "",
+      namesAccount: true,
+      takesOrigin: false,
+      peer: this.aim?.hash ?? "",
+      isOnly: true,
+      takesTraces: this.takesTraces,
     });
   }
 

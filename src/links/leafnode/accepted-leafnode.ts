@@ -175,7 +175,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.#tellAdmitted(account, identity);
     this.join(account, {
       permissions: {
-        ...{ incoming, outgoing: denying(outgoing, connect.denyPublish) },
+        incoming,
+        outgoing: denying(outgoing, connect.denyPublish),
         responses: this.isSpoke ? null : responses,
       },
       headers: connect.headers,

@@ -326,11 +326,19 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     if (this.#requester === null || this.#requesterRoundTrip !== roundTripMillis) {
       this.#requesterRoundTrip = roundTripMillis;
       this.#requester = {
-        ...{ account: account.name, host: connection.host, cid: connection.cid },
+        account: account.name,
+        host: connection.host,
+        cid: connection.cid,
         rttNanos: Math.max(0, Math.round(roundTripMillis * 1_000_000)),
         startNanos: wallNanos(connection.startWallMillis),
-        ...{ user: "", name: "", lang: "", version: "", ...this.introduction },
-        ...{ kind: "Leafnode", clientType: "", server: this.remoteName },
+        user: "",
+        name: "",
+        lang: "",
+        version: "",
+        ...this.introduction,
+        kind: "Leafnode",
+        clientType: "",
+        server: this.remoteName,
       };
     }
     return this.#requester;

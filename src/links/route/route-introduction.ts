@@ -41,9 +41,16 @@ export class RouteIntroduction {
     const { serverId, headers, tlsRequired } = ownInfo();
     return {
       ...emptyLinkConnect,
-      ...{ echo: true, headers, tlsRequired, name: serverId, user: url.user },
-      ...{ password: url.password, cluster: name.text, clusterDynamic: name.isDynamic },
-      ...{ takesLeafOrigin: true, takesLeafOriginBack: true },
+      echo: true,
+      headers,
+      tlsRequired,
+      name: serverId,
+      user: url.user,
+      password: url.password,
+      cluster: name.text,
+      clusterDynamic: name.isDynamic,
+      takesLeafOrigin: true,
+      takesLeafOriginBack: true,
     };
   }
 

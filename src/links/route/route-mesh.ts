@@ -350,8 +350,10 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     server.put(route, place.index, place.account?.name ?? "");
     const { slotOptions, hashOf } = this.#deps;
     route.admit(info, {
-      ...{ ...place, isOnly: !server.hasPool },
-      ...{ slotOptions: slotOptions(), hash: hashOf(server.id) },
+      ...place,
+      isOnly: !server.hasPool,
+      slotOptions: slotOptions(),
+      hash: hashOf(server.id),
     });
     const whose = place.account === null ? "" : ` for account "${place.account.name}"`;
     route.log("debug", `Registering remote route ${goQuote(server.id)}${whose}`);

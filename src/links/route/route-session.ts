@@ -106,7 +106,11 @@ export class RouteSession extends LinkSession {
 
   #open(takesOrigin: boolean, namesAccount: boolean, isOnly = false): void {
     const options = {
-      ...{ kind: linkKind.route, cluster: "", namesAccount, takesOrigin, isOnly },
+      kind: linkKind.route,
+      cluster: "",
+      namesAccount,
+      takesOrigin,
+      isOnly,
       peer: this.place?.hash ?? "",
       takesTraces: this.takesTraces,
       isNatsServer: this.info?.go.startsWith("go") ?? false,

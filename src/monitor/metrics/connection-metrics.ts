@@ -1,15 +1,12 @@
 // Metrics of accounts, clients and links to other servers.
 
 import { readableText } from "../../base/byte-text.ts";
+import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
 import type { AccountTraffic } from "../../system/server-facts.ts";
 import type { GatewayRecord, LeafnodeRecord } from "../server-view.ts";
 import { type Column, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
-
-const nanosPerSecond = 1e9;
-const nanosPerMicro = 1000;
-const nanosPerMilli = 1_000_000n;
 
 interface Route {
   readonly serverId: string;
@@ -31,7 +28,8 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const { connections } = view.traffic();
   const column = (name: string): Column<void> => ({
-    ...{ name: `${core}_connz_${name}`, help: "Number of client connections" },
+    name: `${core}_connz_${name}`,
+    help: "Number of client connections",
     value: () => connections,
   });
   const columns = [column("num_connections"), column("total")];
@@ -89,7 +87,7 @@ function traffic(prefix: string): readonly Column<ConnectionRecord>[] {
 }
 
 function times(prefix: string, now: bigint): readonly Column<ConnectionRecord>[] {
-  const millis = (nanos: bigint): number => Number(nanos / nanosPerMilli);
+  const millis = (nanos: bigint): number => Number(nanos / bigNanosPerMilli);
   return [
     {
       name: `${prefix}start`,
@@ -166,7 +164,8 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
     return { serverId, name: connections[0]?.name ?? "", connections };
   });
   const count: Column<void> = {
-    ...{ name: `${core}_routez_num_routes`, help: "Number of route connections" },
+    name: `${core}_routez_num_routes`,
+    help: "Number of route connections",
     value: () => routes.length,
   };
   const missing = (kind: string, help: string): Column<void> => ({
@@ -211,10 +210,8 @@ function* leafnodeMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const leafnodes = view.leafnodes();
   const count: Column<void> = {
-    ...{
-      name: `${core}_leafz_conn_nodes_total`,
-      help: "Number of connections to leaf nodes and hubs",
-    },
+    name: `${core}_leafz_conn_nodes_total`,
+    help: "Number of connections to leaf nodes and hubs",
     value: () => leafnodes.length,
   };
   yield* exposition.numbers([count], serverLabel);
@@ -275,7 +272,8 @@ function* gatewaysOf(
     help: string,
     nanos: (connection: ConnectionRecord) => bigint | number,
   ): Column<GatewayRecord> => ({
-    ...{ name: `${prefix}conn_${name}`, help },
+    name: `${prefix}conn_${name}`,
+    help,
     value: ({ connection }) => Number(nanos(connection)) / nanosPerSecond,
   });
   yield* exposition.table<GatewayRecord>(

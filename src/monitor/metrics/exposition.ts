@@ -2,6 +2,7 @@
 // family and a label are, and no metric.
 
 import type { HistogramView } from "../../base/histogram.ts";
+import { millisPerSecond } from "../../base/time-units.ts";
 
 export interface Family {
   readonly name: string;
@@ -23,7 +24,6 @@ export interface HistogramRow {
   readonly view: HistogramView;
 }
 
-const millisPerSecond = 1000;
 const openMetricsType = "application/openmetrics-text";
 /** Some lines: each piece has its price. */
 const pieceLength = 4096;

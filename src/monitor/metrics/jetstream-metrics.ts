@@ -1,6 +1,7 @@
 // Metrics of JetStream: the server's share, accounts, streams with their origins, consumers, replicas, and how long syncs take.
 
 import { readableText } from "../../base/byte-text.ts";
+import { nanosPerSecond } from "../../base/time-units.ts";
 import type {
   ApiAccount,
   ApiConsumer,
@@ -16,7 +17,6 @@ import type { JetStreamView } from "../server-view.ts";
 import { type Column, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
 
-const nanosPerSecond = 1e9;
 /** How no limit looks as a number without a sign. */
 const unlimited = 2 ** 64;
 
@@ -239,7 +239,9 @@ function rowOf(
     stream_raft_group: group?.raft_group ?? "",
   });
   return {
-    ...{ stream, leader, isLeader },
+    stream,
+    leader,
+    isLeader,
     replicas: isLeader ? (group?.replicas ?? []) : [],
     labels: `${labels},${scrape.accountLabels(account)},${names}`,
   };

@@ -28,7 +28,8 @@ export function metricsOptions(query: Query): Result<MetricsOptions, string> {
   const unlessOff = (name: string): boolean => query.text(name) === "" || query.flag(name);
   const limit = query.text("limit") === "" ? defaultLimit : query.unsigned("limit");
   return accepted({
-    ...{ prefix, limit },
+    prefix,
+    limit,
     accounts: unlessOff("accounts"),
     streams: unlessOff("streams"),
     consumers: unlessOff("consumers"),

@@ -1,22 +1,26 @@
 // Metrics of the server as a whole. Most are the numbers of /varz and /subsz, under the names that the exporter makes of them.
 
 import { goJson } from "../../base/go-json.ts";
+import { bigNanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
 import { healthz } from "../pages/healthz.ts";
 import { figuresBody } from "../pages/subsz.ts";
 import { type RequestCounts, varz } from "../pages/varz.ts";
 import { type Column, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
 
-const nanosPerMilli = 1_000_000n;
-const nanosPerSecond = 1e9;
 const unnameable = /\W/;
 /** Texts that are worth a label. */
 const labelKeys: ReadonlySet<string> = new Set([
   ...["server_id", "server_name", "version", "domain", "leader", "name"],
 ]);
 const withoutDetails = {
-  ...{ account: "", stream: "", consumer: "" },
-  ...{ hasDetails: false, isEnabledOnly: false, isServerOnly: false, isMetaOnly: false },
+  account: "",
+  stream: "",
+  consumer: "",
+  hasDetails: false,
+  isEnabledOnly: false,
+  isServerOnly: false,
+  isMetaOnly: false,
   needsHubs: false,
   needsOperator: false,
 };
@@ -124,5 +128,5 @@ function* flattened(
 }
 
 function millis(nanos: bigint): number {
-  return Number(nanos / nanosPerMilli);
+  return Number(nanos / bigNanosPerMilli);
 }

@@ -32,7 +32,9 @@ export function gatewayz(view: ServerView, options: GatewayzOptions): object {
   const shown = (gateway: GatewayRecord): object => gatewayBody(view, gateway, options);
   return {
     ...head,
-    ...{ name: gateways.name, host: gateways.host, port: gateways.port },
+    name: gateways.name,
+    host: gateways.host,
+    port: gateways.port,
     outbound_gateways:
       wanted !== "" && outbound.length === 0
         ? null

@@ -1,9 +1,8 @@
 // /routez: the connections to the other servers of the cluster.
 
-import type { JsonObject } from "../../base/decode.ts";
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../base/go-time.ts";
-import type { SubjectLists } from "../../config/options.ts";
+import { listsShown } from "../../links/link-info.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
 import { type SubscriptionsShown, subscriptionLists } from "./connz.ts";
 
@@ -55,9 +54,4 @@ function routeBody(
     account: omitEmpty(connection.account),
     compression: omitEmpty(route.compression),
   };
-}
-
-/** As permissions of routes are written, also to other servers. */
-export function listsShown({ allow, deny }: SubjectLists): JsonObject {
-  return { ...(allow && { allow }), ...(deny.length > 0 && { deny }) };
 }

@@ -1,14 +1,12 @@
 // What /varz shows of links between servers: how they are configured, without what is secret.
 
 import { omitEmpty } from "../../base/go-json.ts";
+import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { loginTimeoutMillis } from "../../config/auth-timeout.ts";
 import type { LinkUrl, MeshOptions } from "../../config/link-options.ts";
 import { hostAndPort } from "../../config/link-url.ts";
 import { type TlsOptions, tlsTimeoutMillis } from "../../config/tls-options.ts";
 import type { ServerView } from "../server-view.ts";
-
-const nanosPerMilli = 1_000_000;
-const millisPerSecond = 1000;
 
 export function clusterShown(view: ServerView): object {
   const { cluster } = view.options();

@@ -3,6 +3,7 @@
 
 import { omitEmpty, sortedMap } from "../../base/go-json.ts";
 import { goTime, goUptime } from "../../base/go-time.ts";
+import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { authTimeoutMillis } from "../../config/auth-timeout.ts";
 import { tlsTimeoutMillis } from "../../config/tls-options.ts";
 import { type JetStreamFigures, jetStreamBody } from "../../system/jetstream-figures.ts";
@@ -11,9 +12,6 @@ import { shownByKind, trafficOfClients } from "../../system/traffic-by-kind.ts";
 import type { ServerView } from "../server-view.ts";
 import { shownFigures } from "../shown-figures.ts";
 import { clusterShown, gatewayShown, leafnodesShown } from "./varz-links.ts";
-
-const nanosPerMilli = 1_000_000;
-const millisPerSecond = 1000;
 
 /** How often each page was asked for over HTTP, by its path. */
 export type RequestCounts = Readonly<Record<string, number>>;

@@ -2,6 +2,7 @@
 
 import { Fields, isJsonObject } from "../../base/decode.ts";
 import { parseGoTime } from "../../base/parse-go-time.ts";
+import { bigNanosPerMilli } from "../../base/time-units.ts";
 
 export function* objectsIn(fields: Fields, name: string): Iterable<Fields> {
   for (const one of fields.array(name)) {
@@ -15,10 +16,8 @@ export function inside(fields: Fields, name: string): Fields {
   return new Fields(fields.object(name) ?? {});
 }
 
-const nanosPerMilli = 1_000_000n;
-
 /** In milliseconds; null is no time. */
 export function timeIn(fields: Fields, name: string): number | null {
   const nanos = parseGoTime(fields.string(name, ""));
-  return nanos === null ? null : Number(nanos / nanosPerMilli);
+  return nanos === null ? null : Number(nanos / bigNanosPerMilli);
 }

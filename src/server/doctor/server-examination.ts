@@ -66,7 +66,8 @@ function* examineGeneral(varz: Fields, wallMillis: number): Iterable<Finding> {
   const most = varz.integer("max_connections", 0);
   if (most > 0 && connections > most * nearLimit) {
     yield {
-      ...{ severity: "warning", subject: "connections" },
+      severity: "warning",
+      subject: "connections",
       problem: `${connections} clients are connected, close to the limit of ${most}`,
       advice: "raise max_connections, or inspect the clients with /connz?sort=idle",
     };
@@ -74,7 +75,8 @@ function* examineGeneral(varz: Fields, wallMillis: number): Iterable<Finding> {
   const slow = varz.integer("slow_consumers", 0);
   if (slow > 0) {
     yield {
-      ...{ severity: "warning", subject: "connections" },
+      severity: "warning",
+      subject: "connections",
       problem: `${slow} clients were disconnected as slow consumers since the server started`,
       advice:
         "/connz?state=closed&sort=reason lists them: give them more resources, use queue groups, or have them read from a stream",
@@ -93,7 +95,8 @@ function* examineCertificate(varz: Fields, wallMillis: number): Iterable<Finding
   const days = Math.floor(((expires ?? Number.POSITIVE_INFINITY) - wallMillis) / millisPerDay);
   if (days < warningDays) {
     yield {
-      ...{ severity: days < 0 ? "error" : "warning", subject: "certificate" },
+      severity: days < 0 ? "error" : "warning",
+      subject: "certificate",
       problem: days < 0 ? "it has expired" : `it expires in ${days} days`,
       advice: "replace the file with a renewed certificate; the server loads it within a minute",
     };
@@ -104,7 +107,8 @@ function* examineRoutes(varz: Fields): Iterable<Finding> {
   const others = inside(varz, "cluster").array("urls").length;
   if (others > 0 && varz.integer("routes", 0) === 0) {
     yield {
-      ...{ severity: "error", subject: "cluster" },
+      severity: "error",
+      subject: "cluster",
       problem: "routes are configured, but none is connected",
       advice:
         "check that the other servers are running and that their cluster ports are reachable from this server",
@@ -115,7 +119,8 @@ function* examineRoutes(varz: Fields): Iterable<Finding> {
 function* examineRoom(what: string, used: number, most: number): Iterable<Finding> {
   if (most > 0 && used > most * nearLimit) {
     yield {
-      ...{ severity: "warning", subject: "JetStream" },
+      severity: "warning",
+      subject: "JetStream",
       problem: `${friendlyBytes(used)} of ${friendlyBytes(most)} ${what} are used: new messages are rejected at the limit`,
       advice:
         "set limits on the largest streams (max_age, max_bytes), or raise this server's limit",

@@ -85,7 +85,8 @@ function* examineVolume({ disk }: Host, folder: string): Iterable<Finding> {
   const { free, total } = disk.space(folder);
   if (free < total * (1 - fullShare)) {
     yield {
-      ...{ severity: "warning", subject: "disk" },
+      severity: "warning",
+      subject: "disk",
       problem: `only ${friendlyBytes(free)} of ${friendlyBytes(total)} are free`,
       advice:
         "free disk space, or set stream limits: streams reject new messages when the disk is full",
@@ -93,7 +94,8 @@ function* examineVolume({ disk }: Host, folder: string): Iterable<Finding> {
   }
   if (!disk.exists(`${folder}/${cleanName}`)) {
     yield {
-      ...{ severity: "note", subject: "store" },
+      severity: "note",
+      subject: "store",
       problem: "the last shutdown was not clean: the server was killed or lost power",
       advice: "",
     };
@@ -110,7 +112,8 @@ async function* examineStream(
   const read = description === null ? null : decodeStreamDescription(description);
   if (!read?.ok) {
     yield {
-      ...{ severity: "error", subject },
+      severity: "error",
+      subject,
       problem: `its stored configuration cannot be read${read ? `: ${read.refusal}` : ""}`,
       advice:
         "if the store is encrypted, pass the server configuration with -c; otherwise restore `meta` from a backup of the stream's directory",
@@ -146,7 +149,8 @@ async function* examineMessages(
   const gone = [...new Set([...(store.lost?.sequences ?? []), ...unread])].sort((a, b) => a - b);
   if (gone.length > 0) {
     yield {
-      ...{ severity: "error", subject },
+      severity: "error",
+      subject,
       problem: `${gone.length} of its messages are lost to damaged files: ${shownRuns(gone)}`,
       advice: restoreAdvice,
     };
@@ -159,7 +163,8 @@ async function* examineMessages(
 
 function unreadable(subject: string, reason: string): Finding {
   return {
-    ...{ severity: "error", subject },
+    severity: "error",
+    subject,
     problem: `its messages cannot be read: ${reason}`,
     advice: "copy the directory while it is still readable, and check the disk (dmesg, smartctl)",
   };
@@ -195,7 +200,8 @@ async function* examineConsumer(
   const read = description === null ? null : decodeConsumerDescription(description);
   if (!read?.ok) {
     yield {
-      ...{ severity: "error", subject },
+      severity: "error",
+      subject,
       problem: `its stored configuration cannot be read${read ? `: ${read.refusal}` : ""}`,
       advice: "delete and recreate the consumer; the stream keeps its messages",
     };
@@ -204,7 +210,8 @@ async function* examineConsumer(
   const journal = stores.openConsumer(place, name, "file");
   if (journal.isDamaged || journal.failure !== null) {
     yield {
-      ...{ severity: "warning", subject },
+      severity: "warning",
+      subject,
       problem: `part of its state cannot be read${journal.failure ? `: ${journal.failure}` : ""}`,
       advice:
         "the consumer keeps working, but redelivers some messages that were already acknowledged",
@@ -221,8 +228,15 @@ function noting(said: Finding[]): AdjustableLog {
       said.push({ severity, subject: "store", problem: text, advice: "" });
     };
   return {
-    ...{ isDebug: false, isTrace: false, debug: ignore, trace: ignore, notice: ignore },
-    ...{ configure: ignore, reopen: () => false },
-    ...{ warn: note("warning"), error: note("error"), fatal: note("error") },
+    isDebug: false,
+    isTrace: false,
+    debug: ignore,
+    trace: ignore,
+    notice: ignore,
+    configure: ignore,
+    reopen: () => false,
+    warn: note("warning"),
+    error: note("error"),
+    fatal: note("error"),
   };
 }

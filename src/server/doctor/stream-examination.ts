@@ -2,12 +2,11 @@
 
 import type { Fields } from "../../base/decode.ts";
 import { goDuration } from "../../base/go-time.ts";
+import { nanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
 import { type Finding, shownRuns } from "./finding.ts";
 import { inside, objectsIn, timeIn } from "./page-fields.ts";
 
 const nearLimit = 0.9;
-const nanosPerSecond = 1e9;
-const nanosPerMilli = 1_000_000;
 const silentSeconds = 30;
 const idleMillis = 10 * 60 * 1000;
 
@@ -42,7 +41,8 @@ function* examineState(stream: Fields, subject: string): Iterable<Finding> {
   const lost = inside(state, "lost").array("msgs");
   if (lost.length > 0) {
     yield {
-      ...{ severity: "error", subject },
+      severity: "error",
+      subject,
       problem: `${lost.length} messages are lost to damaged files: ${shownRuns(lost.map(Number))}`,
       advice: "restore them from a backup, a mirror or another replica, and check the disk",
     };
@@ -54,7 +54,8 @@ function* examineState(stream: Fields, subject: string): Iterable<Finding> {
   for (const [what, has, most] of limits) {
     if (config.string("discard", "old") === "new" && most > 0 && has > most * nearLimit) {
       yield {
-        ...{ severity: "warning", subject },
+        severity: "warning",
+        subject,
         problem: `it holds ${has} of at most ${most} ${what}, and rejects new messages at the limit`,
         advice: "make sure that its consumers keep up, or raise the limit",
       };
@@ -83,7 +84,8 @@ function* examineReplicas(stream: Fields, subject: string): Iterable<Finding> {
   const cluster = inside(stream, "cluster");
   if (cluster.has("raft_group") && cluster.string("leader", "") === "") {
     yield {
-      ...{ severity: "error", subject },
+      severity: "error",
+      subject,
       problem: "it has no leader and cannot accept messages",
       advice:
         "a quorum (more than half) of its replicas must be running and able to reach each other",
@@ -95,7 +97,8 @@ function* examineReplicas(stream: Fields, subject: string): Iterable<Finding> {
     if (isOffline || !replica.boolean("current", true)) {
       const lag = replica.integer("lag", 0);
       yield {
-        ...{ severity: "warning", subject },
+        severity: "warning",
+        subject,
         problem: `its replica on ${server} is ${isOffline ? "unreachable" : `${lag} entries behind`}`,
         advice: isOffline
           ? "start that server, or move the replica to another server"
@@ -114,7 +117,8 @@ function* examineOrigin(origin: Fields, subject: string): Iterable<Finding> {
     const since =
       active < 0 ? "has never responded" : `has been silent for ${goDuration(Math.round(active))}`;
     yield {
-      ...{ severity: "warning", subject },
+      severity: "warning",
+      subject,
       problem:
         error === "" ? `its origin stream ${name} ${since}` : `its origin stream ${name}: ${error}`,
       advice:
@@ -133,7 +137,8 @@ function* examineConsumer(
   const unacknowledged = consumer.integer("num_ack_pending", 0);
   if (most > 0 && unacknowledged >= most) {
     yield {
-      ...{ severity: "error", subject },
+      severity: "error",
+      subject,
       problem: `delivery is stalled: ${unacknowledged} messages are unacknowledged, which is the limit`,
       advice:
         "its clients must acknowledge the messages they have processed; max_ack_pending sets the limit",
@@ -142,7 +147,8 @@ function* examineConsumer(
   const again = consumer.integer("num_redelivered", 0);
   if (again > 0) {
     yield {
-      ...{ severity: "warning", subject },
+      severity: "warning",
+      subject,
       problem: `${again} messages were redelivered and are still unacknowledged`,
       advice:
         "its clients fail to process them or take longer than ack_wait; set max_deliver to limit redeliveries",
@@ -154,7 +160,8 @@ function* examineConsumer(
   const isAsked = consumer.integer("num_waiting", 0) > 0 || consumer.boolean("push_bound", false);
   if (waiting > 0 && !isAsked && idle > idleMillis) {
     yield {
-      ...{ severity: "warning", subject },
+      severity: "warning",
+      subject,
       problem: `no client has requested its ${waiting} pending messages for ${goDuration(Math.round(idle) * nanosPerMilli)}`,
       advice:
         "start its clients, or delete the consumer: an interest or work queue stream retains messages for it",

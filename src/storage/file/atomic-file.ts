@@ -2,7 +2,7 @@
 // The bytes carry a checksum, so that what was damaged later is not taken for what was written.
 
 import { concatBytes } from "../../base/bytes.ts";
-import { ServerError } from "../../base/server-error.ts";
+import { messageOrRethrow, ServerError } from "../../base/server-error.ts";
 import type { Disk, DiskFile } from "../../ports/disk.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
@@ -51,7 +51,7 @@ export function replaceFile(
       gate.leave();
       // A failure that is known at once is told later all the same.
       timers.endOfTurn(() => {
-        onDone(messageOf(failure));
+        onDone(messageOrRethrow(failure));
       });
     }
   });
@@ -79,7 +79,7 @@ function beginToReplace(
       disk.rename(aside, `${folder}/${name}`);
       directories.syncAll([folder, ...above], onDone);
     } catch (thrown) {
-      onDone(messageOf(thrown));
+      onDone(messageOrRethrow(thrown));
     }
   });
 }
@@ -154,11 +154,4 @@ function framed(content: Uint8Array, checksum: RecordChecksum): Uint8Array {
   const end = bytes.length - tailBytes;
   new DataView(bytes.buffer).setBigUint64(end, checksum.of(bytes.subarray(0, end)), true);
   return bytes;
-}
-
-function messageOf(failure: unknown): string {
-  if (failure instanceof ServerError) {
-    return failure.message;
-  }
-  throw failure;
 }

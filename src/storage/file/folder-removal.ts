@@ -1,7 +1,7 @@
 // Takes a folder away so that it is gone at once and for good: it loses its name, that is synced, and what was in it goes
 // in the background, one folder after the other. What a loss of power left of it is taken away at the next start.
 
-import { ServerError } from "../../base/server-error.ts";
+import { messageOrRethrow } from "../../base/server-error.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { OnReplaced } from "./atomic-file.ts";
@@ -38,7 +38,7 @@ export class FolderRemoval {
         }
       });
     } catch (failure) {
-      this.#later(messageOf(failure), onDone);
+      this.#later(messageOrRethrow(failure), onDone);
     }
   }
 
@@ -82,11 +82,4 @@ export class FolderRemoval {
       this.#disk.removeInBackground(folder, () => this.#removeNext());
     }
   }
-}
-
-function messageOf(failure: unknown): string {
-  if (failure instanceof ServerError) {
-    return failure.message;
-  }
-  throw failure;
 }

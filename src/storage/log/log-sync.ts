@@ -1,7 +1,7 @@
 // The syncs of one log's files and folder, in the background: what ran before one began is durable when it ends. It knows
 // up to where the log is durable, and removes files once nobody can want them back.
 
-import { failureOf } from "../../base/server-error.ts";
+import { failureOf, messageOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { LogDeps } from "./log-deps.ts";
@@ -261,7 +261,7 @@ export class LogSync {
         disk.remove(doomed.path);
       } catch (failure) {
         // It holds nothing that counts: the next start finds it again and says so.
-        log.warn(`JetStream: ${failure instanceof Error ? failure.message : String(failure)}`);
+        log.warn(`JetStream: ${messageOf(failure)}`);
       }
     }
     this.#doomed = kept;

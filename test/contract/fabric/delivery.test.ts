@@ -316,8 +316,15 @@ describeFabrics("subscribing", (implementation) => {
     client.send("SUB a.* q 77\r\nSUB b 2\r\nUNSUB 77 5\r\nPUB a.x 1\r\nx\r\n");
     const ref = here.fabric.findSubscription(client.slot, "77");
     const expected = {
-      ...{ ref, slot: client.slot, account: here.account, subject: "a.*", queue: "q", sid: "77" },
-      ...{ delivered: 1, max: 5, isShadow: false },
+      ref,
+      slot: client.slot,
+      account: here.account,
+      subject: "a.*",
+      queue: "q",
+      sid: "77",
+      delivered: 1,
+      max: 5,
+      isShadow: false,
     };
     expect(here.fabric.describe(ref)).toEqual(expected);
     expect(here.fabric.subscriptionsOf(client.slot).map(({ sid }) => sid)).toEqual(["77", "2"]);

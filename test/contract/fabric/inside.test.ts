@@ -175,8 +175,13 @@ describeFabrics("forwarding a row", (implementation) => {
     const client = here.client();
     client.send(request);
     expect(here.rows[1]).toMatchObject({
-      ...{ receiver: 2, origin: client.slot, account: there, subject: "x.1", reply: "_R_.9" },
-      ...{ headers: "NATS/1.0\r\n\r\n", body: "hi" },
+      receiver: 2,
+      origin: client.slot,
+      account: there,
+      subject: "x.1",
+      reply: "_R_.9",
+      headers: "NATS/1.0\r\n\r\n",
+      body: "hi",
     });
   });
 
@@ -279,8 +284,13 @@ describeFabrics("shadows", (implementation) => {
     publisher.send("PUB b 0\r\n\r\n");
     expect(here.fabric.describe(primary)).toMatchObject({ delivered: 2, max: 3, isShadow: false });
     expect(here.fabric.describe(shadow)).toMatchObject({
-      ...{ delivered: 2, max: 3, isShadow: true },
-      ...{ slot: client.slot, sid: "7", account: there, subject: "b" },
+      delivered: 2,
+      max: 3,
+      isShadow: true,
+      slot: client.slot,
+      sid: "7",
+      account: there,
+      subject: "b",
     });
     publisher.send("PUB b 0\r\n\r\nPUB b 0\r\n\r\n");
     client.send("PUB a 0\r\n\r\n");

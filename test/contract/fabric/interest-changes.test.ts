@@ -80,8 +80,12 @@ describeFabrics("interest changes", ({ create }) => {
     here.client({ account: other }).send("SUB a 1\r\nSUB b 2\r\n");
     expect(taken()).toEqual([
       {
-        ...{ account: other, subject: "b", queue: "", source: interestSource.local },
-        ...{ weight: 1, isIncomplete: false },
+        account: other,
+        subject: "b",
+        queue: "",
+        source: interestSource.local,
+        weight: 1,
+        isIncomplete: false,
       },
     ]);
     here.fabric.watchInterest(other, false);

@@ -83,7 +83,11 @@ describeFabrics("answers over links", ({ create }) => {
     const above = link(hub, { subscribeAllow: ["open"] });
     above.send("LS+ open\r\n");
     here.fabric.links.subscribe({
-      ...{ link: above.slot, account: here.account, subject: "in.1", queue: "", weight: 1 },
+      link: above.slot,
+      account: here.account,
+      subject: "in.1",
+      queue: "",
+      weight: 1,
       cluster: "",
     });
     client.send("SUB service 2\r\nPUB in.1 1\r\nx\r\n");

@@ -359,17 +359,19 @@ describeFabrics("counters", (implementation) => {
       "HPUB a 10 12\r\nNATS/1.0\r\nhi\r\nPUB b 3\r\nabc\r\nPUB nobody.there 5\r\nhello\r\n",
     );
     expect(here.fabric.slotCounters(publisher.slot)).toEqual({
-      ...{
-        inMessages: 3,
-        inBytes: 20,
-        outMessages: 0,
-        outBytes: 0,
-        subscriptions: 0,
-        pendingBytes: 0,
-      },
+      inMessages: 3,
+      inBytes: 20,
+      outMessages: 0,
+      outBytes: 0,
+      subscriptions: 0,
+      pendingBytes: 0,
     });
     expect(here.fabric.slotCounters(modern.slot)).toMatchObject({
-      ...{ inMessages: 0, inBytes: 0, outMessages: 3, outBytes: 27, subscriptions: 2 },
+      inMessages: 0,
+      inBytes: 0,
+      outMessages: 3,
+      outBytes: 27,
+      subscriptions: 2,
     });
     expect(here.fabric.slotCounters(old.slot)).toMatchObject({ outMessages: 1, outBytes: 2 });
     const expected = { inMessages: 3, inBytes: 20, outMessages: 4, outBytes: 29, subscriptions: 3 };

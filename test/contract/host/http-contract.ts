@@ -22,7 +22,10 @@ export function httpContract(name: string, http: Http, network: Network): void {
     expect(page).toEqual({ status: 503, body: "not yet" });
     expect(asked).toEqual([
       {
-        ...{ method: "GET", path: "/a page", query: "acc=%41&x", remoteAddress: "127.0.0.1" },
+        method: "GET",
+        path: "/a page",
+        query: "acc=%41&x",
+        remoteAddress: "127.0.0.1",
         header: expect.any(Function),
         body: expect.any(Function),
       },

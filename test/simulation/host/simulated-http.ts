@@ -46,7 +46,10 @@ export class SimulatedHttp implements Http {
             const { remoteAddress } = socket;
             const headers = headersOf(text);
             const answered = answer({
-              ...{ method, path: decodeURIComponent(path), query, remoteAddress },
+              method,
+              path: decodeURIComponent(path),
+              query,
+              remoteAddress,
               header: (name) => headers.get(name) ?? "",
               body: () => Promise.resolve(new Uint8Array()),
             });

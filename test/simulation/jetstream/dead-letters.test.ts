@@ -135,7 +135,11 @@ class LetterRun {
 
   async #create(name: string, subject: string, retention: string): Promise<void> {
     const config = {
-      ...{ name, subjects: [subject], retention, storage: "file", num_replicas: 1 },
+      name,
+      subjects: [subject],
+      retention,
+      storage: "file",
+      num_replicas: 1,
       duplicate_window: this.#downMillis === 0 ? 0 : 100_000_000,
     };
     await this.#insist(`$JS.API.STREAM.CREATE.${name}`, JSON.stringify(config));

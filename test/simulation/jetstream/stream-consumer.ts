@@ -166,7 +166,9 @@ export class StreamConsumer {
     play.ledger.promised(`given to ${name}`, { sequence, subject, body });
     const connection = `${client.name} ${client.connections}`;
     const previous = this.#ledger.delivered({
-      ...{ sequence, deliveries, connection },
+      sequence,
+      deliveries,
+      connection,
       millis: play.now,
     });
     if (this.#plan.ackPolicy !== "none") {

@@ -221,7 +221,11 @@ export class StreamRun {
     const { storage, retention, discard, maxMessages, maxPerSubject, maxBytes } = rules;
     const { maxAgeMillis } = rules;
     return {
-      ...{ name: "S", subjects: ["s.>"], retention, storage, discard },
+      name: "S",
+      subjects: ["s.>"],
+      retention,
+      storage,
+      discard,
       num_replicas: 1,
       max_consumers: -1,
       max_msgs: maxMessages,

@@ -89,7 +89,8 @@ export class LeafnodeWorld implements World {
     };
     return {
       ...defaultOptions,
-      ...{ serverName: `s${index}`, pingIntervalMillis: 5000 },
+      serverName: `s${index}`,
+      pingIntervalMillis: 5000,
       clusterName: isHub ? "hubs" : null,
       client: { host: "0.0.0.0", port: clientPort },
       cluster: isHub

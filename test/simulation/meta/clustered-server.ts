@@ -40,7 +40,11 @@ export class ClusteredServer {
     const bytes = { fileBytes: 1e9, memoryBytes: 1e9 };
     const service = new ClusterService({
       mayDecide: () => true,
-      ...{ storage, folder, sealer: null, messages, segmentBytes },
+      storage,
+      folder,
+      sealer: null,
+      messages,
+      segmentBytes,
       frames: new SocketTransport(network, timers, this.#others),
       others: () => (messages.reached.length === this.#others.length ? messages.reached : null),
       facts: () => ({ name: this.address, cluster: "C", tags: [], ...bytes }),

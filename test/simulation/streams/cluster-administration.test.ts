@@ -189,7 +189,9 @@ test("what an account uses and may use is that of all servers together", async (
     const info = await cluster.ask(2, "$JS.API.INFO", "", ({ body }) => JSON.parse(body));
     const { streams, consumers, storage, reserved_storage: reserved } = info;
     expect({ streams, consumers, storage, reserved }).toEqual({
-      ...{ streams: 2, consumers: 2, reserved: 5000 },
+      streams: 2,
+      consumers: 2,
+      reserved: 5000,
       storage: 3 * (state?.bytes ?? 0),
     });
   });

@@ -34,7 +34,10 @@ async function play(cluster: StreamCluster): Promise<void> {
   const forgets = { duplicate_window: 100_000_000 };
   await api("STREAM.CREATE.DEAD", { name: "DEAD", subjects: ["dead.>"], ...forgets, ...common });
   const config = {
-    ...{ durable_name: "W", ack_policy: "explicit", ack_wait: 300_000_000, max_deliver: 1 },
+    durable_name: "W",
+    ack_policy: "explicit",
+    ack_wait: 300_000_000,
+    max_deliver: 1,
     metadata,
   };
   await api("CONSUMER.DURABLE.CREATE.ORDERS.W", { stream_name: "ORDERS", config });

@@ -200,7 +200,9 @@ function values(): Story {
     name: "KV_values",
     config: {
       subjects: ["$KV.values.>"],
-      ...{ max_msgs_per_subject: 1, allow_msg_ttl: true, allow_rollup_hdrs: true },
+      max_msgs_per_subject: 1,
+      allow_msg_ttl: true,
+      allow_rollup_hdrs: true,
       subject_delete_marker_ttl: 3600_000_000_000,
     },
     step: async (world) => {
@@ -315,7 +317,9 @@ function pushed(): Story {
       }
       await world.consumer("PUSHED", "P", {
         ...durable("P"),
-        ...{ deliver_subject: "deliver", flow_control: true, idle_heartbeat: 1_000_000_000 },
+        deliver_subject: "deliver",
+        flow_control: true,
+        idle_heartbeat: 1_000_000_000,
       });
     },
     step: async (world) => {
@@ -357,7 +361,8 @@ function consumers(): Story {
       expect(next - done.size).toBeLessThan(3);
       expect(await world.consume("USED", "Q")).toEqual([]);
       expect(await world.api("CONSUMER.INFO.USED.Q")).toMatchObject({
-        ...{ paused: true, num_pending: next },
+        paused: true,
+        num_pending: next,
       });
       await world.cluster.pause(40_000);
       const names = await world.api("CONSUMER.NAMES.USED");
@@ -376,7 +381,8 @@ function pinned(): Story {
     begin: (world) =>
       world.consumer("PINNED", "G", {
         ...durable("G"),
-        ...{ priority_groups: ["one"], priority_policy: "pinned_client" },
+        priority_groups: ["one"],
+        priority_policy: "pinned_client",
         priority_timeout: 2_000_000_000,
       }),
     step: async (world) => {

@@ -93,7 +93,8 @@ test.each(Array.from({ length: Number(process.env["MIDGE_SEEDS"] ?? 2) }, (_, at
 /** A stream and its mirror, led by the same server or by two, and one message in both. */
 async function mirrored(cluster: StreamCluster, areTogether: boolean): Promise<void> {
   await answered(cluster, 0, "$JS.API.STREAM.CREATE.O", {
-    ...{ name: "O", subjects: ["o"] },
+    name: "O",
+    subjects: ["o"],
     ...replicated,
   });
   const mirror = { name: "M", mirror: { name: "O" }, ...replicated };
@@ -162,7 +163,8 @@ test("what nobody wanted when it came is not taken again by another leader", asy
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {
     await answered(cluster, 0, "$JS.API.STREAM.CREATE.O", {
-      ...{ name: "O", subjects: ["o"] },
+      name: "O",
+      subjects: ["o"],
       ...replicated,
     });
     const sourcing = { name: "I", retention: "interest", sources: [{ name: "O" }], ...replicated };

@@ -78,7 +78,8 @@ export class StreamCluster {
     const options = optionsOf(at, this.#regions);
     const byLeafnodes = { gateway: null, leafnodes: leafnodesOf(at, this.#regions) };
     return {
-      ...{ ...options, ...(this.#joint === "leafnodes" ? byLeafnodes : {}) },
+      ...options,
+      ...(this.#joint === "leafnodes" ? byLeafnodes : {}),
       jetStream: { ...options.jetStream, ...this.#jetStream },
     };
   }
@@ -309,7 +310,9 @@ function optionsOf(at: number, regions: Regions): Options {
     gateway: gatewayOf(at, regions),
     jetStream: {
       ...defaultOptions.jetStream,
-      ...{ isEnabled: true, storeDir: "/data", syncIntervalMillis: 0 },
+      isEnabled: true,
+      storeDir: "/data",
+      syncIntervalMillis: 0,
     },
   };
 }

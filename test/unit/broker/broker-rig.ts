@@ -314,7 +314,15 @@ export function openRig(makeFabric: () => Fabric, changes: Partial<Options> = {}
     serverInfo,
   });
   return {
-    ...{ broker, fabric, time, log, crypto, options, accounts, serverInfo, security },
+    broker,
+    fabric,
+    time,
+    log,
+    crypto,
+    options,
+    accounts,
+    serverInfo,
+    security,
     client: (kind, cameBy) => new FakeClient(broker, time, new FakeSocket(kind), cameBy),
   };
 }

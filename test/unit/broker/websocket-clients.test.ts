@@ -29,7 +29,11 @@ function withBlock(
 
 function user(name: string, given: Partial<UserOptions> = {}): UserOptions {
   return {
-    ...{ name, password: name, nkey: null, permissions: null, allowedConnectionTypes: [] },
+    name,
+    password: name,
+    nkey: null,
+    permissions: null,
+    allowedConnectionTypes: [],
     ...given,
   };
 }

@@ -59,7 +59,8 @@ describe("the command line", () => {
 
   test("collects flags of features that are not built, unless they ask for nothing", () => {
     expect(flagsOf("-s -r x --profile 6000")).toMatchObject({
-      ...{ syslog: true, remoteSyslog: "x" },
+      syslog: true,
+      remoteSyslog: "x",
       unsupported: ["profile"],
     });
     expect(flagsOf("-s=false --profile 0").unsupported).toEqual([]);

@@ -6,8 +6,15 @@ import type { Request } from "../../../src/dashboard/session/session-client.ts";
 import { StoredMessages } from "../../../src/dashboard/session/stored-messages.ts";
 
 const plain = {
-  ...{ stream: "S", prefix: "$JS.API", subject: "", from: 0, since: "", before: 0 },
-  ...{ lastOf: [], count: 5, isWhole: false },
+  stream: "S",
+  prefix: "$JS.API",
+  subject: "",
+  from: 0,
+  since: "",
+  before: 0,
+  lastOf: [],
+  count: 5,
+  isWhole: false,
 };
 
 /** The API of a stream that has these sequences. */

@@ -7,7 +7,11 @@ import type { PeerCertificate } from "../../../src/ports/tls.ts";
 const tls: DialTlsOptions = { ...defaultTlsOptions, isInsecure: false };
 const login = { user: "route@example.com", password: "" };
 const urls: readonly LinkUrl[] = ["a.mesh.example", "B.mesh.example", "10.0.0.1"].map((host) => ({
-  ...{ scheme: "nats", host, port: 6222, user: "", password: "" },
+  scheme: "nats",
+  host,
+  port: 6222,
+  user: "",
+  password: "",
 }));
 
 function certificateFor(alternativeNames: string): PeerCertificate {

@@ -146,7 +146,11 @@ describe("/metrics", () => {
 
   test("connections to one server are one row", () => {
     const route = {
-      ...{ serverId: "N1", isDialled: true, isConfigured: true, import: null, export: null },
+      serverId: "N1",
+      isDialled: true,
+      isConfigured: true,
+      import: null,
+      export: null,
       compression: "off",
     };
     view.routeRecords = [1, 2].map((id) => ({
@@ -170,7 +174,11 @@ describe("/metrics", () => {
     view.leafnodeRecords = [{ connection, isSpoke: false, isIsolated: false, compression: "off" }];
     const gateway = { connection, cluster: "west", serverId: "N2", isConfigured: true };
     view.gatewaysShown = {
-      ...{ name: "east", host: "", port: 1, inbound: [], urlsOf: () => [] },
+      name: "east",
+      host: "",
+      port: 1,
+      inbound: [],
+      urlsOf: () => [],
       outbound: [{ ...gateway, interest: () => [] }],
     };
     const families = read();

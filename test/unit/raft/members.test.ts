@@ -9,7 +9,7 @@ import {
   quorumIndex,
 } from "../../../src/raft/members.ts";
 import { RaftNode } from "../../../src/raft/raft-node.ts";
-import { savedFounder } from "../../../src/replication/beginning.ts";
+import { savedFounder } from "../../../src/replication/replicator.ts";
 
 const ids = (...numbers: readonly number[]): readonly MemberId[] =>
   numbers.map(String) as MemberId[];

@@ -18,7 +18,9 @@ let folder = "";
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "midge-doctor-"));
   const stores = openStores({
-    ...{ host, folder, options: defaultJetStreamOptions },
+    host,
+    folder,
+    options: defaultJetStreamOptions,
     wake: () => host.timers.endOfTurn(() => stores.commitTurn()),
   });
   const place = { account: "A", stream: "S" };

@@ -38,7 +38,10 @@ function openSecurity(
   const log = new KeptLog();
   const security = new ListenerSecurity({ tls, clock: time, timers: time, log });
   const settings = {
-    ...{ certificate: "", key: "", authorities: null, verifiesPeer: false },
+    certificate: "",
+    key: "",
+    authorities: null,
+    verifiesPeer: false,
     minVersion: "1.2" as const,
   };
   const facts = { expiresAtMillis: 5, isFor: () => true };

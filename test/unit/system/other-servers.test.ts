@@ -18,7 +18,12 @@ describe("other servers", () => {
     met = 0;
     const { channel, stamps, time } = rig;
     others = new OtherServers({
-      ...{ channel, stamps, clock: time, timers: time, log: new SilentLog(), serverId: "NID" },
+      channel,
+      stamps,
+      clock: time,
+      timers: time,
+      log: new SilentLog(),
+      serverId: "NID",
       accounts: {
         isKnown: (account) => account === "A",
         count: (...told) => counted.push(told.join(" ")),
@@ -57,7 +62,10 @@ describe("other servers", () => {
 
   test("tell how many connections an account has there, until they go", () => {
     const told = (conns: number, seq: number): object => ({
-      ...{ server: { id: "N1", name: "n", seq }, acc: "A", conns, leafnodes: 1 },
+      server: { id: "N1", name: "n", seq },
+      acc: "A",
+      conns,
+      leafnodes: 1,
     });
     hear("$SYS.SERVER.ACCOUNT.A.CONNS", told(3, 1));
     hear("$SYS.SERVER.ACCOUNT.A.CONNS", told(9, 1));

@@ -192,7 +192,8 @@ export class SystemRig {
     const common = { channel: this.channel, stamps: this.stamps, view, clock: time, timers: time };
     this.counts = new AccountCounts({ ...common, ids: this.ids });
     this.statistics = new ServerStatistics({
-      ...{ ...common, replies: this.replies },
+      ...common,
+      replies: this.replies,
       othersCount: () => 0,
     });
   }

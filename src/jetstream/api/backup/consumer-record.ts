@@ -4,6 +4,7 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { goJson } from "../../../base/go-json.ts";
+import { bigNanosPerMilli, millisPerSecond } from "../../../base/time-units.ts";
 import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
 import {
   consumerConfigJson,
@@ -23,8 +24,6 @@ import {
 import { BackupError } from "./backup-error.ts";
 import { fromZigzag, readVarint } from "./wide-varint.ts";
 
-const nanosPerMilli = 1_000_000n;
-const millisPerSecond = 1000;
 const stateMagic = 22;
 const stateHeadBytes = 2;
 
@@ -38,7 +37,7 @@ export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Arra
     String(at),
     {
       Sequence: consumerSequence,
-      Timestamp: exactInteger(BigInt(timeMillis) * nanosPerMilli),
+      Timestamp: exactInteger(BigInt(timeMillis) * bigNanosPerMilli),
     },
   ]);
   const redelivered = [...state.redelivered].map(([at, count]) => [String(at), count]);
@@ -115,7 +114,7 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
       pending: state.pending.map(([at, pending]) => ({
         sequence: at,
         consumerSequence: pending.sequence,
-        timeMillis: Number(pending.timestamp / nanosPerMilli),
+        timeMillis: Number(pending.timestamp / bigNanosPerMilli),
       })),
       redelivered: new Map(state.redelivered),
     },

@@ -1,6 +1,7 @@
 // Stores messages as a backup has them: with their sequences and times, and with what the stream must find again in their
 // headers. No rule of the stream is asked.
 
+import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { subjectLengthMax } from "../../../storage/log/record.ts";
 import {
   emptyMessage,
@@ -12,8 +13,6 @@ import { expiryOf, parseTtl } from "../../stream/publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "../../stream/publish/nats-headers.ts";
 import { maxHeaderBytes } from "../../stream/publish/rules/headers.ts";
 import { BackupError } from "./backup-error.ts";
-
-const nanosPerMicro = 1000n;
 
 /** Where a message's parts lie. */
 export interface MessageParts {
@@ -49,10 +48,10 @@ export class RestoredMessages {
       );
     }
     const message = this.#message;
-    const micros = parts.timeNanos / nanosPerMicro;
+    const micros = parts.timeNanos / bigNanosPerMicro;
     message.sequence = parts.sequence;
     message.timeMicros = Number(micros);
-    message.restNanos = Number(parts.timeNanos - micros * nanosPerMicro);
+    message.restNanos = Number(parts.timeNanos - micros * bigNanosPerMicro);
     message.subject = parts.subject;
     message.headerBytes = parts.bytes;
     message.headerStart = parts.headerStart;

@@ -2,6 +2,7 @@
 // end whether that was all.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
+import { messageOf } from "../../../base/server-error.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { AccountClient } from "../../account-client.ts";
 import type { BackupWriter } from "./backup-writer.ts";
@@ -119,7 +120,7 @@ export class SnapshotSender {
     try {
       chunk = writer.take(chunkBytes);
     } catch (failure) {
-      const reason = failure instanceof Error ? failure.message : String(failure);
+      const reason = messageOf(failure);
       this.#end(reason, `NATS/1.0 500 ${reason.replace(/[\r\n]+/g, " ")}\r\n\r\n`);
       return false;
     }

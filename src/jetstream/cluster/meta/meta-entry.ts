@@ -173,7 +173,9 @@ function readKind(reader: VarintReader, kind: MetaEntry["kind"] | undefined): Me
       return { kind, group: reader.text(), placement: reader.number() };
     case "release":
       return {
-        ...{ kind, group: reader.text(), replica: reader.text() as ReplicaId },
+        kind,
+        group: reader.text(),
+        replica: reader.text() as ReplicaId,
         placement: reader.number(),
       };
     case "erased":

@@ -118,7 +118,9 @@ function readFoundingMessage(
       return { kind };
     case "tell":
       return {
-        ...{ kind, group: reader.nameOrNone(), isFree: reader.numbers.byte() === 1 },
+        kind,
+        group: reader.nameOrNone(),
+        isFree: reader.numbers.byte() === 1,
         isAlone: reader.numbers.byte() === 1,
       };
     case "propose":

@@ -348,6 +348,8 @@ export function ordersIn(
   return [...replicas, ...leaving]
     .filter((replica) => peerOf(replica) === peer)
     .map((replica) => ({
-      ...{ group, replica, founders: founders.includes(replica) ? founders : [] },
+      group,
+      replica,
+      founders: founders.includes(replica) ? founders : [],
     }));
 }

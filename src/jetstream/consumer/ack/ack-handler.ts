@@ -2,6 +2,7 @@
 // when what it said is durable.
 
 import { containedError } from "../../../base/input-guard.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
@@ -10,7 +11,6 @@ import { AckNumbers } from "./ack-subject.ts";
 import { type AckVerb, ackArgument, ackVerbOf, delayOf } from "./ack-verb.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
-const nanosPerMilli = 1_000_000;
 const certainly = 100;
 /** One reads for all consumers of a program: nobody holds on to it beyond a message. */
 const numbers: AckNumbers = new AckNumbers();

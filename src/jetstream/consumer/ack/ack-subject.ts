@@ -6,6 +6,7 @@
 //
 // In the longer form "_" stands for no domain, and more tokens may follow.
 
+import { microsPerMilli, microsPerSecond, nanosPerMicro } from "../../../base/time-units.ts";
 import type { MessageView } from "../../store/message-view.ts";
 import { digitsOf, writeDigits, writeThreeDigits } from "../../stream/publish/digits.ts";
 import { latinBytes } from "../latin-bytes.ts";
@@ -15,9 +16,6 @@ const zero = 0x30;
 const nine = 0x39;
 /** Five numbers of at most 20 digits, and their dots. */
 const numbersRoom = 5 * 21;
-const microsPerSecond = 1_000_000;
-const microsPerMilli = 1000;
-const nanosPerMicro = 1000;
 /** Behind the seconds of a time. */
 const nanoDigits = 9;
 

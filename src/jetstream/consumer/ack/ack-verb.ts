@@ -2,6 +2,7 @@
 
 import { parseJsonObject } from "../../../base/decode.ts";
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
 
 export type AckVerb = "ack" | "nak" | "progress" | "next" | "term" | "unknown";
 
@@ -12,7 +13,6 @@ const upperN = 0x4e;
 const upperO = 0x4f;
 const upperT = 0x54;
 const upperW = 0x57;
-const nanosPerMilli = 1_000_000;
 
 const decoder: TextDecoder = new TextDecoder();
 

@@ -1,13 +1,12 @@
 // Brings what a configuration says, and what may change while a consumer lives, to the parts it concerns.
 
+import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { AckHandler } from "../ack/ack-handler.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { DeadLetters } from "../dead-letters.ts";
 import { Pacing } from "../pacing.ts";
 import { PinnedClient } from "../receive/priority-group.ts";
 import { deadLetterSubjectOf } from "./dead-letter-config.ts";
-
-const nanosPerMilli = 1_000_000;
 
 export function applySettings(core: ConsumerCore, acks: AckHandler): void {
   const { config, parts } = core;

@@ -3,6 +3,7 @@
 
 import { goDuration } from "../../../base/go-time.ts";
 import { containedError } from "../../../base/input-guard.ts";
+import { bigNanosPerMilli } from "../../../base/time-units.ts";
 import { isSubset } from "../../../subjects/overlap.ts";
 import { PatternTree } from "../../../subjects/pattern-tree.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
@@ -11,8 +12,7 @@ import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { type ConsumerLimits, flowControlHeartbeatNanos } from "./consumer-defaults.ts";
 
-const nanosPerMilli = 1_000_000n;
-const leastHeartbeatNanos = 100n * nanosPerMilli;
+const leastHeartbeatNanos = 100n * bigNanosPerMilli;
 const maxNameBytes = 255;
 const maxDescriptionBytes = 4 * 1024;
 const maxMetadataBytes = 128 * 1024;
@@ -179,7 +179,7 @@ function checkPull(
   if (config.maxRequestBatch < 0) {
     return apiErrors.consumerMaxRequestBatchNegative;
   }
-  if (config.maxRequestExpiresNanos !== 0n && config.maxRequestExpiresNanos < nanosPerMilli) {
+  if (config.maxRequestExpiresNanos !== 0n && config.maxRequestExpiresNanos < bigNanosPerMilli) {
     return apiErrors.consumerMaxRequestExpiresTooSmall;
   }
   const { serverMaxRequestBatch } = limits;

@@ -2,6 +2,7 @@
 // the server changes nothing: it refuses.
 
 import { accepted, type Result, refused } from "../../../base/result.ts";
+import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
@@ -19,15 +20,14 @@ export const noConsumerLimits: ConsumerLimits = {
   accountMaxAckPending: 0,
 };
 
-const nanosPerSecond = 1_000_000_000n;
-const defaultAckWaitNanos = 30n * nanosPerSecond;
-const defaultPinnedNanos = 120n * nanosPerSecond;
+const defaultAckWaitNanos = 30n * bigNanosPerSecond;
+const defaultPinnedNanos = 120n * bigNanosPerSecond;
 const defaultMaxAckPending = 1000;
 const defaultMaxWaiting = 512;
 /** Of a consumer that is acknowledged by flow control. */
-export const flowControlHeartbeatNanos: bigint = nanosPerSecond;
+export const flowControlHeartbeatNanos: bigint = bigNanosPerSecond;
 /** How long an ephemeral consumer lives unused when nothing is said. */
-export const ephemeralThresholdNanos: bigint = 5n * nanosPerSecond;
+export const ephemeralThresholdNanos: bigint = 5n * bigNanosPerSecond;
 
 type Draft = { -readonly [Key in keyof ConsumerConfig]: ConsumerConfig[Key] };
 

@@ -2,6 +2,7 @@
 // messages themselves it does not see.
 
 import { goDuration } from "../../../base/go-time.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { Timers } from "../../../ports/timers.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
 import type { MessageSender } from "../message-sender.ts";
@@ -19,7 +20,6 @@ const leastTimerMillis = 1;
 /** Verdicts that are no status. */
 const takes = "";
 const passes = "passes";
-const nanosPerMilli = 1_000_000;
 
 /** What the requests ask of the consumer they wait at. */
 export interface PullDeps {

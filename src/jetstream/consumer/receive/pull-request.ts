@@ -1,6 +1,7 @@
 // A request for messages, as a client writes it: nothing, a number, or JSON. It knows no consumer and no clock.
 
 import { accepted, type Result, refused } from "../../../base/result.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
 import {
   count,
   decodeText,
@@ -11,8 +12,6 @@ import {
   plainText,
   shape,
 } from "../../json-kinds.ts";
-
-const nanosPerMilli = 1_000_000;
 
 export interface PullSpec {
   readonly batch: number;

@@ -2,6 +2,7 @@
 // hears the answers to flow control.
 
 import { readableText } from "../../../base/byte-text.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
@@ -9,7 +10,6 @@ import { isReservedDestination } from "../../reserved-destination.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 import { PushReceiver } from "./push-receiver.ts";
 
-const nanosPerMilli = 1_000_000;
 const wholeNumber = /^\d+$/;
 /** Who did not hear a message though they listen are tried again. */
 const tryAgainMillis = 1000;

@@ -5,6 +5,7 @@ import { utf8Bytes } from "../../../base/bytes.ts";
 import { goDuration } from "../../../base/go-time.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
+import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../publish/rules/limits.ts";
 import { originRefusal } from "./source-config-check.ts";
@@ -22,9 +23,8 @@ const maxNameBytes = 255;
 const maxDescriptionBytes = 4096;
 const maxMetadataBytes = 128 * 1024;
 const maxReplicas = 5;
-const nanosPerSecond = 1_000_000_000n;
 const leastNanos = 100_000_000n;
-const defaultWindowNanos: bigint = 120n * nanosPerSecond;
+const defaultWindowNanos: bigint = 120n * bigNanosPerSecond;
 
 /** In order; the first refusal counts. */
 const checks: readonly StreamCheck[] = [
@@ -234,7 +234,7 @@ function markerRefusal(config: OpenConfig, { isPedantic }: StreamCheckContext): 
   if (ttl <= 0n) {
     return ttl === 0n ? null : invalid("subject delete marker TTL must not be negative");
   }
-  if (ttl < nanosPerSecond) {
+  if (ttl < bigNanosPerSecond) {
     return invalid("subject delete marker TTL must be at least 1 second");
   }
   if (!config.allowMessageTtl) {

@@ -1,10 +1,9 @@
 // The time that messages are stamped with: microseconds, cheap to ask for each message. It follows the wall clock, which
 // it looks at anew every few milliseconds, and the monotonic clock between.
 
+import { bigNanosPerMicro, microsPerMilli } from "../../../base/time-units.ts";
 import type { Clock } from "../../../ports/clock.ts";
 
-const microsPerMilli = 1000;
-const nanosPerMicro = 1000n;
 /** How long the monotonic clock is trusted alone: a jump of the wall clock is seen that late. */
 const calibrationMillis = 20;
 /** A wall clock that is set back by less than this is only slewing: stamps wait for it. */
@@ -47,7 +46,7 @@ export class MessageClock {
     if (monotonic - this.#calibratedMillis >= calibrationMillis) {
       this.#calibratedMillis = monotonic;
       this.#originMicros =
-        Number(this.#clock.wallNanos() / nanosPerMicro) - monotonic * microsPerMilli;
+        Number(this.#clock.wallNanos() / bigNanosPerMicro) - monotonic * microsPerMilli;
     }
     const now = Math.floor(this.#originMicros + monotonic * microsPerMilli);
     const isSlewing = now < this.#lastMicros && now > this.#lastMicros - slewMicros;

@@ -1,14 +1,13 @@
 // How long a message lives by its own request (ADR-43): what Nats-TTL may say, and when the message then expires.
 
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
+import { bigNanosPerSecond, microsPerSecond } from "../../../base/time-units.ts";
 import { withOnlyHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { natsHeader } from "./nats-headers.ts";
 
-const microsPerSecond = 1_000_000;
-const nanosPerSecond = 1_000_000_000n;
 const digits = /^\d+$/;
 
 export const neverExpires = -1;
@@ -26,7 +25,7 @@ export function parseTtl(text: string): number | null {
     return seconds <= Number.MAX_SAFE_INTEGER ? seconds : null;
   }
   const nanos = parseGoDuration(text);
-  return nanos === null || nanos < nanosPerSecond ? null : Number(nanos / nanosPerSecond);
+  return nanos === null || nanos < bigNanosPerSecond ? null : Number(nanos / bigNanosPerSecond);
 }
 
 /** Asked early: whoever may not set one is told so before anything else. What cannot be read is no TTL here. */
@@ -51,7 +50,7 @@ export function ttlRefusal(draft: MessageDraft, config: StreamConfig): ApiError 
     return apiErrors.messageTtlInvalid;
   }
   draft.ttlSeconds = seconds;
-  const least = Number(config.subjectDeleteMarkerTtlNanos / nanosPerSecond);
+  const least = Number(config.subjectDeleteMarkerTtlNanos / bigNanosPerSecond);
   if (seconds > 0 && seconds < least && config.maxMessagesPerSubject !== 1) {
     draft.ttlSeconds = least;
     draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-TTL", String(least)));

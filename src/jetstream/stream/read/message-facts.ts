@@ -3,6 +3,7 @@
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goTime } from "../../../base/go-time.ts";
+import { microsPerSecond } from "../../../base/time-units.ts";
 import { copyLinesBut } from "../header-lines.ts";
 import { digitsOf, writeDigits } from "../publish/digits.ts";
 
@@ -26,7 +27,6 @@ const writtenKeys: Readonly<Record<FactsPurpose, readonly string[]>> = {
 };
 
 const secondsPerDay = 86_400;
-const microsPerSecond = 1_000_000;
 const nanosPerDay = 86_400_000_000_000n;
 
 export class MessageFacts {

@@ -1,15 +1,14 @@
 // The first message at a time or later, to the nanosecond.
 
+import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 
-const nanosPerMicro = 1000n;
-
 /** The last sequence + 1 when there is none. */
 export function sequenceAtNanos(store: MessageStore, nanos: bigint): number {
-  const micros = nanos / nanosPerMicro;
-  const rest = Number(nanos - micros * nanosPerMicro);
+  const micros = nanos / bigNanosPerMicro;
+  const rest = Number(nanos - micros * bigNanosPerMicro);
   let sequence = store.sequenceAt(Number(micros));
   const message = new MessageView();
   while (

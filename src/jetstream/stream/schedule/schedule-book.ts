@@ -4,6 +4,7 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
 import { parseGoTime } from "../../../base/parse-go-time.ts";
+import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { withHeader, withoutHeaders } from "../../../protocol/headers.ts";
 import { RetryTimer } from "../../retry-timer.ts";
 import { messageTag } from "../../store/message-store.ts";
@@ -14,7 +15,6 @@ import type { StreamCore } from "../stream-features.ts";
 import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
 import { firingText, nextFiring, type ScheduleSpec } from "./schedule-spec.ts";
 
-const nanosPerMicro = 1000n;
 /** So many fire in one go, a few milliseconds; the others follow at once. */
 const firedAtOnce = 100;
 /** After a purge, so many are looked at in one go. */
@@ -320,7 +320,7 @@ export class ScheduleBook {
   }
 
   #timeOf(draft: MessageDraft): bigint {
-    return BigInt(draft.timeMicros) * nanosPerMicro + BigInt(draft.restNanos);
+    return BigInt(draft.timeMicros) * bigNanosPerMicro + BigInt(draft.restNanos);
   }
 
   #now(): bigint {
@@ -343,5 +343,5 @@ function isOwnHeader(key: string): boolean {
 
 /** Rounded up: a time is due when it has passed. */
 function microsFrom(nanos: bigint): number {
-  return Number((nanos + nanosPerMicro - 1n) / nanosPerMicro);
+  return Number((nanos + bigNanosPerMicro - 1n) / bigNanosPerMicro);
 }

@@ -2,6 +2,7 @@
 // what the stream holds.
 
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
+import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { collide } from "../../../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../../../subjects/subject.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -11,7 +12,6 @@ import { nextFiring, parseSchedule, type ScheduleSpec } from "./schedule-spec.ts
 import { ScheduleZone } from "./schedule-zone.ts";
 
 export const endsSchedule = "purge";
-const nanosPerSecond = 1_000_000_000n;
 const wholeSeconds = /^\d+$/;
 
 /** A schedule, "none", or what is wrong with it. */
@@ -112,7 +112,7 @@ export function isTtl(text: string): boolean {
     return true;
   }
   const duration = parseGoDuration(text);
-  return duration === null ? wholeSeconds.test(text) : duration >= nanosPerSecond;
+  return duration === null ? wholeSeconds.test(text) : duration >= bigNanosPerSecond;
 }
 
 function isRollupOfSubject(text: string): boolean {

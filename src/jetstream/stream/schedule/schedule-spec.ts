@@ -3,10 +3,10 @@
 
 import { goTime } from "../../../base/go-time.ts";
 import { daysSinceEpoch, parseGoDuration, parseGoTime } from "../../../base/parse-go-time.ts";
+import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { type Cron, nextCronSecond, parseCron } from "./cron.ts";
 import { ScheduleZone } from "./schedule-zone.ts";
 
-const nanosPerSecond = 1_000_000_000n;
 const secondsPerDay = 86_400;
 
 export type ScheduleSpec =
@@ -22,7 +22,7 @@ export function parseSchedule(text: string, zone: ScheduleZone | null): Schedule
   }
   if (text.startsWith("@every ")) {
     const intervalNanos = zone === null ? parseGoDuration(text.slice(7)) : null;
-    return intervalNanos === null || intervalNanos < nanosPerSecond
+    return intervalNanos === null || intervalNanos < bigNanosPerSecond
       ? null
       : { kind: "every", intervalNanos };
   }
@@ -45,12 +45,12 @@ export function nextFiring(spec: ScheduleSpec, lastNanos: bigint, nowNanos: bigi
 /** RFC 3339 as its zone shows it, which is what messages say of their next firing. */
 export function firingText(spec: ScheduleSpec, nanos: bigint): string {
   const zone = spec.kind === "cron" ? spec.zone : ScheduleZone.utc;
-  const second = Number(nanos / nanosPerSecond);
+  const second = Number(nanos / bigNanosPerSecond);
   const { year, month, day, hour, minute, second: ofMinute } = zone.localTime(second);
   const wall =
     daysSinceEpoch(year, month, day) * secondsPerDay + hour * 3600 + minute * 60 + ofMinute;
   const offset = Math.trunc((wall - second) / 60);
-  const shown = goTime(nanos + BigInt(wall - second) * nanosPerSecond);
+  const shown = goTime(nanos + BigInt(wall - second) * bigNanosPerSecond);
   if (zone === ScheduleZone.utc || offset === 0) {
     return shown;
   }
@@ -63,13 +63,13 @@ function following(spec: ScheduleSpec & { kind: "every" | "cron" }, nanos: bigin
   if (spec.kind === "every") {
     return wholeSecond(nanos) + spec.intervalNanos;
   }
-  const second = nextCronSecond(spec.cron, Number(nanos / nanosPerSecond), spec.zone);
-  return second === null ? null : BigInt(second) * nanosPerSecond;
+  const second = nextCronSecond(spec.cron, Number(nanos / bigNanosPerSecond), spec.zone);
+  return second === null ? null : BigInt(second) * bigNanosPerSecond;
 }
 
 /** The nearest; half a second goes up. */
 function wholeSecond(nanos: bigint): bigint {
-  return ((nanos + nanosPerSecond / 2n) / nanosPerSecond) * nanosPerSecond;
+  return ((nanos + bigNanosPerSecond / 2n) / bigNanosPerSecond) * bigNanosPerSecond;
 }
 
 /** An hour of one digit, and a comma before the fraction, are borne too. */

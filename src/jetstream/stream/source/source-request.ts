@@ -4,6 +4,7 @@
 import { utf8Text } from "../../../base/bytes.ts";
 import { Fields, parseJsonObject } from "../../../base/decode.ts";
 import { goTime } from "../../../base/go-time.ts";
+import { nanosPerSecond } from "../../../base/time-units.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
@@ -13,7 +14,6 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";
 
 const apiPrefix = "$JS.API";
-const nanosPerSecond = 1_000_000_000;
 /** Hears from its origin so often, even when nothing is to be delivered. */
 const heartbeatNanos = nanosPerSecond;
 /** The origin forgets a consumer that nobody listens to for so long. */

@@ -194,7 +194,10 @@ test("a flood of requests that nobody answers makes the oldest give way", () => 
   const dropped: PendingResponse[] = [];
   const pending = new PendingResponses(
     {
-      ...{ fabric: table.fabric, clock: table.time, timers: table.time, random: seededRandom() },
+      fabric: table.fabric,
+      clock: table.time,
+      timers: table.time,
+      random: seededRandom(),
       interests: table.interests,
     },
     (response) => dropped.push(response),

@@ -71,11 +71,9 @@ test.each([
   (config) => {
     const publishes = (turn: number): readonly TogetherPublished[] =>
       Array.from({ length: 12 }, (_, at) => ({
-        ...{
-          subject: `s.${"aaabb"[(turn + at) % 5]}`,
-          body: "x".repeat(at),
-          reply: `inbox.${turn}.${at}`,
-        },
+        subject: `s.${"aaabb"[(turn + at) % 5]}`,
+        body: "x".repeat(at),
+        reply: `inbox.${turn}.${at}`,
         headers: turn === 2 && at > 5 ? { "Nats-Msg-Id": `${at % 4}` } : {},
       }));
     const told = [true, false].map((isTogether) => {

@@ -2,6 +2,7 @@
 // removals, restarts from what was written; and a replica that follows each of them. A failure names its seed: CONSUMER_SEED=n runs that one alone.
 
 import { expect, test } from "bun:test";
+import { nanosPerMilli } from "../../../../src/base/time-units.ts";
 import { ConsumerRecorder } from "../../../../src/jetstream/cluster/consumer-recorder.ts";
 import { ConsumerReplica } from "../../../../src/jetstream/cluster/consumer-replica.ts";
 import { readEntry } from "../../../../src/jetstream/cluster/entry-reader.ts";
@@ -30,7 +31,6 @@ const seeds = Number(process.env["CONSUMER_SEEDS"] ?? 600);
 const steps = 60;
 /** The replica is compared each so many steps. */
 const replicaSteps = 20;
-const nanosPerMilli = 1_000_000;
 const subjects = ["a", "b", "c"];
 
 /** Small and good enough: mulberry32. */

@@ -49,7 +49,8 @@ export class LeafnodeRig {
     const server = new Server(
       {
         ...defaultOptions,
-        ...{ serverName, client: { host: "0.0.0.0", port: 4222 } },
+        serverName,
+        client: { host: "0.0.0.0", port: 4222 },
         leafnodes: { ...defaultLeafnodeOptions, listen, ...leafnodes },
         ...options,
       },

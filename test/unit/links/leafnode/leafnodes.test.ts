@@ -193,7 +193,9 @@ describe("a hub that is dialled", () => {
     const hub = rig.hub();
     const apply = (what: "added" | "removed" | "disabled", isDisabled = false): void =>
       rig.server.leafnodes.applyRemote({
-        ...{ kind: "leafnode-remote", what, text: null },
+        kind: "leafnode-remote",
+        what,
+        text: null,
         remote: { ...remote, isDisabled },
       });
     apply("added");

@@ -17,8 +17,11 @@ const here = "10.0.0.1";
 const peers = "10.0.0.9";
 
 export const peerUrl: LinkUrl = {
-  ...{ scheme: "nats-route", host: peers, port: 6222 },
-  ...{ user: "", password: "" },
+  scheme: "nats-route",
+  host: peers,
+  port: 6222,
+  user: "",
+  password: "",
 };
 
 export class RouteRig {
@@ -103,7 +106,9 @@ export function clusterOptions(
   const listen = { host: "0.0.0.0", port: 6222 };
   return {
     ...defaultOptions,
-    ...{ serverName: "own", clusterName: "c", client: { host: "0.0.0.0", port: 4222 } },
+    serverName: "own",
+    clusterName: "c",
+    client: { host: "0.0.0.0", port: 4222 },
     cluster: { ...defaultClusterOptions, listen, ...cluster },
     ...options,
   };

@@ -42,8 +42,12 @@ test.each([
 test("a stream that takes its messages from the one for dead letters leads them back", () => {
   const metadata = { "midge.dead_letter.subject": "dead.orders" };
   const origin = {
-    ...{ name: "DEAD", optStartSequence: 0n, optStartTimeNanos: null, subjectTransforms: [] },
-    ...{ external: null, consumer: null },
+    name: "DEAD",
+    optStartSequence: 0n,
+    optStartTimeNanos: null,
+    subjectTransforms: [],
+    external: null,
+    consumer: null,
   };
   const checked = (filterSubject: string, wanted = ""): string | undefined => {
     const taking = { ...own, sources: [{ ...origin, filterSubject }] };
