@@ -5,13 +5,13 @@ import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 const root: string = resolve(import.meta.dir, "..");
-const folder: string = join(root, "dist", "package");
+const directory: string = join(root, "dist", "package");
 
-rmSync(folder, { recursive: true, force: true });
+rmSync(directory, { recursive: true, force: true });
 if (!process.argv.includes("--remove")) {
   const { success, logs } = await Bun.build({
     entrypoints: [join(root, "src/cli/main.ts"), join(root, "src/node/child.ts")],
-    outdir: folder,
+    outdir: directory,
     naming: "[name].[ext]",
     target: "bun",
     minify: true,

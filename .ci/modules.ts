@@ -24,19 +24,19 @@ const modules: readonly (readonly [string, string, readonly string[]])[] = [
 
 interface Build {
   readonly target: "release" | "debug";
-  readonly folder: string;
+  readonly directory: string;
   readonly files: readonly string[];
 }
 
 const release: Build = {
   target: "release",
-  folder: join(root, "wasm"),
+  directory: join(root, "wasm"),
   files: modules.map(([name]) => `${name}.wasm`),
 };
 
 const debug: Build = {
   target: "debug",
-  folder: join(root, "build"),
+  directory: join(root, "build"),
   files: modules.map(([name]) => `${name}.debug.wasm`),
 };
 
@@ -65,24 +65,24 @@ function sourcesDigest(): string {
 
 function sumsOf(build: Build): string {
   const lines = build.files.map(
-    (name) => `${name} ${digestOf(readFileSync(join(build.folder, name)))}\n`,
+    (name) => `${name} ${digestOf(readFileSync(join(build.directory, name)))}\n`,
   );
   return `assembly ${sourcesDigest()}\n${lines.join("")}`;
 }
 
 function isCurrent(build: Build): boolean {
-  const paths = [sumsName, ...build.files].map((name) => join(build.folder, name));
+  const paths = [sumsName, ...build.files].map((name) => join(build.directory, name));
   return (
     paths.every((path) => existsSync(path)) &&
-    readFileSync(join(build.folder, sumsName), "utf8") === sumsOf(build)
+    readFileSync(join(build.directory, sumsName), "utf8") === sumsOf(build)
   );
 }
 
 /** Throws an Error when the compiler refuses. Its words go to stderr. */
-function compile(build: Build, folder: string): void {
+function compile(build: Build, directory: string): void {
   const asc = join("node_modules", "assemblyscript", "bin", "asc.js");
   for (const [index, [, entry, more]] of modules.entries()) {
-    const file = join(folder, build.files[index] ?? "");
+    const file = join(directory, build.files[index] ?? "");
     const args = [asc, entry, "--target", build.target, "--outFile", file, ...more];
     const done = Bun.spawnSync([process.execPath, ...args], {
       cwd: root,
@@ -96,7 +96,7 @@ function compile(build: Build, folder: string): void {
 }
 
 /** Compiles into a folder of its own, which is gone when `use` returns. */
-function compiledAside(build: Build, use: (folder: string) => void): void {
+function compiledAside(build: Build, use: (directory: string) => void): void {
   const aside = join(root, "build", `aside-${process.pid}`);
   mkdirSync(aside, { recursive: true });
   try {
@@ -114,12 +114,12 @@ function make(build: Build): boolean {
   }
   // Renamed in: a server or test starting meanwhile never reads half a module.
   compiledAside(build, (aside) => {
-    mkdirSync(build.folder, { recursive: true });
+    mkdirSync(build.directory, { recursive: true });
     for (const name of readdirSync(aside)) {
-      renameSync(join(aside, name), join(build.folder, name));
+      renameSync(join(aside, name), join(build.directory, name));
     }
   });
-  writeFileSync(join(build.folder, sumsName), sumsOf(build));
+  writeFileSync(join(build.directory, sumsName), sumsOf(build));
   return true;
 }
 
@@ -137,7 +137,7 @@ export function modulesThatDiffer(): readonly string[] {
   const different: string[] = [];
   compiledAside(release, (aside) => {
     for (const name of release.files) {
-      const shipped = join(release.folder, name);
+      const shipped = join(release.directory, name);
       const isSame =
         existsSync(shipped) && readFileSync(shipped).equals(readFileSync(join(aside, name)));
       if (!isSame) {
@@ -149,7 +149,7 @@ export function modulesThatDiffer(): readonly string[] {
 }
 
 /** The folder that holds the debug builds, made before when assembly/ changed. */
-export function debugModulesFolder(): string {
+export function debugModulesDirectory(): string {
   make(debug);
-  return debug.folder;
+  return debug.directory;
 }

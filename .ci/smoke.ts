@@ -18,9 +18,9 @@ import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 
 const root: string = resolve(import.meta.dir, "..");
-const folder: string = mkdtempSync(join(tmpdir(), "midge-smoke-"));
-const program: string = join(folder, "nats-server");
-const patienceMillis = 10_000;
+const directory: string = mkdtempSync(join(tmpdir(), "midge-smoke-"));
+const program: string = join(directory, "nats-server");
+const timeoutMillis = 10_000;
 /** Whatever hangs, the smoke test ends. */
 const limitMillis = 90_000;
 let failed = 0;
@@ -42,7 +42,7 @@ function demand(condition: boolean, what: string): void {
 }
 
 async function eventually<T>(what: string, look: () => T | null): Promise<T> {
-  const end = performance.now() + patienceMillis;
+  const end = performance.now() + timeoutMillis;
   while (performance.now() < end) {
     const seen = look();
     if (seen !== null) {
@@ -50,13 +50,13 @@ async function eventually<T>(what: string, look: () => T | null): Promise<T> {
     }
     await Bun.sleep(5);
   }
-  throw new Error(`${what} did not come within ${patienceMillis} ms`);
+  throw new Error(`${what} did not come within ${timeoutMillis} ms`);
 }
 
 function run(...args: string[]): { code: number; out: string; err: string } {
   const done = Bun.spawnSync([program, ...args], {
-    cwd: folder,
-    timeout: patienceMillis,
+    cwd: directory,
+    timeout: timeoutMillis,
     killSignal: "SIGKILL",
   });
   return { code: done.exitCode, out: done.stdout.toString(), err: done.stderr.toString() };
@@ -68,10 +68,10 @@ interface Ports {
 }
 
 function readPorts(): Ports | null {
-  const name = readdirSync(folder).find((file) => /^nats-server_\d+\.ports$/.test(file));
+  const name = readdirSync(directory).find((file) => /^nats-server_\d+\.ports$/.test(file));
   return name === undefined
     ? null
-    : (JSON.parse(readFileSync(join(folder, name), "utf8")) as Ports);
+    : (JSON.parse(readFileSync(join(directory, name), "utf8")) as Ports);
 }
 
 async function talk(connection: NatsConnection): Promise<void> {
@@ -112,11 +112,11 @@ async function talk(connection: NatsConnection): Promise<void> {
 }
 
 async function serve(): Promise<void> {
-  const args = ["-p", "-1", "-a", "127.0.0.1", "-m", "-1", "--ports_file_dir", folder];
+  const args = ["-p", "-1", "-a", "127.0.0.1", "-m", "-1", "--ports_file_dir", directory];
   const server = Bun.spawn(
-    [program, ...args, "-P", join(folder, "pid"), "-l", join(folder, "log")],
+    [program, ...args, "-P", join(directory, "pid"), "-l", join(directory, "log")],
     {
-      cwd: folder,
+      cwd: directory,
       stdio: ["ignore", "inherit", "inherit"],
     },
   );
@@ -135,13 +135,13 @@ async function serve(): Promise<void> {
     });
     await connection.close();
     await check("it stops when asked, cleans up and says so", async () => {
-      demand(readFileSync(join(folder, "pid"), "utf8") === String(server.pid), "another pid");
-      const { code } = run("-sl", `term=${join(folder, "pid")}`);
+      demand(readFileSync(join(directory, "pid"), "utf8") === String(server.pid), "another pid");
+      const { code } = run("-sl", `term=${join(directory, "pid")}`);
       demand(code === 0, `-sl gave ${code}`);
       demand((await server.exited) === 0, `exit code ${server.exitCode}`);
-      demand(readPorts() === null && !existsSync(join(folder, "pid")), "files were left");
+      demand(readPorts() === null && !existsSync(join(directory, "pid")), "files were left");
       demand(
-        readFileSync(join(folder, "log"), "utf8").includes("Server Exiting.."),
+        readFileSync(join(directory, "log"), "utf8").includes("Server Exiting.."),
         "no last line",
       );
     });
@@ -158,15 +158,18 @@ setTimeout(() => {
 
 async function store(): Promise<void> {
   // A link gives a program its name as well as a copy does.
-  const link = join(folder, "linked", "nats-server");
-  mkdirSync(join(folder, "linked"));
+  const link = join(directory, "linked", "nats-server");
+  mkdirSync(join(directory, "linked"));
   symlinkSync(join(root, "dist", "midge"), link);
-  const args = ["-p", "-1", "-a", "127.0.0.1", "--ports_file_dir", folder];
+  const args = ["-p", "-1", "-a", "127.0.0.1", "--ports_file_dir", directory];
   const start = () =>
-    Bun.spawn([link, ...args, "-js", "-sd", join(folder, "store"), "-l", join(folder, "log")], {
-      cwd: folder,
-      stdio: ["ignore", "inherit", "inherit"],
-    });
+    Bun.spawn(
+      [link, ...args, "-js", "-sd", join(directory, "store"), "-l", join(directory, "log")],
+      {
+        cwd: directory,
+        stdio: ["ignore", "inherit", "inherit"],
+      },
+    );
   let server = start();
   try {
     let ports = await eventually("the ports file", readPorts);
@@ -177,8 +180,8 @@ async function store(): Promise<void> {
     server.kill("SIGKILL");
     await server.exited;
     await connection.close();
-    for (const name of readdirSync(folder).filter((file) => file.endsWith(".ports"))) {
-      rmSync(join(folder, name));
+    for (const name of readdirSync(directory).filter((file) => file.endsWith(".ports"))) {
+      rmSync(join(directory, name));
     }
     server = start();
     ports = await eventually("the second ports file", readPorts);
@@ -200,7 +203,7 @@ try {
     demand(code === 0 && /^nats-server: v\d+\.\d+\.\d+/.test(out), out);
   });
   await check("it refuses what is not built", () => {
-    const config = join(folder, "mqtt.conf");
+    const config = join(directory, "mqtt.conf");
     writeFileSync(config, "mqtt { port: -1 }\n");
     const { code, err } = run("-a", "127.0.0.1", "-p", "-1", "-c", config);
     demand(code === 1 && err.includes("not supported yet"), `exit code ${code}: ${err}`);
@@ -208,6 +211,6 @@ try {
   await check("it serves until it is stopped", serve);
   await check("what was acknowledged is there after a kill", store);
 } finally {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }
 process.exit(failed === 0 ? 0 : 1);

@@ -69,7 +69,7 @@ import {
 } from "./subject/permission";
 import { dropCachedOf } from "./subject/subject-table";
 import { Subscription } from "./subject/subscription";
-import { endTelling } from "./subject/told-links";
+import { endAdvertising } from "./subject/told-links";
 import { freeTrie, newTrie } from "./subject/trie";
 
 export {
@@ -202,7 +202,7 @@ export function setTracesParents(account: Account, isOn: u32): void {
 }
 
 export function setTellsInterest(account: Account, isOn: u32): void {
-  account.tellsInterest = isOn;
+  account.reportsInterest = isOn;
 }
 
 // --- sets of patterns and permissions
@@ -292,7 +292,7 @@ function silence(slot: Slot): void {
     cursor.internalStall = 0;
   }
   slot.flags &= ~FLAG_OPEN;
-  endTelling(slot);
+  endAdvertising(slot);
   forgetPeer(slot);
   dropReplies(slot);
   dropOutbox(slot);
@@ -376,7 +376,7 @@ export function hold(index: u32): bool {
 }
 
 export function stalledBy(): u32 {
-  return cursor.toldStall;
+  return cursor.reportedStall;
 }
 
 // --- bytes out

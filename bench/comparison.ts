@@ -65,7 +65,7 @@ function of(results: readonly Measurement[] | undefined, key: keyof Measurement)
 }
 
 /** What keeps a row from counting, or what its reader must know. */
-function remarks(row: Row, contestants: readonly Contestant[]): string {
+function diagnostics(row: Row, contestants: readonly Contestant[]): string {
   const notes: string[] = [...new Set(row.failures)];
   for (const [at, results] of row.results.entries()) {
     const name = contestants[at]?.name ?? "";
@@ -93,7 +93,7 @@ function cells(row: Row, contestants: readonly Contestant[]): string[] {
       : `${of(results, "p50").toFixed(0)} / ${of(results, "p99").toFixed(0)}`;
   const first = [row.workload.name, rate(mine), cpu(mine), delay(mine)];
   if (other === undefined) {
-    return [...first, remarks(row, contestants)];
+    return [...first, diagnostics(row, contestants)];
   }
   return [
     ...first,
@@ -102,7 +102,7 @@ function cells(row: Row, contestants: readonly Contestant[]): string[] {
     delay(other),
     ratio(of(mine, "rate"), of(other, "rate")),
     ratio(of(mine, "serverMicros"), of(other, "serverMicros")),
-    remarks(row, contestants),
+    diagnostics(row, contestants),
   ];
 }
 

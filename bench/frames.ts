@@ -77,6 +77,6 @@ export function roundLength(shape: FrameShape): number {
   if (shape.subjects > 1) {
     return Math.max(shape.subjects, sequenceModulus);
   }
-  const most = Math.max(1, Math.floor((32 * 1024 * 1024) / (shape.size + 64)));
-  return [10_000, 1000, 100, 10, 1].find((count) => count <= most) ?? 1;
+  const max = Math.max(1, Math.floor((32 * 1024 * 1024) / (shape.size + 64)));
+  return [10_000, 1000, 100, 10, 1].find((count) => count <= max) ?? 1;
 }

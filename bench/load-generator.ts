@@ -92,9 +92,9 @@ export function residentBytes(pid: number): number {
 /** Processor time of a process in microseconds, from its threads' nanoseconds; NaN where the system has no /proc. */
 export function processMicros(pid: number): number {
   try {
-    const folder = `/proc/${pid}/task`;
-    const nanos = readdirSync(folder).map((thread) =>
-      Number(readFileSync(join(folder, thread, "schedstat"), "utf8").split(" ")[0] ?? 0),
+    const directory = `/proc/${pid}/task`;
+    const nanos = readdirSync(directory).map((thread) =>
+      Number(readFileSync(join(directory, thread, "schedstat"), "utf8").split(" ")[0] ?? 0),
     );
     return nanos.reduce((sum, one) => sum + one, 0) / 1000;
   } catch {

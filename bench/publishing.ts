@@ -4,7 +4,7 @@ import type { Frame, Wire } from "./wire.ts";
 import { Wire as RawWire } from "./wire.ts";
 
 const stallMillis = 20_000;
-const mostAtATime = 512;
+const maxConcurrent = 512;
 
 export interface PublishTask {
   readonly port: number;
@@ -30,8 +30,8 @@ interface Round {
 
 function buildRound(task: PublishTask, inbox: string): Round {
   const body = "x".repeat(task.size);
-  const count = task.subjectCount * Math.ceil(mostAtATime / task.subjectCount);
-  const frames = Array.from({ length: count + mostAtATime }, (_, at) => {
+  const count = task.subjectCount * Math.ceil(maxConcurrent / task.subjectCount);
+  const frames = Array.from({ length: count + maxConcurrent }, (_, at) => {
     const subject = task.subjects(at % task.subjectCount);
     return `PUB ${subject} ${inbox} ${task.size}\r\n${body}\r\n`;
   });
@@ -57,7 +57,7 @@ class Publisher {
     this.#wire = wire;
     this.#task = task;
     this.#round = round;
-    this.#roundLength = round.starts.length - 1 - mostAtATime;
+    this.#roundLength = round.starts.length - 1 - maxConcurrent;
     wire.onFrame = (frame): void => this.#onAck(frame);
     wire.onWritable = (): void => this.#fill();
   }
@@ -83,7 +83,7 @@ class Publisher {
       const room = Math.min(
         inFlight - (this.#sent - this.answered),
         messages - this.#sent,
-        mostAtATime,
+        maxConcurrent,
       );
       if (room <= 0) {
         return;

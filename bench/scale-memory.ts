@@ -14,15 +14,15 @@ const messageBytes = 128;
 const max_consumers = 1_000_000;
 /** Collectors give memory back when they see that nothing happens. */
 const restMillis = 1000;
-const leastRests = 8;
-const mostRests = 30;
+const minRests = 8;
+const maxRests = 30;
 const steadyShare = 0.003;
 
 /** Resident memory once it does not shrink any more. */
 async function settled(server: ServerProcess): Promise<number> {
   let lowest = server.memoryBytes();
   let steady = 0;
-  for (let rest = 0; rest < mostRests && (rest < leastRests || steady < 3); rest++) {
+  for (let rest = 0; rest < maxRests && (rest < minRests || steady < 3); rest++) {
     await Bun.sleep(restMillis);
     const bytes = server.memoryBytes();
     steady = bytes > lowest * (1 - steadyShare) ? steady + 1 : 0;

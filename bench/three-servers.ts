@@ -8,11 +8,11 @@ import { HeldPorts } from "../test/support/held-ports.ts";
 
 export const serverNames: readonly string[] = ["n1", "n2", "n3"];
 export const pauseMillis = 10;
-const patienceMillis = 300_000;
+const timeoutMillis = 300_000;
 
 export class ThreeServers implements AsyncDisposable {
   readonly #command: readonly string[];
-  readonly #folder: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
+  readonly #directory: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
   readonly #held: HeldPorts = new HeldPorts();
   readonly #ports: readonly Record<"client" | "route" | "monitor", number>[] = serverNames.map(
     () => ({ client: this.#held.take(), route: this.#held.take(), monitor: this.#held.take() }),
@@ -37,7 +37,7 @@ export class ThreeServers implements AsyncDisposable {
     const others = this.#ports.filter((_, other) => other !== at);
     const words = [
       ...["-js", "-a", "127.0.0.1", "-p", `${client}`, "-m", `${monitor}`],
-      ...["-n", `${serverNames[at]}`, "-sd", join(this.#folder, `${at}`)],
+      ...["-n", `${serverNames[at]}`, "-sd", join(this.#directory, `${at}`)],
       ...["--cluster_name", "C", "--cluster", `nats://127.0.0.1:${route}`],
       ...["--routes", others.map((one) => `nats://127.0.0.1:${one.route}`).join(",")],
     ];
@@ -70,13 +70,13 @@ export class ThreeServers implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stopAll();
-    rmSync(this.#folder, { recursive: true });
+    rmSync(this.#directory, { recursive: true });
   }
 }
 
 /** Asks again while it fails, or gives null. */
 export async function until<T>(ask: () => Promise<T | null>): Promise<T> {
-  const end = performance.now() + patienceMillis;
+  const end = performance.now() + timeoutMillis;
   while (performance.now() < end) {
     const answer = await ask().catch(() => null);
     if (answer !== null) {

@@ -10,7 +10,7 @@ const ping = 0x50;
 const letterM = 0x4d;
 const letterH = 0x48;
 const limitMillis = 120_000;
-const writeMost = 256 * 1024;
+const maxWrite = 256 * 1024;
 
 /** Valid until the call returns. */
 export interface Frame {
@@ -81,7 +81,7 @@ export class Wire {
 
   /** Whether more should be written now. */
   get hasRoom(): boolean {
-    return this.#unsentBytes < writeMost;
+    return this.#unsentBytes < maxWrite;
   }
 
   write(content: string | Uint8Array): void {

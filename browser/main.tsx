@@ -10,7 +10,7 @@ import { Streams } from "./pages/streams.tsx";
 import type { Varz } from "./parts/pages.ts";
 import { usePolled } from "./parts/polled.ts";
 import { linkTo, type Place, usePlace } from "./parts/route.ts";
-import { Name, serverName, Trouble } from "./parts/shown.tsx";
+import { Name, Problem, serverName } from "./parts/shown.tsx";
 import { Login } from "./session/login.tsx";
 import { logOut, useSession } from "./session/session.ts";
 
@@ -93,7 +93,7 @@ function App(): JSX.Element {
         <Who />
       </header>
       <main ref={main} tabIndex={-1}>
-        <Trouble text={error === "" ? "" : `The server is not responding: ${error}`} />
+        <Problem text={error === "" ? "" : `The server is not responding: ${error}`} />
         {varz === null ? (
           <p class="quiet">Connecting to the server…</p>
         ) : (

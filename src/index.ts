@@ -113,12 +113,12 @@ function jetStreamOf(
     return { ...configured, isEnabled: false };
   }
   const { storeDir, syncInterval, maxMemory, maxStore, domain } = wanted === true ? {} : wanted;
-  const folder = storeDir ?? configured.storeDir;
+  const directory = storeDir ?? configured.storeDir;
   return {
     ...configured,
     isEnabled: true,
-    storeDir: folder,
-    isInMemory: folder === null,
+    storeDir: directory,
+    isInMemory: directory === null,
     syncIntervalMillis:
       syncInterval === undefined ? configured.syncIntervalMillis : syncMillis(syncInterval),
     maxMemory: maxMemory ?? configured.maxMemory,

@@ -93,11 +93,11 @@ function copyLength(place: usize, tag: u32): u32 {
 }
 
 /** Gives how many bytes came out, or -1. */
-export function decodeBlock(start: usize, length: u32, target: usize, most: u32): i32 {
+export function decodeBlock(start: usize, length: u32, target: usize, max: u32): i32 {
   const end = start + length;
   const head = varintBytes(start);
   const total = varint(start, head);
-  if (head == 0 || head > length || total > most) {
+  if (head == 0 || head > length || total > max) {
     return FAULT;
   }
   const full = target + total;

@@ -91,13 +91,13 @@ export class Slot {
   /** The other side's, of a leaf node or hub. */
   cluster: QueueName | null;
   // 148: of a link that is told who listens here (subject/told-links.ts)
-  nextTold: u32;
+  nextAdvertising: u32;
   /** It is told of one in so many accounts: of those whose name's hash leaves `share`. 0: it is told nothing. */
   shares: u32;
   share: u32;
   // 160: how far it was told of what stood there before
-  toldPhase: u32;
-  toldPlace: u32;
+  advertisePhase: u32;
+  advertiseCursor: u32;
   // 168: what answers across gateways find the other side by (delivery/gateway-replies.ts), or 0
   peer: u64;
   nextPeer: u32;

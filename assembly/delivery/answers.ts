@@ -120,9 +120,9 @@ export function closeAnswers(answers: Answers): void {
   free(changetype<usize>(answers), offsetof<Answers>());
 }
 
-function addPiece(answers: Answers, least: usize): bool {
+function addPiece(answers: Answers, min: usize): bool {
   const usual = answers.last == 0 ? FIRST_PIECE : LATER_PIECE;
-  const bytes = max(usual, offsetof<Piece>() + least + SLACK_BYTES);
+  const bytes = max(usual, offsetof<Piece>() + min + SLACK_BYTES);
   const place = alloc(bytes);
   if (place == 0) {
     return false;

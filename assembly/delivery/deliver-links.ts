@@ -11,7 +11,7 @@ import {
 import { alloc, free } from "../memory/arena";
 import { Account } from "../subject/account";
 import { primaryOf, removeSpent } from "../subject/interest";
-import { tellLinksNow } from "../subject/interest-feed";
+import { advertisePending } from "../subject/interest-feed";
 import { isOfCluster } from "../subject/interest-weight";
 import { clearCollector, collector, matchGroups, matchItems, releaseMatch } from "../subject/match";
 import { QueueName, queueBytes } from "../subject/queue-name";
@@ -497,7 +497,7 @@ function sendToChosen(): u32 {
 export function deliverWithLinks(match: Match): u32 {
   const items = matchItems(match);
   if (message.replyLength > 0 && match.links != 0) {
-    tellLinksNow();
+    advertisePending();
   }
   clearCollector();
   source.chosenCount = 0;

@@ -12,7 +12,15 @@ import { findMatch } from "../subject/match";
 import { isAcknowledgement } from "../subject/prefix-match";
 import { accountNamed } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
-import { BLANK, blankAt, countIn, fillMessage, isWhole, NOT_TAKEN, sizeAt } from "./fast-publish";
+import {
+  countIn,
+  fillMessage,
+  isWhole,
+  NOT_TAKEN,
+  SPACE,
+  sizeAt,
+  whitespaceAt,
+} from "./fast-publish";
 import { GATEWAY_REPLY, hasGateways } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
 import { comesFreely } from "./link-answers";
@@ -27,7 +35,7 @@ const BAR: u8 = 124;
 
 /** Whether a word ends there, by one blank. Behind `end` lies what was read before. */
 function isWordStop(stop: usize, start: usize, end: usize): bool {
-  return stop < end && stop > start && load<u8>(stop) == BLANK;
+  return stop < end && stop > start && load<u8>(stop) == SPACE;
 }
 
 /** Where the groups stand that the message names; both are 0 without. */
@@ -46,7 +54,7 @@ function targetsStop(start: usize, end: usize): usize {
   if (first == PLUS || first == DOLLAR || load<u32>(start) == GATEWAY_REPLY) {
     return 0;
   }
-  const stop = blankAt(start, end);
+  const stop = whitespaceAt(start, end);
   if (!isWordStop(stop, start, end)) {
     return 0;
   }
@@ -56,7 +64,7 @@ function targetsStop(start: usize, end: usize): usize {
     return stop + 1;
   }
   queues = stop + 1;
-  queuesStop = blankAt(queues, end);
+  queuesStop = whitespaceAt(queues, end);
   return isWordStop(queuesStop, queues, end) ? queuesStop + 1 : 0;
 }
 
@@ -65,7 +73,7 @@ export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
   const isRouted = slot.kind == KIND_ROUTE;
   if (
     load<u32>(start) != (isRouted ? ROUTED : LEAF) ||
-    load<u8>(start, 4) != BLANK ||
+    load<u8>(start, 4) != SPACE ||
     slot.kind == KIND_GATEWAY ||
     (!isRouted && slot.account.mapped != 0) ||
     hasGateways()
@@ -75,11 +83,11 @@ export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
   let account: Account | null = slot.account;
   let subject = start + 5;
   if (slot.linkFlags & LINK_NAMES_ACCOUNT) {
-    const stop = blankAt(subject, end);
+    const stop = whitespaceAt(subject, end);
     account = isWordStop(stop, subject, end) ? accountNamed(subject, stop - subject) : null;
     subject = stop + 1;
   }
-  const subjectStop = blankAt(subject, end);
+  const subjectStop = whitespaceAt(subject, end);
   if (account == null || !isWordStop(subjectStop, subject, end)) {
     return NOT_TAKEN;
   }

@@ -2,7 +2,7 @@
 // payload. It is read and routed in one piece; whatever is not exactly that goes the general way, which decides alike.
 
 import { Slot } from "../connection/slot";
-import { cursor, OUTCOME_NEXT, tellStall } from "../protocol/op";
+import { cursor, OUTCOME_NEXT, reportStall } from "../protocol/op";
 import { CR } from "../protocol/scan";
 import { Account } from "../subject/account";
 import { findMatch } from "../subject/match";
@@ -16,7 +16,7 @@ import { isReservedReply, sendNoResponders } from "./publish";
 /** Not that publish: nothing was done. */
 export const NOT_TAKEN: i32 = -3;
 
-export const BLANK: u8 = 32;
+export const SPACE: u8 = 32;
 const DOLLAR: u8 = 36;
 const UNDERSCORE: u8 = 95;
 const INBOX: u32 = 0x424e495f; // _INB
@@ -32,7 +32,7 @@ const DIGITS_MAX: usize = 7;
 const VERB: usize = 4;
 
 /** The first byte at or below a blank; there is one within the slack behind the window at the latest. */
-export function blankAt(start: usize, end: usize): usize {
+export function whitespaceAt(start: usize, end: usize): usize {
   let place = start;
   while (place < end) {
     const mask = i8x16.bitmask(i8x16.le_u(v128.load(place), i8x16.splat(32)));
@@ -117,8 +117,8 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
   if (isReserved(subject)) {
     return NOT_TAKEN;
   }
-  const subjectStop = blankAt(subject, end);
-  if (load<u8>(subjectStop) != BLANK || subjectStop == subject) {
+  const subjectStop = whitespaceAt(subject, end);
+  if (load<u8>(subjectStop) != SPACE || subjectStop == subject) {
     return NOT_TAKEN;
   }
   let number = subjectStop + 1;
@@ -127,9 +127,9 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
   let read = sizeAt(number);
   if (load<u8>(<usize>(read >> 32)) != CR) {
     reply = number;
-    const replyStop = blankAt(reply, end);
+    const replyStop = whitespaceAt(reply, end);
     replyLength = replyStop - reply;
-    if (load<u8>(replyStop) != BLANK || replyLength == 0 || isReservedReply(reply, replyLength)) {
+    if (load<u8>(replyStop) != SPACE || replyLength == 0 || isReservedReply(reply, replyLength)) {
       return NOT_TAKEN;
     }
     number = replyStop + 1;
@@ -181,5 +181,5 @@ function afterDelivery(): i32 {
     return OUTCOME_NEXT;
   }
   cursor.stalledBy = message.stalledBy;
-  return tellStall();
+  return reportStall();
 }

@@ -68,7 +68,7 @@ let markedBefore: u32 = 0;
 // --- who asks
 
 /** Before a message is matched: whether somebody began to listen on its reply a moment ago. */
-export function judgeReply(): void {
+export function checkReplyInterest(): void {
   message.wrapsReply = 0;
   if (message.replyLength == 0) {
     return;

@@ -82,16 +82,16 @@ const ID_WORD_15: u64 = 0x203a64492d67734d;
 const ID_START: u32 = 23;
 const HEADER_END: u32 = 0x0a0d0a0d;
 const HEADER_END_BYTES: u32 = 4;
-const BLANK: u8 = 32;
+const SPACE: u8 = 32;
 
 /** As clients write it: a message id that is not empty, and nothing else. */
-function tellsOnlyId(header: usize, length: u32): bool {
+function hasOnlyMessageId(header: usize, length: u32): bool {
   if (
     length <= ID_START + HEADER_END_BYTES ||
     load<u64>(header) != ID_WORD_0 ||
     load<u64>(header, 8) != ID_WORD_8 ||
     load<u64>(header, 15) != ID_WORD_15 ||
-    load<u8>(header, ID_START) == BLANK
+    load<u8>(header, ID_START) == SPACE
   ) {
     return false;
   }
@@ -107,7 +107,9 @@ function isAlike(row: Row, first: Row, longest: u32): bool {
   return (
     row.subscription == first.subscription &&
     row.headerLength + row.bodyLength <= longest &&
-    (first.headerLength == 0 ? row.headerLength == 0 : tellsOnlyId(row.header, row.headerLength)) &&
+    (first.headerLength == 0
+      ? row.headerLength == 0
+      : hasOnlyMessageId(row.header, row.headerLength)) &&
     !isFastBatchReply(row.reply, row.replyLength)
   );
 }
@@ -123,12 +125,12 @@ export function alikeBehind(index: u32, longest: u32): u32 {
 }
 
 /** Of so many rows from this one on, how many have its subject before another one comes; it is the first of them. */
-export function sameSubject(index: u32, most: u32): u32 {
+export function sameSubject(index: u32, max: u32): u32 {
   const first = rowAt(index);
   const subject: usize = first.subject;
   const subjectLength = first.subjectLength;
   let count: u32 = 1;
-  while (count < most) {
+  while (count < max) {
     const row = rowAt(index + count);
     if (row.subjectLength != subjectLength || !equalBytes(row.subject, subject, subjectLength)) {
       break;

@@ -14,8 +14,8 @@ import {
   OUTCOME_OP,
   OUTCOME_UNFINISHED,
   op,
+  reportStall,
   setError,
-  tellStall,
 } from "../protocol/op";
 import { parseOps } from "../protocol/parse-client";
 import { parseLinkOps } from "../protocol/parse-link";
@@ -222,7 +222,7 @@ export function resume(slot: Slot, nowMillis: f64): i32 {
   }
   if (cursor.slot == slot) {
     if (cursor.stalledBy != 0) {
-      return tellStall();
+      return reportStall();
     }
     return goOn(slot);
   }

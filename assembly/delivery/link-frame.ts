@@ -13,7 +13,7 @@ import { WRAP_BYTES, wrapFor } from "./gateway-wrap";
 import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
 import { message } from "./message";
 
-const BLANK: u8 = 32;
+const SPACE: u8 = 32;
 // Little-endian words, and the letters they begin with.
 const MSG_TAIL: u32 = 0x2047534d; // "MSG "
 const PLUS_BLANK: u16 = 0x202b;
@@ -24,8 +24,8 @@ const WITH_HEADERS: u8 = 72;
 
 const verb: usize = memory.data(5);
 const number: usize = memory.data(12);
-const marks: usize = memory.data<u8>([BLANK, 64, 43, BLANK, 124, BLANK, 13, 10]);
-const blank: usize = marks;
+const marks: usize = memory.data<u8>([SPACE, 64, 43, SPACE, 124, SPACE, 13, 10]);
+const space: usize = marks;
 const at: usize = marks + 1;
 const plus: usize = marks + 2;
 const bar: usize = marks + 4;
@@ -56,7 +56,7 @@ export function writtenWhole(slot: Slot, origin: QueueName | null, queue: QueueN
   store<u32>(target, MSG_TAIL, 1);
   if (name != null) {
     copyBytes(target + 5, queueBytes(name), name.length);
-    store<u8>(target + 4 + nameLength, BLANK);
+    store<u8>(target + 4 + nameLength, SPACE);
   }
   const subject = target + 5 + nameLength;
   if (queue == null) {
@@ -81,7 +81,7 @@ function writeWithQueue(target: usize, queue: QueueName, rest: usize): void {
   }
   const place = target + toSize + 2;
   copyBytes(place, queueBytes(queue), queue.length);
-  store<u8>(place + queue.length, BLANK);
+  store<u8>(place + queue.length, SPACE);
   copyBytes(place + queue.length + 1, message.subject + toSize, rest - toSize);
 }
 
@@ -93,12 +93,12 @@ export function beginFrame(slot: Slot, origin: QueueName | null): bool {
   written = 0;
   isWhole = true;
   const isRouted = slot.kind == KIND_ROUTE || slot.kind == KIND_GATEWAY;
-  const tellsOrigin = wantsOrigin(slot, origin);
+  const advertisesOrigin = wantsOrigin(slot, origin);
   const hasHeaders = message.headerLength > 0 && (slot.flags & FLAG_HEADERS) != 0;
-  store<u8>(verb, tellsOrigin ? LEAF : hasHeaders ? WITH_HEADERS : isRouted ? ROUTED : LEAF);
+  store<u8>(verb, advertisesOrigin ? LEAF : hasHeaders ? WITH_HEADERS : isRouted ? ROUTED : LEAF);
   store<u32>(verb + 1, MSG_TAIL);
   put(slot, verb, 5);
-  if (tellsOrigin && origin != null) {
+  if (advertisesOrigin && origin != null) {
     putWord(slot, queueBytes(origin), origin.length);
   }
   const name = message.account.name;
@@ -122,7 +122,7 @@ function put(slot: Slot, start: usize, length: usize): void {
 
 function putWord(slot: Slot, start: usize, length: usize): void {
   put(slot, start, length);
-  put(slot, blank, 1);
+  put(slot, space, 1);
 }
 
 /** Before the queue groups, if there are any. */
@@ -146,7 +146,7 @@ export function putReply(slot: Slot, hasQueues: bool): void {
     put(slot, at, 1);
     put(slot, message.shown, message.shownLength);
   }
-  put(slot, blank, 1);
+  put(slot, space, 1);
 }
 
 export function putQueue(slot: Slot, queue: QueueName): void {

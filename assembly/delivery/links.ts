@@ -4,7 +4,7 @@
 import { Slot, slotAt } from "../connection/slot";
 import { equalBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
-import { isBlank } from "../protocol/scan";
+import { isWhitespace } from "../protocol/scan";
 import { Account } from "../subject/account";
 import { clearCollector, collect, collector, findMatch } from "../subject/match";
 import { isAcknowledgement } from "../subject/prefix-match";
@@ -17,7 +17,7 @@ import {
 } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
 import { beginWalk } from "../subject/telling";
-import { beginTelling, endTelling } from "../subject/told-links";
+import { beginAdvertising, endAdvertising } from "../subject/told-links";
 import { deliver } from "./deliver";
 import {
   beginChangedFromHub,
@@ -32,8 +32,8 @@ import {
 import { countIn } from "./fast-publish";
 import { isForged } from "./forged-replies";
 import {
+  checkReplyInterest,
   forgetPeer,
-  judgeReply,
   PASSED_ON,
   rememberForHub,
   rememberReply,
@@ -75,7 +75,7 @@ export function makeLink(
 /** The link is told who listens, of one in `shares` accounts if it is told of all; first by tellMore what stands there. */
 export function tell(index: u32, share: u32, shares: u32): void {
   const slot = slotAt(index);
-  beginTelling(slot, share, shares);
+  beginAdvertising(slot, share, shares);
   beginWalk(slot);
 }
 
@@ -101,7 +101,7 @@ export function setDistance(index: u32, microseconds: u32): void {
 
 /** The slot is about to be closed, or another kind of link. */
 export function leaveLinks(slot: Slot): void {
-  endTelling(slot);
+  endAdvertising(slot);
   forgetPeer(slot);
   nameImportGroup(slot.index, 0, 0);
   const cluster = slot.cluster;
@@ -152,8 +152,8 @@ function hashOfName(name: usize, length: u32): u32 {
 }
 
 /** The account has links of its own: those that are told of all are not told of it. */
-export function setApart(account: Account, isApart: u32): void {
-  account.isApart = isApart;
+export function setApart(account: Account, hasDedicatedRoute: u32): void {
+  account.hasDedicatedRoute = hasDedicatedRoute;
 }
 
 /** Marks the groups that the message names, with blanks between them. */
@@ -162,7 +162,7 @@ function markQueues(start: usize, length: usize): void {
   let place = start;
   while (place < end) {
     let stop = place;
-    while (stop < end && !isBlank(load<u8>(stop))) {
+    while (stop < end && !isWhitespace(load<u8>(stop))) {
       stop++;
     }
     const name = findQueueName(place, stop - place);
@@ -241,7 +241,7 @@ export function deliverFromLink(
   if (isWrapped(message.subject, message.subjectLength)) {
     return takeAnswer(slot);
   }
-  judgeReplyFrom(slot);
+  checkReplyInterestFrom(slot);
   const subject = message.subject;
   const subjectLength = message.subjectLength;
   const isOnce = isAcknowledgement(subject, subjectLength);
@@ -277,11 +277,11 @@ export function deliverFromLink(
 }
 
 /** Who asks behind a leaf node may have begun to listen lately, too. */
-function judgeReplyFrom(slot: Slot): void {
+function checkReplyInterestFrom(slot: Slot): void {
   message.wrapsReply = 0;
   const isNear = slot.kind == KIND_LEAF || slot.kind == KIND_HUB;
   if (isNear && hasGateways() && !isWrapped(message.reply, message.replyLength)) {
-    judgeReply();
+    checkReplyInterest();
   }
 }
 

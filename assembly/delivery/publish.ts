@@ -27,7 +27,7 @@ import { isAcknowledgement } from "../subject/prefix-match";
 import { Match } from "../subject/subject-table";
 import { SUB_SHADOW, Subscription, sidBytes } from "../subject/subscription";
 import { deliver } from "./deliver";
-import { answerByGateway, judgeReply } from "./gateway-replies";
+import { answerByGateway, checkReplyInterest } from "./gateway-replies";
 import { hasGateways } from "./gateway-wrap";
 import { compose, message, shownPrefix } from "./message";
 
@@ -127,7 +127,7 @@ export function route(): u32 {
     return 1;
   }
   if (hasGateways()) {
-    judgeReply();
+    checkReplyInterest();
   }
   const subject = message.subject;
   // An acknowledgement names its message: nobody uses its subject again.

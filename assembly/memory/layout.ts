@@ -28,7 +28,7 @@ export const SLOT_BYTES: usize = 256;
 export const SLOT_CAPACITY: u32 = 0x20000;
 
 /** Verdicts of permission sets on subjects, direct mapped, 64 bytes each. */
-export const VERDICT_BYTES: usize = 64;
+export const PERMISSION_CACHE_BYTES: usize = 64;
 export const VERDICT_CAPACITY: u32 = 0x4000;
 
 /** One bit for a subject seen once: only what comes again is worth a cache entry. */
@@ -64,8 +64,9 @@ function pageAligned(address: usize): usize {
 export const windowBase: usize = pageAligned(__heap_base);
 export const rowsBase: usize = pageAligned(windowBase + WINDOW_BYTES + SLACK_BYTES);
 export const slotsBase: usize = pageAligned(rowsBase + ROW_BYTES * <usize>ROW_CAPACITY);
-export const verdictsBase: usize = slotsBase + SLOT_BYTES * <usize>SLOT_CAPACITY;
-export const doorkeeperBase: usize = verdictsBase + VERDICT_BYTES * <usize>VERDICT_CAPACITY;
+export const permissionCacheBase: usize = slotsBase + SLOT_BYTES * <usize>SLOT_CAPACITY;
+export const doorkeeperBase: usize =
+  permissionCacheBase + PERMISSION_CACHE_BYTES * <usize>VERDICT_CAPACITY;
 export const cacheRingBase: usize = doorkeeperBase + DOORKEEPER_BITS / 8;
 export const composeBase: usize = pageAligned(cacheRingBase + 4 * <usize>CACHE_CAPACITY);
 /** Where a subject is written out, between messages. */

@@ -79,7 +79,7 @@ export class Cursor {
   /** A receiver that was too full when the last message was delivered. */
   stalledBy: u32;
   /** The one that the last OUTCOME_STALLED told of. */
-  toldStall: u32;
+  reportedStall: u32;
   /** A receiver that was too full for a message from inside. */
   internalStall: u32;
   nowMillis: f64;
@@ -105,8 +105,8 @@ export function setError(error: u32, at: usize, end: usize): i32 {
 }
 
 /** Tells of a full receiver once. */
-export function tellStall(): i32 {
-  cursor.toldStall = cursor.stalledBy;
+export function reportStall(): i32 {
+  cursor.reportedStall = cursor.stalledBy;
   cursor.stalledBy = 0;
   return OUTCOME_STALLED;
 }

@@ -42,7 +42,7 @@ import {
   setOp,
 } from "./op";
 import { parsePublish } from "./parse-publish";
-import { CR, isBlank, lineStop, readNumber, skipBlanks } from "./scan";
+import { CR, isWhitespace, lineStop, readNumber, skipWhitespace } from "./scan";
 
 const MATCHES: i32 = 0;
 const DIFFERS: i32 = 1;
@@ -123,7 +123,7 @@ function takeLine(slot: Slot, start: usize, end: usize): i32 {
 }
 
 function isArgumentByte(byte: u8): bool {
-  return !isBlank(byte) && byte != CR;
+  return !isWhitespace(byte) && byte != CR;
 }
 
 // Splits the line into at most four arguments; the fourth is only counted.
@@ -156,7 +156,7 @@ function splitLine(): void {
 }
 
 // Of the blanks before the first argument, which may be any number, one is kept.
-function onlyBlanks(start: usize, end: usize): i32 {
+function onlyWhitespace(start: usize, end: usize): i32 {
   cursor.end = min(start + 1, end);
   return OUTCOME_UNFINISHED;
 }
@@ -166,12 +166,12 @@ function afterVerb(start: usize, end: usize): i32 {
   if (start >= end) {
     return OUTCOME_UNFINISHED;
   }
-  if (!isBlank(load<u8>(start))) {
+  if (!isWhitespace(load<u8>(start))) {
     return unknown(start, end);
   }
-  const first = skipBlanks(start, end);
+  const first = skipWhitespace(start, end);
   if (first >= end) {
-    return onlyBlanks(start, end);
+    return onlyWhitespace(start, end);
   }
   line.start = first;
   return OUTCOME_NEXT;
@@ -364,9 +364,9 @@ function parseText(slot: Slot, start: usize, end: usize, verb: u64, length: usiz
   if (spelt != MATCHES) {
     return spelt == DIFFERS ? unknown(start, end) : OUTCOME_UNFINISHED;
   }
-  const first = skipBlanks(start + length, end);
+  const first = skipWhitespace(start + length, end);
   if (first >= end) {
-    return onlyBlanks(start + length, end);
+    return onlyWhitespace(start + length, end);
   }
   const taken = takeLine(slot, first, end);
   if (taken != OUTCOME_NEXT) {
@@ -394,7 +394,7 @@ function parsePlusOk(start: usize, end: usize): i32 {
 
 function parseErr(slot: Slot, start: usize, end: usize): i32 {
   const spelt = spells(start, end, ERR, 4);
-  if (spelt == MATCHES && start + 4 < end && !isBlank(load<u8>(start + 4))) {
+  if (spelt == MATCHES && start + 4 < end && !isWhitespace(load<u8>(start + 4))) {
     return unknown(start, end);
   }
   return parseText(slot, start, end, ERR, 4, OP_IGNORED);
@@ -428,7 +428,7 @@ export function parseOp(slot: Slot, start: usize, end: usize): i32 {
     setOp(OP_EARLY);
     return OUTCOME_OP;
   }
-  if (start + 8 <= end && load<u32>(start) == PUB_WORD && !isBlank(load<u8>(start, 4))) {
+  if (start + 8 <= end && load<u32>(start) == PUB_WORD && !isWhitespace(load<u8>(start, 4))) {
     return parsePublish(slot, start, start + 4, end, false);
   }
   if ((load<u8>(start) | 32) == 112) {

@@ -21,14 +21,14 @@ import {
   OUTCOME_NEXT,
   setError,
 } from "./op";
-import { isBlank, readNumber, skipBlanks } from "./scan";
+import { isWhitespace, readNumber, skipWhitespace } from "./scan";
 
 const LETTER_R: u8 = 114;
 const LETTER_L: u8 = 108;
 const LETTER_S: u8 = 115;
 const PLUS: u8 = 43;
 const MINUS: u8 = 45;
-/** As `weightMost` of src/wasm/links.ts. */
+/** As `maxWeight` of src/wasm/links.ts. */
 const WEIGHT_MAX: i64 = 0x100000;
 
 /** Cluster, account, subject, queue, weight: start and stop of each that the line has. */
@@ -46,15 +46,15 @@ function lengthOf(word: u32): u32 {
 /** Gives how many there are, one more than the most at the most. */
 function splitWords(start: usize, stop: usize): u32 {
   let count: u32 = 0;
-  let place = skipBlanks(start, stop);
+  let place = skipWhitespace(start, stop);
   while (place < stop && count < MOST_WORDS) {
     store<u32>(words + ((<usize>count) << 3), <u32>place);
-    while (place < stop && !isBlank(load<u8>(place))) {
+    while (place < stop && !isWhitespace(load<u8>(place))) {
       place++;
     }
     store<u32>(words + ((<usize>count) << 3), <u32>place, 4);
     count++;
-    place = skipBlanks(place, stop);
+    place = skipWhitespace(place, stop);
   }
   return place < stop ? MOST_WORDS + 1 : count;
 }
@@ -102,7 +102,11 @@ function readWeight(word: u32): i64 {
 
 /** RS+, RS-, LS+ or LS- and a blank. */
 function isInterest(start: usize, stop: usize): bool {
-  if (stop - start < 5 || !isBlank(load<u8>(start, 3)) || (load<u8>(start, 1) | 32) != LETTER_S) {
+  if (
+    stop - start < 5 ||
+    !isWhitespace(load<u8>(start, 3)) ||
+    (load<u8>(start, 1) | 32) != LETTER_S
+  ) {
     return false;
   }
   const letter = load<u8>(start) | 32;

@@ -45,7 +45,7 @@ import {
   setOp,
 } from "./op";
 import { parseInterest } from "./parse-interest";
-import { CR, isBlank, lineStop, readNumber, skipBlanks } from "./scan";
+import { CR, isWhitespace, lineStop, readNumber, skipWhitespace } from "./scan";
 import { wantsTrace } from "./trace-headers";
 
 const ROUTED: u8 = 114;
@@ -79,7 +79,7 @@ const found: Arguments = changetype<Arguments>(memory.data(offsetof<Arguments>()
 
 /** The first letter of a verb of messages in lower case; 0 is another line. */
 function messageVerb(start: usize, stop: usize): u8 {
-  if (stop - start < 5 || !isBlank(load<u8>(start, 4))) {
+  if (stop - start < 5 || !isWhitespace(load<u8>(start, 4))) {
     return 0;
   }
   const letter = load<u8>(start) | 32;
@@ -89,7 +89,7 @@ function messageVerb(start: usize, stop: usize): u8 {
 
 function wordStop(start: usize, end: usize): usize {
   let place = start;
-  while (place < end && !isBlank(load<u8>(place))) {
+  while (place < end && !isWhitespace(load<u8>(place))) {
     place++;
   }
   return place;
@@ -98,15 +98,15 @@ function wordStop(start: usize, end: usize): usize {
 /** Where the last word before `stop` begins; blanks behind it were cut off. */
 function lastWord(start: usize, stop: usize): usize {
   let place = stop;
-  while (place > start && !isBlank(load<u8>(place - 1))) {
+  while (place > start && !isWhitespace(load<u8>(place - 1))) {
     place--;
   }
   return place;
 }
 
-function withoutBlanks(start: usize, stop: usize): usize {
+function withoutWhitespace(start: usize, stop: usize): usize {
   let place = stop;
-  while (place > start && isBlank(load<u8>(place - 1))) {
+  while (place > start && isWhitespace(load<u8>(place - 1))) {
     place--;
   }
   return place;
@@ -124,13 +124,13 @@ function readTargets(start: usize, stop: usize): bool {
   const first = wordStop(start, stop);
   const mark = first - start == 1 ? load<u8>(start) : 0;
   if (mark == BAR) {
-    found.queues = skipBlanks(first, stop);
+    found.queues = skipWhitespace(first, stop);
     return true;
   }
   if (mark == PLUS) {
-    found.reply = skipBlanks(first, stop);
+    found.reply = skipWhitespace(first, stop);
     found.replyStop = wordStop(found.reply, stop);
-    found.queues = skipBlanks(found.replyStop, stop);
+    found.queues = skipWhitespace(found.replyStop, stop);
     return found.reply < stop;
   }
   found.replyStop = first;
@@ -139,31 +139,31 @@ function readTargets(start: usize, stop: usize): bool {
 
 /** False when something is missing, or is no number. */
 function readArguments(slot: Slot, verb: u8, start: usize, end: usize): bool {
-  let stop = withoutBlanks(start, end);
+  let stop = withoutWhitespace(start, end);
   const size = lastWord(start, stop);
   found.size = readNumber(size, stop);
   found.header = 0;
-  stop = withoutBlanks(start, size);
-  const tellsCluster = verb == LEAF && slot.kind == KIND_ROUTE;
-  if (verb == WITH_HEADERS || tellsCluster) {
+  stop = withoutWhitespace(start, size);
+  const advertisesCluster = verb == LEAF && slot.kind == KIND_ROUTE;
+  if (verb == WITH_HEADERS || advertisesCluster) {
     const header = lastWord(start, stop);
     found.header = readNumber(header, stop);
-    stop = withoutBlanks(start, header);
+    stop = withoutWhitespace(start, header);
   }
-  let place = skipBlanks(start, stop);
+  let place = skipWhitespace(start, stop);
   found.cluster = place;
-  found.clusterStop = tellsCluster ? wordStop(place, stop) : place;
-  place = skipBlanks(found.clusterStop, stop);
+  found.clusterStop = advertisesCluster ? wordStop(place, stop) : place;
+  place = skipWhitespace(found.clusterStop, stop);
   found.account = place;
   found.accountStop = slot.linkFlags & LINK_NAMES_ACCOUNT ? wordStop(place, stop) : place;
-  place = skipBlanks(found.accountStop, stop);
+  place = skipWhitespace(found.accountStop, stop);
   found.subject = place;
   found.subjectStop = wordStop(place, stop);
   return (
     found.subjectStop > place &&
     found.size >= 0 &&
     found.header >= 0 &&
-    readTargets(skipBlanks(found.subjectStop, stop), stop)
+    readTargets(skipWhitespace(found.subjectStop, stop), stop)
   );
 }
 

@@ -16,23 +16,23 @@ import {
   OUTCOME_NEXT,
   OUTCOME_UNFINISHED,
   op,
+  reportStall,
   setError,
-  tellStall,
 } from "./op";
 import {
   CR,
   digitsStop,
-  isBlank,
+  isWhitespace,
   LF,
   lineStop,
   readNumber,
   readShortNumber,
-  skipBlanks,
+  skipWhitespace,
   tokenStop,
 } from "./scan";
 import { wantsTrace } from "./trace-headers";
 
-const BLANK: u8 = 32;
+const SPACE: u8 = 32;
 
 /**
  * The control line of one publish.
@@ -80,7 +80,7 @@ function readSizes(start: usize, end: usize, isHeader: bool): bool {
   let place = start;
   if (isHeader) {
     const stop = shortDigits(place, end);
-    if (stop == 0 || load<u8>(stop) != BLANK) {
+    if (stop == 0 || load<u8>(stop) != SPACE) {
       return false;
     }
     line.header = readShortNumber(place, stop);
@@ -106,7 +106,7 @@ function readCommon(start: usize, end: usize, isHeader: bool): i32 {
   if (subjectStop >= end) {
     return NOT_COMMON;
   }
-  if (load<u8>(subjectStop) != BLANK || subjectStop == start) {
+  if (load<u8>(subjectStop) != SPACE || subjectStop == start) {
     return NOT_COMMON;
   }
   line.isCommon = 1;
@@ -121,7 +121,7 @@ function readCommon(start: usize, end: usize, isHeader: bool): i32 {
     return READ;
   }
   const replyStop = tokenStop(second, end);
-  if (replyStop >= end || replyStop == second || load<u8>(replyStop) != BLANK) {
+  if (replyStop >= end || replyStop == second || load<u8>(replyStop) != SPACE) {
     return NOT_COMMON;
   }
   line.reply = second;
@@ -146,23 +146,23 @@ function readAny(start: usize, end: usize, isHeader: bool): i32 {
   line.payload = lineEnd + 1;
   line.isCommon = 0;
   let count: u32 = 0;
-  let place = skipBlanks(start, stop);
+  let place = skipWhitespace(start, stop);
   while (place < stop && count < MORE_THAN_ENOUGH) {
     store<u32>(starts + ((<usize>count) << 2), <u32>place);
-    while (place < stop && !isBlank(load<u8>(place))) {
+    while (place < stop && !isWhitespace(load<u8>(place))) {
       place++;
     }
     store<u32>(stops + ((<usize>count) << 2), <u32>place);
     count++;
-    place = skipBlanks(place, stop);
+    place = skipWhitespace(place, stop);
   }
-  const least: u32 = isHeader ? 3 : 2;
-  if (count != least && count != least + 1) {
+  const min: u32 = isHeader ? 3 : 2;
+  if (count != min && count != min + 1) {
     return WRONG;
   }
   line.subject = load<u32>(starts);
   line.subjectStop = load<u32>(stops);
-  const hasReply = count > least;
+  const hasReply = count > min;
   line.reply = hasReply ? <usize>load<u32>(starts, 4) : 0;
   line.replyStop = hasReply ? <usize>load<u32>(stops, 4) : 0;
   const last = (<usize>(count - 1)) << 2;
@@ -257,7 +257,7 @@ export function parsePublish(
   if (line.size > <i64>slot.maxPayload) {
     return tooLarge(isHeader, end);
   }
-  complain(slot);
+  reportViolation(slot);
   const payloadEnd = line.payload + <usize>line.size;
   if (payloadEnd + 2 > end) {
     if (payloadEnd < end && load<u8>(payloadEnd) != CR) {
@@ -275,7 +275,7 @@ export function parsePublish(
     return handUpTraced();
   }
   const outcome = publish(slot);
-  return outcome == OUTCOME_NEXT && cursor.stalledBy != 0 ? tellStall() : outcome;
+  return outcome == OUTCOME_NEXT && cursor.stalledBy != 0 ? reportStall() : outcome;
 }
 
 // With as much of the header block as is here: who wanted the message traced is told of its end, too.
@@ -291,7 +291,7 @@ function tooLarge(isHeader: bool, end: usize): i32 {
 }
 
 // Once, as soon as the control line is there, although the line is read again when its payload is whole.
-function complain(slot: Slot): void {
+function reportViolation(slot: Slot): void {
   if (
     slot.flags & FLAG_PEDANTIC &&
     !(slot.flags & FLAG_COMPLAINED) &&

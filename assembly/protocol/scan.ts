@@ -1,12 +1,12 @@
 // Ends of tokens and lines, sixteen bytes at a time, and small numbers.
 
-const BLANK: u8 = 32;
+const SPACE: u8 = 32;
 const TAB: u8 = 9;
 export const CR: u8 = 13;
 export const LF: u8 = 10;
 
-export function isBlank(byte: u8): bool {
-  return byte == BLANK || byte == TAB;
+export function isWhitespace(byte: u8): bool {
+  return byte == SPACE || byte == TAB;
 }
 
 /** The first blank, tab, CR or LF at or behind `start`, or `end`. */
@@ -20,7 +20,7 @@ export function tokenStop(start: usize, end: usize): usize {
         return end;
       }
       const byte = load<u8>(found);
-      if (byte == BLANK || byte == LF || byte == CR || byte == TAB) {
+      if (byte == SPACE || byte == LF || byte == CR || byte == TAB) {
         return found;
       }
       mask &= mask - 1;
@@ -43,9 +43,9 @@ export function lineStop(start: usize, end: usize): usize {
   return end;
 }
 
-export function skipBlanks(start: usize, end: usize): usize {
+export function skipWhitespace(start: usize, end: usize): usize {
   let place = start;
-  while (place < end && isBlank(load<u8>(place))) {
+  while (place < end && isWhitespace(load<u8>(place))) {
     place++;
   }
   return place;

@@ -27,7 +27,7 @@ export class Account {
   /** HPUBs with `traceparent` are traced ones. */
   tracesParents: u32;
   /** Changes of its interest are noted. */
-  tellsInterest: u32;
+  reportsInterest: u32;
   /** As links call it, once they were told. */
   name: QueueName | null;
   /** What our hub calls it, where that is another name. */
@@ -35,9 +35,9 @@ export class Account {
   /** Of the name, as servers of a cluster agree to spread accounts over their connections. */
   nameHash: u32;
   /** It has routes of its own: the others carry nothing of it. */
-  isApart: u32;
+  hasDedicatedRoute: u32;
   /** The first link of this account alone that is told of its interest. */
-  firstTold: u32;
+  firstAdvertising: u32;
   /** Answers that are awaited behind gateways. */
   gatewayReplies: u32;
   /** Gateways that are told, up to the one with this number, know the account. */

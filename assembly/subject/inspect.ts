@@ -19,8 +19,8 @@ import {
   writeSubject,
 } from "./interest";
 import {
-  clusterBehind,
   firstOf,
+  originCluster,
   SOURCE_LEAF_ONLY,
   SOURCE_SERVICE_IMPORT,
   SOURCE_UNSHARED,
@@ -239,7 +239,7 @@ export function subscriptionField(subscription: Subscription, field: u32): f64 {
     case 8:
       return name == null ? 0 : <f64>name.length;
     case 9: {
-      const cluster = clusterBehind(subscription);
+      const cluster = originCluster(subscription);
       return cluster == null ? 0 : <f64>cluster.length;
     }
     default:
@@ -264,7 +264,7 @@ export function subscriptionQueue(subscription: Subscription): usize {
 
 /** The same of the cluster whose leaf nodes want it, by field 9. */
 export function subscriptionCluster(subscription: Subscription): usize {
-  const cluster = clusterBehind(subscription);
+  const cluster = originCluster(subscription);
   return cluster == null ? 0 : queueBytes(cluster);
 }
 

@@ -11,7 +11,7 @@ import { Account } from "./account";
 import { countOf, firstOf, originOf, sourceOf } from "./interest-weight";
 import { giveQueueName, QueueName, queueBytes } from "./queue-name";
 import { Subscription } from "./subscription";
-import { isTold, tellLinks } from "./told-links";
+import { advertiseToLinks, isAdvertised } from "./told-links";
 
 /** TypeScript reads the first eight words in this order. */
 @unmanaged
@@ -66,12 +66,12 @@ const incomplete: InterestChange = changetype<InterestChange>(
   memory.data(offsetof<InterestChange>()),
 );
 /** The one TypeScript reads. */
-let told: u32 = 0;
+let reported: u32 = 0;
 let hasMissed: bool = false;
 
 /** Whether changes in this account are noted. */
 export function isFollowed(account: Account): bool {
-  return account.tellsInterest != 0 || isTold(account);
+  return account.reportsInterest != 0 || isAdvertised(account);
 }
 
 function findChange(
@@ -109,13 +109,13 @@ function note(
   subscription: Subscription,
   subject: usize,
   length: usize,
-  most: u32,
+  max: u32,
 ): void {
-  if (isTold(account)) {
-    noteIn(forLinks, account, subscription, subject, length, most);
+  if (isAdvertised(account)) {
+    noteIn(forLinks, account, subscription, subject, length, max);
   }
-  if (account.tellsInterest != 0) {
-    noteIn(forTypeScript, account, subscription, subject, length, most);
+  if (account.reportsInterest != 0) {
+    noteIn(forTypeScript, account, subscription, subject, length, max);
   }
 }
 
@@ -125,7 +125,7 @@ function noteIn(
   subscription: Subscription,
   subject: usize,
   length: usize,
-  most: u32,
+  max: u32,
 ): void {
   const queue = subscription.queue;
   const source = sourceOf(subscription);
@@ -134,9 +134,9 @@ function noteIn(
   if (findChange(list, account, subject, length, queue, source, origin, hash)) {
     return;
   }
-  const limit = queue == null ? most : u32.MAX_VALUE;
+  const limit = queue == null ? max : u32.MAX_VALUE;
   const before = countOf(firstOf(account, subject, length), queue, source, origin, limit);
-  if (queue == null && before == most) {
+  if (queue == null && before == max) {
     return;
   }
   if (list.changes.count >= INTEREST_CHANGES_MAX) {
@@ -229,18 +229,18 @@ function takeFirst(list: ChangeList): InterestChange {
 /** Counts what it is now. Whether it is another weight than before. */
 function settle(change: InterestChange): bool {
   const queue = change.queueName;
-  const most: u32 = queue == null ? 1 : u32.MAX_VALUE;
+  const max: u32 = queue == null ? 1 : u32.MAX_VALUE;
   const first = firstOf(change.account, change.subject, change.subjectLength);
-  change.weight = countOf(first, queue, change.source, change.origin, most);
+  change.weight = countOf(first, queue, change.source, change.origin, max);
   return change.weight != change.before;
 }
 
 /** What changed until now; it stands in their outboxes before whatever follows. */
-export function tellLinksNow(): void {
+export function advertisePending(): void {
   while (forLinks.first != 0) {
     const change = takeFirst(forLinks);
     if (settle(change)) {
-      tellLinks(
+      advertiseToLinks(
         change.account,
         change.subject,
         change.subjectLength,
@@ -257,10 +257,10 @@ export function tellLinksNow(): void {
 
 /** There are too many to keep: links are told now, and TypeScript that something is missing. */
 function makeRoom(): void {
-  tellLinksNow();
+  advertisePending();
   while (forTypeScript.first != 0) {
     const change = takeFirst(forTypeScript);
-    hasMissed = (settle(change) && change.account.tellsInterest != 0) || hasMissed;
+    hasMissed = (settle(change) && change.account.reportsInterest != 0) || hasMissed;
     freeChange(change);
   }
 }
@@ -270,16 +270,16 @@ function makeRoom(): void {
  * of all that changed.
  */
 export function takeChange(): usize {
-  if (told != 0) {
-    freeChange(changetype<InterestChange>(<usize>told));
-    told = 0;
+  if (reported != 0) {
+    freeChange(changetype<InterestChange>(<usize>reported));
+    reported = 0;
   }
-  tellLinksNow();
+  advertisePending();
   while (forTypeScript.first != 0) {
     const change = takeFirst(forTypeScript);
-    if (settle(change) && change.account.tellsInterest != 0) {
-      told = <u32>changetype<usize>(change);
-      return told;
+    if (settle(change) && change.account.reportsInterest != 0) {
+      reported = <u32>changetype<usize>(change);
+      return reported;
     }
     freeChange(change);
   }

@@ -49,7 +49,7 @@ export function sourceOf(subscription: Subscription): u32 {
 }
 
 /** Of a route's interest: the cluster whose leaf nodes it stands for, or null. */
-export function clusterBehind(subscription: Subscription): QueueName | null {
+export function originCluster(subscription: Subscription): QueueName | null {
   return subscription.flags & SUB_LINK && subscription.extension != 0
     ? changetype<Extension>(<usize>subscription.extension).cluster
     : null;
@@ -62,7 +62,7 @@ export function clusterBehind(subscription: Subscription): QueueName | null {
 export function originOf(subscription: Subscription): QueueName | null {
   const slot = subscription.slot;
   if (slot == null || slot.kind != SOURCE_LEAF) {
-    return slot != null && slot.kind == SOURCE_ROUTE ? clusterBehind(subscription) : null;
+    return slot != null && slot.kind == SOURCE_ROUTE ? originCluster(subscription) : null;
   }
   return subscription.flags & SUB_SHADOW ? noCluster : slot.cluster;
 }
@@ -96,11 +96,11 @@ export function countOf(
   queue: QueueName | null,
   source: u32,
   origin: QueueName | null,
-  most: u32,
+  max: u32,
 ): u32 {
   let record = first;
   let count: u32 = 0;
-  while (record != 0 && count < most) {
+  while (record != 0 && count < max) {
     const subscription = changetype<Subscription>(record);
     if (
       subscription.queue == queue &&
@@ -121,7 +121,7 @@ export function isFor(subscription: Subscription, slot: Slot, sources: u32): boo
   if (((sources >> source) & 1) == 0 || other == slot) {
     return false;
   }
-  const behind = clusterBehind(subscription);
+  const behind = originCluster(subscription);
   if (slot.linkFlags & LINK_IS_ISOLATED && (source == SOURCE_LEAF || behind != null)) {
     return false;
   }
@@ -138,11 +138,11 @@ export function countFor(
   queue: QueueName | null,
   slot: Slot,
   sources: u32,
-  most: u32,
+  max: u32,
 ): u32 {
   let record = first;
   let count: u32 = 0;
-  while (record != 0 && count < most) {
+  while (record != 0 && count < max) {
     const subscription = changetype<Subscription>(record);
     if (subscription.queue == queue && isFor(subscription, slot, sources)) {
       count += weightOf(subscription);

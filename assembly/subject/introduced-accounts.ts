@@ -92,7 +92,7 @@ export function introduce(account: Account, to: Slot, first: u32): void {
   if (to.gateway <= account.knownToGateway || text == null || name == null) {
     return;
   }
-  for (let index = first; index != 0; index = slotAt(index).nextTold) {
+  for (let index = first; index != 0; index = slotAt(index).nextAdvertising) {
     const slot = slotAt(index);
     if (slot.kind == SOURCE_GATEWAY && slot.gateway > account.knownToGateway) {
       putCommand(slot, text, BEGINS, name);

@@ -14,7 +14,7 @@ import {
   writeSubject,
 } from "./interest";
 import { isFollowed, noteDeparture } from "./interest-feed";
-import { clusterBehind, firstOf } from "./interest-weight";
+import { firstOf, originCluster } from "./interest-weight";
 import { hidesAny } from "./permission";
 import { findQueueName, giveQueueName, QueueName, queueBytes, takeQueueName } from "./queue-name";
 import { Extension, freeExtension, newExtension } from "./shadow";
@@ -51,7 +51,7 @@ function find(
   const first = firstOf(account, subject, length);
   const list: usize = first == 0 ? 0 : changetype<Subscription>(first).list;
   while (found != null) {
-    if (found.list == list && found.queue == queue && clusterBehind(found) == cluster) {
+    if (found.list == list && found.queue == queue && originCluster(found) == cluster) {
       return found;
     }
     found = nextWithSid(slot, key, KEY_BYTES, found);

@@ -341,12 +341,12 @@ export function findMatch(account: Account, start: usize, length: usize, isOnce:
   const entry = findEntry(account, start, length, hash);
   return entry != null && isFresh(account, entry)
     ? use(entry)
-    : findAnew(account, start, length, hash, entry, isOnce);
+    : matchUncached(account, start, length, hash, entry, isOnce);
 }
 
 /**
  * The same for a reply subject, which was mostly made for one answer. A second caller keeps the compiler from writing
- * findAnew out in findMatch, which costs a publish to a known subject five per cent.
+ * matchUncached out in findMatch, which costs a publish to a known subject five per cent.
  */
 export function findListeners(account: Account, start: usize, length: usize): usize {
   matches++;
@@ -354,10 +354,10 @@ export function findListeners(account: Account, start: usize, length: usize): us
   const entry = findEntry(account, start, length, hash);
   return entry != null && isFresh(account, entry)
     ? use(entry)
-    : findAnew(account, start, length, hash, entry, true);
+    : matchUncached(account, start, length, hash, entry, true);
 }
 
-function findAnew(
+function matchUncached(
   account: Account,
   start: usize,
   length: usize,

@@ -5,7 +5,7 @@ import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
 import { equalBytes, hashBytes } from "../memory/copy";
-import { VERDICT_BYTES, VERDICT_CAPACITY, verdictsBase } from "../memory/layout";
+import { PERMISSION_CACHE_BYTES, permissionCacheBase, VERDICT_CAPACITY } from "../memory/layout";
 import { anyPattern } from "./match";
 import {
   DOT,
@@ -100,18 +100,19 @@ export function freePatternSet(set: PatternSet): void {
  *   0 set id u32 | 4 length u16 | 6 verdict u8 | 8 the subject, up to 56 bytes
  */
 const VERDICT_SUBJECT: usize = 8;
-const VERDICT_SUBJECT_MAX: usize = VERDICT_BYTES - VERDICT_SUBJECT;
+const VERDICT_SUBJECT_MAX: usize = PERMISSION_CACHE_BYTES - VERDICT_SUBJECT;
 
-function judge(set: PatternSet, start: usize, length: usize): bool {
+function evaluate(set: PatternSet, start: usize, length: usize): bool {
   return hasNoEmptyToken(start, length) && anyPattern(set.root, start, start + length);
 }
 
 export function contains(set: PatternSet, start: usize, length: usize): bool {
   if (length > VERDICT_SUBJECT_MAX) {
-    return judge(set, start, length);
+    return evaluate(set, start, length);
   }
   const hash = hashBytes(start, length, set.id);
-  const line = verdictsBase + <usize>(hash & (VERDICT_CAPACITY - 1)) * VERDICT_BYTES;
+  const line =
+    permissionCacheBase + <usize>(hash & (VERDICT_CAPACITY - 1)) * PERMISSION_CACHE_BYTES;
   if (
     load<u32>(line) == set.id &&
     <usize>load<u16>(line, 4) == length &&
@@ -119,12 +120,12 @@ export function contains(set: PatternSet, start: usize, length: usize): bool {
   ) {
     return load<u8>(line, 6) != 0;
   }
-  const verdict = judge(set, start, length);
+  const result = evaluate(set, start, length);
   store<u32>(line, set.id);
   store<u16>(line, <u16>length, 4);
-  store<u8>(line, verdict ? 1 : 0, 6);
+  store<u8>(line, result ? 1 : 0, 6);
   memory.copy(line + VERDICT_SUBJECT, start, length);
-  return verdict;
+  return result;
 }
 
 function depthOf(record: usize): u32 {

@@ -17,7 +17,7 @@ export class QueueName {
   /** The last message from a link that named this group. */
   namedBy: u32;
   /** The last list of subscriptions in which a link was told of this group. */
-  toldIn: u32;
+  advertisedIn: u32;
   /** The account that links call by this name, or null. */
   account: Account | null;
   length: u32;
@@ -66,7 +66,7 @@ export function takeQueueName(start: usize, length: usize): QueueName | null {
   name.group = 0;
   name.compilation = 0;
   name.namedBy = 0;
-  name.toldIn = 0;
+  name.advertisedIn = 0;
   name.account = null;
   name.length = <u32>length;
   memory.copy(queueBytes(name), start, length);

@@ -18,7 +18,7 @@ import {
 import { QueueName } from "./queue-name";
 import { allEntries, SubjectEntry } from "./subject-table";
 import { Subscription } from "./subscription";
-import { carries, isOfAll, sourcesFor, tellsApart, writeLine } from "./told-links";
+import { advertisesLeafOrigin, carries, isOfAll, sourcesFor, writeLine } from "./told-links";
 import { allNodes, TrieNode } from "./trie";
 
 const NOTHING: u32 = 0;
@@ -33,8 +33,8 @@ const PLACES_AT_ONCE: u32 = 4096;
 let lists: u32 = 0;
 
 export function beginWalk(slot: Slot): void {
-  slot.toldPhase = LITERALS;
-  slot.toldPlace = 0;
+  slot.advertisePhase = LITERALS;
+  slot.advertiseCursor = 0;
 }
 
 function concerns(slot: Slot, account: Account): bool {
@@ -42,71 +42,74 @@ function concerns(slot: Slot, account: Account): bool {
 }
 
 /** Advertises a service import among the subscriptions from `first` on, whose subject is in `subjectScratch`. */
-function tellImportGroup(slot: Slot, account: Account, first: usize, length: usize): void {
+function advertiseImportGroup(slot: Slot, account: Account, first: usize, length: usize): void {
   if (slot.importGroup != null && countOf(first, null, SOURCE_SERVICE_IMPORT, null, 1) > 0) {
     writeLine(slot, account, subjectScratch, length, slot.importGroup, 1, null);
   }
 }
 
 /** All there is to tell of one subject: its subscriptions from `first` on. */
-function tellList(slot: Slot, account: Account, first: usize): void {
+function advertiseList(slot: Slot, account: Account, first: usize): void {
   if (first == 0) {
     return;
   }
   const length = writeSubject(changetype<Subscription>(first));
   const sources = sourcesFor(slot);
-  const isApart = tellsApart(slot);
-  let isPlainTold = false;
+  const hasDedicatedRoute = advertisesLeafOrigin(slot);
+  let isPlainAdvertised = false;
   lists++;
-  tellImportGroup(slot, account, first, length);
+  advertiseImportGroup(slot, account, first, length);
   for (let record = first; record != 0; record = changetype<Subscription>(record).next) {
     const subscription = changetype<Subscription>(record);
     const queue = subscription.queue;
-    const origin: QueueName | null = isApart ? originOf(subscription) : null;
-    if (!isFor(subscription, slot, sources) || (origin == null && queue == null && isPlainTold)) {
+    const origin: QueueName | null = hasDedicatedRoute ? originOf(subscription) : null;
+    if (
+      !isFor(subscription, slot, sources) ||
+      (origin == null && queue == null && isPlainAdvertised)
+    ) {
       continue;
     }
-    const most: u32 = queue == null ? 1 : u32.MAX_VALUE;
+    const max: u32 = queue == null ? 1 : u32.MAX_VALUE;
     let weight: u32 = 1;
     if (origin != null) {
-      weight = countOf(first, queue, SOURCE_LEAF, origin, most);
+      weight = countOf(first, queue, SOURCE_LEAF, origin, max);
     } else if (queue == null) {
-      isPlainTold = true;
-    } else if (queue.toldIn == lists) {
+      isPlainAdvertised = true;
+    } else if (queue.advertisedIn == lists) {
       continue;
     } else {
-      queue.toldIn = lists;
-      weight = isApart
-        ? countOf(first, queue, SOURCE_LOCAL, null, most)
-        : countFor(first, queue, slot, sources, most);
+      queue.advertisedIn = lists;
+      weight = hasDedicatedRoute
+        ? countOf(first, queue, SOURCE_LOCAL, null, max)
+        : countFor(first, queue, slot, sources, max);
     }
     writeLine(slot, account, subjectScratch, length, queue, weight, origin);
   }
 }
 
-function tellEntries(slot: Slot, chain: u32): void {
+function advertiseEntries(slot: Slot, chain: u32): void {
   let record: usize = load<u32>(headOf(allEntries(), chain));
   while (record != 0) {
     const entry = changetype<SubjectEntry>(record);
     if (entry.first != 0 && concerns(slot, entry.account)) {
-      tellList(slot, entry.account, entry.first);
+      advertiseList(slot, entry.account, entry.first);
     }
     record = entry.next;
   }
 }
 
 /** A node, and the stars right below it: those stand in no table. */
-function tellNode(slot: Slot, account: Account, record: usize): void {
+function advertiseNode(slot: Slot, account: Account, record: usize): void {
   let place = record;
   while (place != 0) {
     const node = changetype<TrieNode>(place);
-    tellList(slot, account, node.firstHere);
-    tellList(slot, account, node.firstTail);
+    advertiseList(slot, account, node.firstHere);
+    advertiseList(slot, account, node.firstTail);
     place = node.star;
   }
 }
 
-function tellNodes(slot: Slot, chain: u32): void {
+function advertiseNodes(slot: Slot, chain: u32): void {
   let record: usize = load<u32>(headOf(allNodes(), chain));
   while (record != 0) {
     const node = changetype<TrieNode>(record);
@@ -114,7 +117,7 @@ function tellNodes(slot: Slot, chain: u32): void {
     if (node.owner != 0) {
       const account = changetype<Account>(<usize>node.owner);
       if (concerns(slot, account)) {
-        tellNode(slot, account, record);
+        advertiseNode(slot, account, record);
       }
     }
     record = node.next;
@@ -122,44 +125,44 @@ function tellNodes(slot: Slot, chain: u32): void {
 }
 
 /** The place is the id of the last account that was looked at. */
-function tellRoots(slot: Slot, most: u32): void {
+function advertiseRoots(slot: Slot, max: u32): void {
   if (!isOfAll(slot)) {
-    tellNode(slot, slot.account, slot.account.root);
-    slot.toldPhase = NOTHING;
+    advertiseNode(slot, slot.account, slot.account.root);
+    slot.advertisePhase = NOTHING;
     return;
   }
-  let left = most;
+  let left = max;
   let account = firstAccount();
   while (account != null && left > 0) {
-    if (account.id > slot.toldPlace) {
+    if (account.id > slot.advertiseCursor) {
       if (carries(slot, account)) {
-        tellNode(slot, account, account.root);
+        advertiseNode(slot, account, account.root);
       }
-      slot.toldPlace = account.id;
+      slot.advertiseCursor = account.id;
       left--;
     }
     account = account.nextOpen;
   }
   if (account == null) {
-    slot.toldPhase = NOTHING;
+    slot.advertisePhase = NOTHING;
   }
 }
 
-function tellChains(slot: Slot): void {
-  const isLiteral = slot.toldPhase == LITERALS;
+function advertiseChains(slot: Slot): void {
+  const isLiteral = slot.advertisePhase == LITERALS;
   const chains = isLiteral ? allEntries().chains : allNodes().chains;
   for (let looked: u32 = 0; looked < PLACES_AT_ONCE; looked++) {
-    if (slot.toldPlace >= chains) {
-      slot.toldPhase = isLiteral ? PATTERNS : ROOTS;
-      slot.toldPlace = 0;
+    if (slot.advertiseCursor >= chains) {
+      slot.advertisePhase = isLiteral ? PATTERNS : ROOTS;
+      slot.advertiseCursor = 0;
       return;
     }
     if (isLiteral) {
-      tellEntries(slot, slot.toldPlace);
+      advertiseEntries(slot, slot.advertiseCursor);
     } else {
-      tellNodes(slot, slot.toldPlace);
+      advertiseNodes(slot, slot.advertiseCursor);
     }
-    slot.toldPlace++;
+    slot.advertiseCursor++;
   }
 }
 
@@ -169,10 +172,10 @@ function tellChains(slot: Slot): void {
  */
 export function tellMore(index: u32): bool {
   const slot = slotAt(index);
-  if (slot.toldPhase == ROOTS) {
-    tellRoots(slot, PLACES_AT_ONCE);
-  } else if (slot.toldPhase != NOTHING) {
-    tellChains(slot);
+  if (slot.advertisePhase == ROOTS) {
+    advertiseRoots(slot, PLACES_AT_ONCE);
+  } else if (slot.advertisePhase != NOTHING) {
+    advertiseChains(slot);
   }
-  return slot.toldPhase != NOTHING;
+  return slot.advertisePhase != NOTHING;
 }

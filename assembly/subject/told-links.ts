@@ -33,7 +33,7 @@ import { contains, hasPattern, listsAllow, overlaps, PatternSet } from "./permis
 import { QueueName, queueBytes } from "./queue-name";
 import { hasWildcard } from "./trie";
 
-const BLANK: u8 = 32;
+const SPACE: u8 = 32;
 const PLUS: u8 = 43;
 const MINUS: u8 = 45;
 const LETTER_R: u8 = 82;
@@ -42,8 +42,8 @@ const LETTER_S: u8 = 83;
 
 const head: usize = memory.data(4);
 const number: usize = memory.data(12);
-const marks: usize = memory.data<u8>([BLANK, 13, 10]);
-const blank: usize = marks;
+const marks: usize = memory.data<u8>([SPACE, 13, 10]);
+const space: usize = marks;
 const lineEnd: usize = marks + 1;
 
 // Beginnings that no permission keeps from leaf nodes: loops are found, and answers find back, by them.
@@ -56,8 +56,8 @@ const FIVE_BYTES: u64 = 0xffffffffff;
 let firstOfAll: u32 = 0;
 
 /** Whether a link is told what changes in this account. */
-export function isTold(account: Account): bool {
-  return firstOfAll != 0 || account.firstTold != 0;
+export function isAdvertised(account: Account): bool {
+  return firstOfAll != 0 || account.firstAdvertising != 0;
 }
 
 export function isOfAll(slot: Slot): bool {
@@ -66,46 +66,46 @@ export function isOfAll(slot: Slot): bool {
 
 /** Whether this account falls to the share of a link that is told of all. */
 export function carries(slot: Slot, account: Account): bool {
-  const isOthers = account.isApart != 0 && (slot.linkFlags & LINK_IS_ONLY) == 0;
+  const isOthers = account.hasDedicatedRoute != 0 && (slot.linkFlags & LINK_IS_ONLY) == 0;
   return account.name != null && !isOthers && account.nameHash % slot.shares == slot.share;
 }
 
 /** Puts a link among those that are told. */
-export function beginTelling(slot: Slot, share: u32, shares: u32): void {
-  endTelling(slot);
+export function beginAdvertising(slot: Slot, share: u32, shares: u32): void {
+  endAdvertising(slot);
   slot.share = share;
   slot.shares = max(shares, 1);
   if (slot.kind == SOURCE_GATEWAY) {
     numberGateway(slot);
   }
   if (isOfAll(slot)) {
-    slot.nextTold = firstOfAll;
+    slot.nextAdvertising = firstOfAll;
     firstOfAll = slot.index;
   } else {
-    slot.nextTold = slot.account.firstTold;
-    slot.account.firstTold = slot.index;
+    slot.nextAdvertising = slot.account.firstAdvertising;
+    slot.account.firstAdvertising = slot.index;
   }
 }
 
-export function endTelling(slot: Slot): void {
+export function endAdvertising(slot: Slot): void {
   if (slot.shares == 0) {
     return;
   }
   slot.shares = 0;
-  const first = isOfAll(slot) ? firstOfAll : slot.account.firstTold;
+  const first = isOfAll(slot) ? firstOfAll : slot.account.firstAdvertising;
   if (first == slot.index) {
     if (isOfAll(slot)) {
-      firstOfAll = slot.nextTold;
+      firstOfAll = slot.nextAdvertising;
     } else {
-      slot.account.firstTold = slot.nextTold;
+      slot.account.firstAdvertising = slot.nextAdvertising;
     }
     return;
   }
   let previous = slotAt(first);
-  while (previous.nextTold != slot.index) {
-    previous = slotAt(previous.nextTold);
+  while (previous.nextAdvertising != slot.index) {
+    previous = slotAt(previous.nextAdvertising);
   }
-  previous.nextTold = slot.nextTold;
+  previous.nextAdvertising = slot.nextAdvertising;
 }
 
 /** A bit for each source of which the link is told. */
@@ -126,7 +126,7 @@ export function sourcesFor(slot: Slot): u32 {
 }
 
 /** Whether routes are told of leaf nodes' interest apart, with their cluster. */
-export function tellsApart(slot: Slot): bool {
+export function advertisesLeafOrigin(slot: Slot): bool {
   return slot.kind == SOURCE_ROUTE && (slot.linkFlags & LINK_TAKES_ORIGIN) != 0;
 }
 
@@ -154,7 +154,7 @@ export function mayAsk(slot: Slot, subject: usize, length: usize): bool {
 }
 
 /** Leaf nodes and hubs ask for more than may come, where a part of it may: the other side sends no more than that. */
-function mayTell(slot: Slot, subject: usize, length: usize): bool {
+function mayAdvertise(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   if (permissions == null || mayAsk(slot, subject, length)) {
     return true;
@@ -175,7 +175,7 @@ function mayTell(slot: Slot, subject: usize, length: usize): bool {
 }
 
 /** Whether the subject is the source of a mapping. Leaf node links are asked for it even without a subscriber. */
-function isAlwaysWanted(slot: Slot, account: Account, subject: usize, length: usize): bool {
+function isAlwaysAdvertised(slot: Slot, account: Account, subject: usize, length: usize): bool {
   const mapped = changetype<PatternSet | null>(<usize>account.mapped);
   const isOfLeaf = slot.kind == SOURCE_LEAF || slot.kind == SOURCE_HUB;
   return mapped != null && isOfLeaf && hasPattern(mapped, subject, length);
@@ -186,7 +186,7 @@ function put(slot: Slot, start: usize, length: usize): usize {
 }
 
 function putWord(slot: Slot, start: usize, length: usize): usize {
-  return put(slot, blank, 1) + put(slot, start, length);
+  return put(slot, space, 1) + put(slot, start, length);
 }
 
 /** `weight` 0 takes the interest back; `origin` is the cluster of a leaf node. */
@@ -199,10 +199,14 @@ export function writeLine(
   weight: u32,
   origin: QueueName | null,
 ): void {
-  if (!mayTell(slot, subject, length)) {
+  if (!mayAdvertise(slot, subject, length)) {
     return;
   }
-  if (weight == 0 && queue == slot.importGroup && isAlwaysWanted(slot, account, subject, length)) {
+  if (
+    weight == 0 &&
+    queue == slot.importGroup &&
+    isAlwaysAdvertised(slot, account, subject, length)
+  ) {
     return;
   }
   if (slot.kind == SOURCE_GATEWAY) {
@@ -225,8 +229,8 @@ export function writeLine(
     written += putWord(slot, queueBytes(queue), queue.length);
     if (weight > 0) {
       // A gateway only asks whether there is anybody.
-      const told: u32 = slot.kind == SOURCE_GATEWAY ? 1 : weight;
-      written += putWord(slot, number, writeDecimal(number, told));
+      const reported: u32 = slot.kind == SOURCE_GATEWAY ? 1 : weight;
+      written += putWord(slot, number, writeDecimal(number, reported));
     }
   }
   noteAppended(slot, written + put(slot, lineEnd, 2));
@@ -239,7 +243,7 @@ export function advertiseMapping(index: u32, subject: usize, length: u32): void 
   const group = slot.importGroup;
   const first = firstOf(account, subject, length);
   let weight: u32 = 1;
-  if (!isAlwaysWanted(slot, account, subject, length)) {
+  if (!isAlwaysAdvertised(slot, account, subject, length)) {
     weight =
       group == null
         ? countFor(first, null, slot, sourcesFor(slot), 1)
@@ -249,7 +253,7 @@ export function advertiseMapping(index: u32, subject: usize, length: u32): void 
 }
 
 /** One change of one source; the subscriptions are as they are now. */
-function tellLink(
+function advertiseToLink(
   slot: Slot,
   account: Account,
   subject: usize,
@@ -268,13 +272,13 @@ function tellLink(
   if (((sources >> source) & 1) == 0 || (origin != null && isKeptFrom(slot, origin))) {
     return;
   }
-  if (tellsApart(slot)) {
+  if (advertisesLeafOrigin(slot)) {
     writeLine(slot, account, subject, length, queue, weight, origin);
     return;
   }
   const isWeighed = queue != null && slot.kind != SOURCE_GATEWAY;
-  const most: u32 = isWeighed ? u32.MAX_VALUE : 1;
-  const all = countFor(firstOf(account, subject, length), queue, slot, sources, most);
+  const max: u32 = isWeighed ? u32.MAX_VALUE : 1;
+  const all = countFor(firstOf(account, subject, length), queue, slot, sources, max);
   // While others want it, one more or less is no news.
   if (isWeighed ? all + before > 0 : (before == 0) == all > 0) {
     writeLine(slot, account, subject, length, queue, all, null);
@@ -286,7 +290,7 @@ function isKeptFrom(slot: Slot, origin: QueueName): bool {
 }
 
 /** Tells every link that this concerns. */
-export function tellLinks(
+export function advertiseToLinks(
   account: Account,
   subject: usize,
   length: usize,
@@ -296,13 +300,13 @@ export function tellLinks(
   before: u32,
   weight: u32,
 ): void {
-  for (let index = firstOfAll; index != 0; index = slotAt(index).nextTold) {
+  for (let index = firstOfAll; index != 0; index = slotAt(index).nextAdvertising) {
     const slot = slotAt(index);
     if (carries(slot, account)) {
-      tellLink(slot, account, subject, length, queue, source, origin, before, weight);
+      advertiseToLink(slot, account, subject, length, queue, source, origin, before, weight);
     }
   }
-  for (let index = account.firstTold; index != 0; index = slotAt(index).nextTold) {
-    tellLink(slotAt(index), account, subject, length, queue, source, origin, before, weight);
+  for (let index = account.firstAdvertising; index != 0; index = slotAt(index).nextAdvertising) {
+    advertiseToLink(slotAt(index), account, subject, length, queue, source, origin, before, weight);
   }
 }

@@ -5,7 +5,7 @@ import type { Accounts as AccountsPage } from "../parts/pages.ts";
 import { usePolled } from "../parts/polled.ts";
 import { type Place, settle } from "../parts/route.ts";
 import { pathOf } from "../parts/server.ts";
-import { bytes, count, Name, Panel, Trouble } from "../parts/shown.tsx";
+import { bytes, count, Name, Panel, Problem } from "../parts/shown.tsx";
 import { Pager, Table } from "../parts/table.tsx";
 
 type Account = AccountsPage["accounts"][number];
@@ -31,7 +31,7 @@ export function Accounts({ place }: { readonly place: Place }): JSX.Element {
           />
         </label>
       </div>
-      <Trouble text={error} />
+      <Problem text={error} />
       <Table<Account>
         label="Accounts"
         rows={value?.accounts ?? []}

@@ -6,7 +6,7 @@ import type { Connection, Connz } from "../parts/pages.ts";
 import { usePolled } from "../parts/polled.ts";
 import { type Place, settle } from "../parts/route.ts";
 import { pathOf } from "../parts/server.ts";
-import { ago, bytes, count, duration, Name, Panel, Trouble } from "../parts/shown.tsx";
+import { ago, bytes, count, duration, Name, Panel, Problem } from "../parts/shown.tsx";
 import { type Column, Pager, Table } from "../parts/table.tsx";
 import { Act } from "../session/act.tsx";
 import { request, useSession } from "../session/session.ts";
@@ -112,7 +112,7 @@ export function Connections({
         {filter("user", "User")}
         {wanted.acc === "" ? null : filter("subject", "Subscribed to")}
       </div>
-      <Trouble text={error} />
+      <Problem text={error} />
       {opened.cid === 0 || opened.state !== state ? null : (
         <Detail key={opened.cid} {...opened} onClose={() => setOpened({ cid: 0, state })} />
       )}

@@ -5,7 +5,7 @@ import type { ConsumerInfo, Source, StreamInfo } from "../parts/pages.ts";
 import { usePolled } from "../parts/polled.ts";
 import { type Place, settle } from "../parts/route.ts";
 import { pathOf } from "../parts/server.ts";
-import { ago, bytes, count, many, Name, Panel, Trouble, visible } from "../parts/shown.tsx";
+import { ago, bytes, count, many, Name, Panel, Problem, visible } from "../parts/shown.tsx";
 import { type Column, Pager, Table } from "../parts/table.tsx";
 import { type Session, useSession } from "../session/session.ts";
 import { Bucket } from "../stored/bucket.tsx";
@@ -33,8 +33,8 @@ const columns: readonly Column<ConsumerInfo>[] = [
     title: "Unacked",
     isNumber: true,
     show: ({ num_ack_pending: waiting, config }) => {
-      const most = Number(config["max_ack_pending"] ?? 0);
-      const isFull = most > 0 && waiting >= most;
+      const max = Number(config["max_ack_pending"] ?? 0);
+      const isFull = max > 0 && waiting >= max;
       return isFull ? (
         <em class="bad" title="Delivery is stalled until some of these messages are acknowledged.">
           {count(waiting)}, full
@@ -167,7 +167,7 @@ export function Stream({ place }: { readonly place: Place }): JSX.Element {
   return (
     <>
       <Panel title={`Stream ${visible(name)}`} note={visible(account)}>
-        <Trouble text={error || (value?.offline ?? "")} />
+        <Problem text={error || (value?.offline ?? "")} />
         {value === null && error === "" ? <p class="quiet">Loading…</p> : null}
         {value === null ? null : <Facts info={value} />}
         {value === null ? null : <Origins info={value} />}

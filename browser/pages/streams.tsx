@@ -5,7 +5,7 @@ import type { Cluster, StreamRow, Streams as StreamsPage } from "../parts/pages.
 import { usePolled } from "../parts/polled.ts";
 import { linkTo, type Place, settle } from "../parts/route.ts";
 import { pathOf } from "../parts/server.ts";
-import { ago, bytes, count, Name, Panel, serverName, Trouble, visible } from "../parts/shown.tsx";
+import { ago, bytes, count, Name, Panel, Problem, serverName, visible } from "../parts/shown.tsx";
 import { type Column, Pager, Table } from "../parts/table.tsx";
 
 const limit = 50;
@@ -114,7 +114,7 @@ export function Streams({ place }: { readonly place: Place }): JSX.Element {
           </label>
         ))}
       </div>
-      <Trouble text={error} />
+      <Problem text={error} />
       <Table
         label="Streams"
         columns={columnsFor(value?.streams ?? [])}

@@ -97,10 +97,10 @@ function ofLimits(varz: Varz): readonly Advice[] {
     ],
   ];
   return limits
-    .filter(([, used, most]) => most > 0 && used >= most * nearlyFull)
-    .map(([name, used, most, todo]) => ({
-      level: used >= most ? "bad" : "warning",
-      what: `${share(used, most)} of the allowed ${name} are used`,
+    .filter(([, used, max]) => max > 0 && used >= max * nearlyFull)
+    .map(([name, used, max, todo]) => ({
+      level: used >= max ? "bad" : "warning",
+      what: `${share(used, max)} of the allowed ${name} are used`,
       todo,
     }));
 }

@@ -4,16 +4,16 @@ import type { JSX } from "preact";
 import { type LinkKind, type RatedLink, useLinks } from "./links.ts";
 import { count, Panel, rate, serverName, visible } from "./shown.tsx";
 
-const wide: Size = { width: 720, height: 380, shownMost: 16 };
-const narrow: Size = { width: 400, height: 420, shownMost: 8 };
+const wide: Size = { width: 720, height: 380, maxShown: 16 };
+const narrow: Size = { width: 400, height: 420, maxShown: 8 };
 const narrowPixels = 700;
-const nameMost = 18;
+const maxNameLength = 18;
 
 interface Size {
   readonly width: number;
   readonly height: number;
   /** Neighbours that there is room for. */
-  readonly shownMost: number;
+  readonly maxShown: number;
 }
 
 const colors: Readonly<Record<LinkKind, string>> = {
@@ -26,8 +26,8 @@ const colors: Readonly<Record<LinkKind, string>> = {
 /** Servers of one cluster often differ in the end of their names alone. */
 function cut(text: string): string {
   const shown = visible(serverName(text));
-  const half = nameMost / 2;
-  return shown.length > nameMost ? `${shown.slice(0, half - 1)}…${shown.slice(-half)}` : shown;
+  const half = maxNameLength / 2;
+  return shown.length > maxNameLength ? `${shown.slice(0, half - 1)}…${shown.slice(-half)}` : shown;
 }
 
 /** Seconds for one dash: 1 a second is slow, 100,000 is as fast as eyes follow. */
@@ -98,12 +98,12 @@ export function Picture({
   readonly cluster: string;
 }): JSX.Element {
   const links = useLinks();
-  const { width, height, shownMost } = window.innerWidth < narrowPixels ? narrow : wide;
+  const { width, height, maxShown } = window.innerWidth < narrowPixels ? narrow : wide;
   const busiest = links.toSorted(
     (one, other) => other.receivedRate + other.sentRate - one.receivedRate - one.sentRate,
   );
   // The busiest are drawn, each where it was before.
-  const shown = busiest.slice(0, shownMost).sort((one, other) => (one.key < other.key ? -1 : 1));
+  const shown = busiest.slice(0, maxShown).sort((one, other) => (one.key < other.key ? -1 : 1));
   const center = { x: width / 2, y: height / 2 };
   const spotOf = (index: number): Spot => {
     const angle = ((index + 0.5) / shown.length) * 2 * Math.PI - Math.PI / 2;

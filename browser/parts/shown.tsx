@@ -99,7 +99,7 @@ export function Panel({ title, note = "", children }: PanelProps): JSX.Element {
   );
 }
 
-export function Trouble({ text }: { readonly text: string }): JSX.Element | null {
+export function Problem({ text }: { readonly text: string }): JSX.Element | null {
   return text === "" ? null : (
     <p class="trouble" role="alert">
       {visible(text)}

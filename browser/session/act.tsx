@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { Trouble } from "../parts/shown.tsx";
+import { Problem } from "../parts/shown.tsx";
 import { wordsOf } from "./session.ts";
 
 interface ActProps {
@@ -33,7 +33,7 @@ export function Act(props: ActProps): JSX.Element {
 function Question(props: ActProps & { onClose(): void }): JSX.Element {
   const { title, what, isFinal = false, children, act, onDone, onClose } = props;
   const dialog = useRef<HTMLDialogElement>(null);
-  const [trouble, setTrouble] = useState("");
+  const [problem, setProblem] = useState("");
   const [isBusy, setBusy] = useState(false);
   useEffect(() => dialog.current?.showModal(), []);
   // It gives the focus back to the button, and then tells that it is closed.
@@ -45,7 +45,7 @@ function Question(props: ActProps & { onClose(): void }): JSX.Element {
       close();
       onDone?.();
     } catch (failure) {
-      setTrouble(wordsOf(failure));
+      setProblem(wordsOf(failure));
       setBusy(false);
     }
   };
@@ -60,7 +60,7 @@ function Question(props: ActProps & { onClose(): void }): JSX.Element {
         <h2>{title}</h2>
         <p>{what}</p>
         {children}
-        <Trouble text={trouble} />
+        <Problem text={problem} />
         <p class="buttons">
           <button type="button" onClick={close}>
             Cancel

@@ -3,7 +3,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { leaveLogin } from "../parts/route.ts";
-import { Panel, Trouble } from "../parts/shown.tsx";
+import { Panel, Problem } from "../parts/shown.tsx";
 import { signedLogin } from "./key.ts";
 import { logIn, wordsOf } from "./session.ts";
 
@@ -99,17 +99,17 @@ function WayFields({ way }: { readonly way: Way }): JSX.Element | null {
 
 export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
   const [way, setWay] = useState<Way>(isOpen ? "none" : "user");
-  const [trouble, setTrouble] = useState("");
+  const [problem, setProblem] = useState("");
   const [isBusy, setBusy] = useState(false);
   const submit = async (form: FormData): Promise<void> => {
     setBusy(true);
-    setTrouble("");
+    setProblem("");
     try {
       const user = way === "user" ? String(form.get("user")) : "";
       await logIn(user, (nonce) => fieldsOf(way, form, nonce));
       leaveLogin();
     } catch (failure) {
-      setTrouble(wordsOf(failure));
+      setProblem(wordsOf(failure));
     }
     setBusy(false);
   };
@@ -150,7 +150,7 @@ export function Login({ isOpen }: { readonly isOpen: boolean }): JSX.Element {
             HTTPS.
           </p>
         ) : null}
-        <Trouble text={trouble} />
+        <Problem text={problem} />
         <button type="submit" class="main" disabled={isBusy}>
           Log in
         </button>

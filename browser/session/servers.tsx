@@ -3,13 +3,13 @@
 import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
 import type { Varz } from "../parts/pages.ts";
-import { bytes, count, duration, Name, Panel, rate, serverName, Trouble } from "../parts/shown.tsx";
+import { bytes, count, duration, Name, Panel, Problem, rate, serverName } from "../parts/shown.tsx";
 import { Table } from "../parts/table.tsx";
 import { useAsked } from "../stored/asked.ts";
 import { Act } from "./act.tsx";
 import { type Answer, api, asUser, textOf } from "./session.ts";
 
-interface Told {
+interface VarzReply {
   readonly server: { readonly name: string; readonly id: string };
   readonly data?: Varz;
 }
@@ -18,7 +18,7 @@ async function servers(): Promise<readonly Varz[]> {
   const body = { subject: "$SYS.REQ.SERVER.PING.VARZ", all: true };
   const { answers } = await asUser<{ answers: readonly Answer[] }>("request", body);
   return answers
-    .flatMap(({ data }) => (JSON.parse(textOf(data)) as Told).data ?? [])
+    .flatMap(({ data }) => (JSON.parse(textOf(data)) as VarzReply).data ?? [])
     .sort((one, other) => (one.server_name < other.server_name ? -1 : 1));
 }
 
@@ -30,14 +30,14 @@ function hasStreamCluster(all: readonly Varz[]): boolean {
 }
 
 export function Servers(): JSX.Element {
-  const { value, trouble, again } = useAsked("servers", servers);
+  const { value, problem, again } = useAsked("servers", servers);
   useEffect(() => {
     const timer = window.setInterval(() => document.hidden || again(), everyMillis);
     return () => window.clearInterval(timer);
   }, []);
   return (
     <Panel title="All servers" note={value === null ? "" : count(value.length)}>
-      <Trouble text={trouble} />
+      <Problem text={problem} />
       <Table<Varz>
         label="Servers"
         rows={value ?? []}

@@ -6,19 +6,19 @@ import { wordsOf } from "../session/session.ts";
 export interface Asked<T> {
   /** Null while there is none. */
   readonly value: T | null;
-  readonly trouble: string;
+  readonly problem: string;
   again(): void;
 }
 
 /** `key` names all that the question depends on. */
 export function useAsked<T>(key: string, ask: () => Promise<T>): Asked<T> {
-  const [state, setState] = useState<Omit<Asked<T>, "again">>({ value: null, trouble: "" });
+  const [state, setState] = useState<Omit<Asked<T>, "again">>({ value: null, problem: "" });
   const [round, setRound] = useState(0);
   useEffect(() => {
     let isWanted = true;
     ask().then(
-      (value) => isWanted && setState({ value, trouble: "" }),
-      (failure: unknown) => isWanted && setState({ value: null, trouble: wordsOf(failure) }),
+      (value) => isWanted && setState({ value, problem: "" }),
+      (failure: unknown) => isWanted && setState({ value: null, problem: wordsOf(failure) }),
     );
     return () => {
       isWanted = false;

@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { bytes, count, Name, Panel, Trouble } from "../parts/shown.tsx";
+import { bytes, count, Name, Panel, Problem } from "../parts/shown.tsx";
 import { Pager } from "../parts/table.tsx";
 import { Act } from "../session/act.tsx";
 import { api, request } from "../session/session.ts";
@@ -11,7 +11,7 @@ import { Payload, preview } from "./payload.tsx";
 import { headerOf, messagesOf, type Stored } from "./stored.ts";
 
 const limit = 50;
-const historyMost = 64;
+const maxHistory = 64;
 
 interface SubjectsInfo {
   readonly state: { readonly subjects?: Readonly<Record<string, number>> };
@@ -46,7 +46,7 @@ function operationOf(message: Stored): string {
 export function Bucket({ stream }: { readonly stream: string }): JSX.Element {
   const [search, setSearch] = useState("");
   const [offset, setOffset] = useState(0);
-  const { value, trouble, again } = useAsked(`${stream} ${search} ${offset}`, () =>
+  const { value, problem, again } = useAsked(`${stream} ${search} ${offset}`, () =>
     keysOf(stream, search, offset),
   );
   const prefix = prefixOf(stream);
@@ -87,7 +87,7 @@ export function Bucket({ stream }: { readonly stream: string }): JSX.Element {
           </label>
         </Act>
       </div>
-      <Trouble text={trouble} />
+      <Problem text={problem} />
       <ol class="messages">
         {(value?.shown ?? []).map((message) => (
           <Key
@@ -153,12 +153,12 @@ function KeyHistory({
   readonly message: Stored;
 }): JSX.Element {
   const { seq, subject } = message;
-  const { value, trouble } = useAsked(`${subject} ${seq}`, () =>
-    messagesOf(stream, { subject, before: seq + 1, count: historyMost }),
+  const { value, problem } = useAsked(`${subject} ${seq}`, () =>
+    messagesOf(stream, { subject, before: seq + 1, count: maxHistory }),
   );
   return (
     <>
-      <Trouble text={trouble} />
+      <Problem text={problem} />
       {(value ?? [message]).map((one) => (
         <div key={one.seq} class="revision">
           <small>

@@ -2,7 +2,7 @@
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { bytes, count, Name, Panel, Trouble } from "../parts/shown.tsx";
+import { bytes, count, Name, Panel, Problem } from "../parts/shown.tsx";
 import { Act } from "../session/act.tsx";
 import { api } from "../session/session.ts";
 import { useAsked } from "./asked.ts";
@@ -84,7 +84,7 @@ export function Messages({ stream, lastSequence, isEditable }: MessagesProps): J
   const isLatest = wanted.from === undefined && wanted.since === undefined;
   const start = isLatest ? { before: wanted.before ?? newest + 1 } : {};
   const full = { ...wanted, ...start, count: atOnce };
-  const { value, trouble, again } = useAsked(`${stream} ${JSON.stringify(full)}`, () =>
+  const { value, problem, again } = useAsked(`${stream} ${JSON.stringify(full)}`, () =>
     messagesOf(stream, full),
   );
   const { subject = "" } = wanted;
@@ -103,7 +103,7 @@ export function Messages({ stream, lastSequence, isEditable }: MessagesProps): J
           setWanted(next);
         }}
       />
-      <Trouble text={trouble} />
+      <Problem text={problem} />
       {isLatest && (arrived > 0 || wanted.before !== undefined) ? (
         <button type="button" onClick={toNewest}>
           {arrived > 0 ? `${count(arrived)} new: show the latest` : "Back to the latest"}
@@ -120,7 +120,7 @@ export function Messages({ stream, lastSequence, isEditable }: MessagesProps): J
           />
         ))}
       </ol>
-      {value === null && trouble === "" ? <p class="quiet">Loading…</p> : null}
+      {value === null && problem === "" ? <p class="quiet">Loading…</p> : null}
       {value?.length === 0 ? <p class="quiet">No messages.</p> : null}
       {value === null || value.length < atOnce || (isLatest && last <= 1) ? null : (
         <p class="buttons">
@@ -180,7 +180,7 @@ function Message({ message, stream, isEditable, onGone }: MessageProps): JSX.Ele
 function Whole({ message, stream }: Pick<MessageProps, "message" | "stream">): JSX.Element {
   const [isWanted, setWanted] = useState(false);
   const { seq, isCut, size, headers } = message;
-  const { value, trouble } = useAsked(`${seq} ${isWanted}`, async () =>
+  const { value, problem } = useAsked(`${seq} ${isWanted}`, async () =>
     isWanted ? (await messagesOf(stream, { from: seq, count: 1, whole: true }))[0] : message,
   );
   const shown = value ?? message;
@@ -201,7 +201,7 @@ function Whole({ message, stream }: Pick<MessageProps, "message" | "stream">): J
         </dl>
       )}
       <Payload bytes={shown.bytes} />
-      <Trouble text={trouble} />
+      <Problem text={problem} />
       {isCut && shown.isCut ? (
         <button type="button" onClick={() => setWanted(true)}>
           Payload truncated: load all {bytes(size)}

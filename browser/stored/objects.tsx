@@ -1,12 +1,12 @@
 // The objects of a store, as their descriptions tell.
 
 import type { JSX } from "preact";
-import { ago, bytes, count, Name, Panel, Trouble } from "../parts/shown.tsx";
+import { ago, bytes, count, Name, Panel, Problem } from "../parts/shown.tsx";
 import { Table } from "../parts/table.tsx";
 import { useAsked } from "./asked.ts";
 import { messagesOf } from "./stored.ts";
 
-const objectsMost = 100;
+const maxObjects = 100;
 
 interface ObjectInfo {
   readonly name: string;
@@ -23,7 +23,7 @@ async function objectsOf(stream: string, lastSequence: number): Promise<readonly
   const messages = await messagesOf(stream, {
     subject,
     before: lastSequence + 1,
-    count: objectsMost,
+    count: maxObjects,
   });
   const objects = messages.map((message) => ({
     ...(JSON.parse(new TextDecoder().decode(message.bytes)) as ObjectInfo),
@@ -37,12 +37,12 @@ export function Objects(props: {
   readonly lastSequence: number;
 }): JSX.Element {
   const { stream, lastSequence } = props;
-  const { value, trouble } = useAsked(`${stream} ${lastSequence}`, () =>
+  const { value, problem } = useAsked(`${stream} ${lastSequence}`, () =>
     objectsOf(stream, lastSequence),
   );
   return (
-    <Panel title="Objects" note={value?.length === objectsMost ? `the latest ${objectsMost}` : ""}>
-      <Trouble text={trouble} />
+    <Panel title="Objects" note={value?.length === maxObjects ? `the latest ${maxObjects}` : ""}>
+      <Problem text={problem} />
       <Table<ObjectInfo>
         label="Objects"
         rows={value ?? []}

@@ -8,7 +8,7 @@ export type Form = "json" | "text" | "bytes";
 
 const forms: readonly Form[] = ["json", "text", "bytes"];
 const bytesPerRow = 16;
-const rowsMost = 512;
+const maxRows = 512;
 const previewBytes = 200;
 
 /** Null when the bytes are no UTF-8. */
@@ -53,7 +53,7 @@ function indented(json: string): string {
 
 function bytesShown(bytes: Uint8Array): string {
   const rows: string[] = [];
-  for (let start = 0; start < bytes.length && rows.length < rowsMost; start += bytesPerRow) {
+  for (let start = 0; start < bytes.length && rows.length < maxRows; start += bytesPerRow) {
     const row = [...bytes.subarray(start, start + bytesPerRow)];
     const codes = row.map((byte) => byte.toString(16).padStart(2, "0")).join(" ");
     const letters = row.map((byte) =>

@@ -27,25 +27,25 @@ export interface Differences {
 }
 
 interface Difference extends AccountToCompile {
-  readonly isTradeAlike: boolean;
+  readonly hasSameImportsAndExports: boolean;
 }
 
 /** In the order of the definitions, behind importers that are not among them. */
 export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradual<Differences> {
   const { definitions, removed } = next;
   const differing = new Map<string, Difference>();
-  const retraded = new Set(removed);
+  const rewired = new Set(removed);
   for (const [name, options] of definitions) {
     const difference = differenceOf(known.compiledOf(name) ?? null, options, removed);
     if (difference !== null) {
       differing.set(name, difference);
     }
-    if (difference?.isTradeAlike === false) {
-      retraded.add(name);
+    if (difference?.hasSameImportsAndExports === false) {
+      rewired.add(name);
     }
     yield;
   }
-  const affected = yield* known.importers.withImportersOf(retraded);
+  const affected = yield* known.importers.withImportersOf(rewired);
   const others = yield* unnamed(affected, next);
   const toCompile: AccountToCompile[] = [];
   const alike: CompiledAccount[] = [];
@@ -96,7 +96,7 @@ function differenceOf(
   removed: ReadonlySet<string>,
 ): Difference | null {
   if (before === null) {
-    return { options, mappings: null, exports: null, isTradeAlike: false };
+    return { options, mappings: null, exports: null, hasSameImportsAndExports: false };
   }
   const former = before.options;
   const offersToRemoved =
@@ -112,7 +112,8 @@ function differenceOf(
     options,
     mappings: isMappedAlike ? before.mappings : null,
     exports: isOfferedAlike ? before.importsAndExports : null,
-    isTradeAlike: isOfferedAlike && hasAllImports && sameValue(former.imports, options.imports),
+    hasSameImportsAndExports:
+      isOfferedAlike && hasAllImports && sameValue(former.imports, options.imports),
   };
 }
 

@@ -78,9 +78,9 @@ export class AccountRegistry {
   /** Works out what the options make of the accounts, and changes nothing yet. */
   *prepare(options: Options): Gradual<Result<PreparedAccounts, readonly string[]>> {
     const revision = this.#revision;
-    const faults: string[] = [];
-    const definitions = yield* definitionsOf(options, faults);
-    const systemName = systemNameOf(options, definitions, faults);
+    const errors: string[] = [];
+    const definitions = yield* definitionsOf(options, errors);
+    const systemName = systemNameOf(options, definitions, errors);
     const atRuntime = new Set([...this.#atRuntime].filter((name) => !definitions.has(name)));
     for (const name of atRuntime) {
       definitions.set(name, this.#named(name).options);
@@ -94,14 +94,14 @@ export class AccountRegistry {
     };
     let differences = yield* differencesOf(this.#known, { definitions, removed });
     let compiled = yield* compileAccounts(differences.toCompile, others, this.#random);
-    if (faults.length > 0 || faultsOf(compiled, atRuntime).length > 0) {
+    if (errors.length > 0 || errorsOf(compiled, atRuntime).length > 0) {
       // A circle may be seen from one import and not from another: a reload refuses what a start would refuse.
       differences = { toCompile: this.#everything(definitions, atRuntime), alike: [] };
       compiled = yield* compileAccounts(differences.toCompile, others, this.#random);
-      faults.push(...faultsOf(compiled, atRuntime));
+      errors.push(...errorsOf(compiled, atRuntime));
     }
-    if (faults.length > 0) {
-      return refused(faults);
+    if (errors.length > 0) {
+      return refused(errors);
     }
     const plan = yield* this.#plan(compiled, differences, removed);
     const isCurrent = (): boolean => this.#revision === revision;
@@ -134,8 +134,8 @@ export class AccountRegistry {
     const next = { definitions: new Map([[name, options]]), removed: new Set<string>() };
     const differences = atOnce(differencesOf(this.#known, next));
     const compiled = this.#compileAtRuntime(differences, next);
-    if (compiled.faults.length > 0) {
-      return refused(compiled.faults);
+    if (compiled.errors.length > 0) {
+      return refused(compiled.errors);
     }
     if (!this.#accounts.has(name)) {
       this.#atRuntime.add(name);
@@ -214,7 +214,7 @@ export class AccountRegistry {
 
   /** All that can be known before: what is left to do is short. */
   *#plan(
-    { accounts, importFaults }: CompiledAccounts,
+    { accounts, importErrors }: CompiledAccounts,
     { alike }: Differences,
     removedNames: Iterable<string>,
   ): Gradual<Plan> {
@@ -244,7 +244,7 @@ export class AccountRegistry {
       }
       yield;
     }
-    const lackedImports = importFaults.map(({ text }) => text);
+    const lackedImports = importErrors.map(({ text }) => text);
     const changes = { added, removed, changed, rerouted, withOtherStreamImports, lackedImports };
     return { changes, exchanged };
   }
@@ -313,12 +313,12 @@ function streams({ options, importsAndExports }: CompiledAccount): readonly unkn
 }
 
 /** Imports may be lacking only where an account came at run time. */
-function faultsOf(
-  { faults, importFaults }: CompiledAccounts,
+function errorsOf(
+  { errors, importErrors }: CompiledAccounts,
   mayLack: ReadonlySet<string>,
 ): readonly string[] {
-  const ofImports = importFaults.filter(({ account }) => !mayLack.has(account));
-  return [...faults, ...ofImports.map(({ text }) => text)];
+  const ofImports = importErrors.filter(({ account }) => !mayLack.has(account));
+  return [...errors, ...ofImports.map(({ text }) => text)];
 }
 
 function reservedName(name: string): string {
@@ -326,15 +326,15 @@ function reservedName(name: string): string {
 }
 
 /** The configured accounts, and those that exist without being configured. */
-function* definitionsOf(options: Options, faults: string[]): Gradual<Map<string, AccountOptions>> {
+function* definitionsOf(options: Options, errors: string[]): Gradual<Map<string, AccountOptions>> {
   const accounts = new Map<string, AccountOptions>();
   const global = emptyAccount(globalAccountName);
   accounts.set(globalAccountName, { ...global, mappings: options.mappings });
   for (const account of options.accounts) {
     if (account.name === globalAccountName) {
-      faults.push(reservedName(account.name));
+      errors.push(reservedName(account.name));
     } else if (accounts.has(account.name)) {
-      faults.push(`Duplicate Account Entry: ${account.name}`);
+      errors.push(`Duplicate Account Entry: ${account.name}`);
     } else {
       accounts.set(account.name, account);
     }
@@ -346,12 +346,12 @@ function* definitionsOf(options: Options, faults: string[]): Gradual<Map<string,
 function systemNameOf(
   options: Options,
   accounts: Map<string, AccountOptions>,
-  faults: string[],
+  errors: string[],
 ): string | null {
   const name = options.systemAccount ?? "";
   if (name !== "") {
     if (!accounts.has(name)) {
-      faults.push("error resolving system account: account missing");
+      errors.push("error resolving system account: account missing");
     }
     return name;
   }

@@ -36,7 +36,7 @@ export interface OtherAccounts {
   readonly hasSystemAccount: boolean;
 }
 
-export interface ImportFault {
+export interface ImportProblem {
   readonly account: string;
   readonly text: string;
 }
@@ -44,9 +44,9 @@ export interface ImportFault {
 export interface CompiledAccounts {
   readonly accounts: ReadonlyMap<string, CompiledAccount>;
   /** Texts for the operator, of mappings and exports; what is refused is left out. */
-  readonly faults: readonly string[];
+  readonly errors: readonly string[];
   /** The same of imports. */
-  readonly importFaults: readonly ImportFault[];
+  readonly importErrors: readonly ImportProblem[];
 }
 
 /** A trade while it is being put together. */
@@ -67,18 +67,18 @@ export function* compileAccounts(
   others: OtherAccounts,
   random: Random,
 ): Gradual<CompiledAccounts> {
-  const faults: string[] = [];
-  const importFaults: ImportFault[] = [];
+  const errors: string[] = [];
+  const importErrors: ImportProblem[] = [];
   const open: OpenAccount[] = [];
   const mappings: (Mappings | undefined)[] = [];
   for (const account of accounts) {
-    open.push({ ...account, importsAndExports: openTrade(account) });
-    mappings.push(mappingsOf(account, random, faults));
+    open.push({ ...account, importsAndExports: unresolvedImports(account) });
+    mappings.push(mappingsOf(account, random, errors));
     yield;
   }
   for (const kind of ["stream", "service"] as const) {
     for (const account of open) {
-      yield* compileExports(account, kind, others, faults);
+      yield* compileExports(account, kind, others, errors);
     }
   }
   const allImportsAndExports = new Map<string, ImportsAndExports>(
@@ -91,7 +91,7 @@ export function* compileAccounts(
     if (result.ok) {
       into.push(result.value);
     } else {
-      importFaults.push({ account, text: result.refusal });
+      importErrors.push({ account, text: result.refusal });
     }
   };
   for (const { options, importsAndExports } of open) {
@@ -121,10 +121,10 @@ export function* compileAccounts(
       compiled.set(options.name, { options, importsAndExports, mappings: mapped });
     }
   });
-  return { accounts: compiled, faults, importFaults };
+  return { accounts: compiled, errors, importErrors };
 }
 
-function openTrade({ options, exports }: AccountToCompile): OpenImportsAndExports {
+function unresolvedImports({ options, exports }: AccountToCompile): OpenImportsAndExports {
   return {
     name: options.name,
     streamExports: [...(exports?.streamExports ?? [])],
@@ -137,14 +137,14 @@ function openTrade({ options, exports }: AccountToCompile): OpenImportsAndExport
 function mappingsOf(
   { options, mappings }: AccountToCompile,
   random: Random,
-  faults: string[],
+  errors: string[],
 ): Mappings | undefined {
   if (mappings !== null) {
     return mappings;
   }
   const compiled = Mappings.compile(options.mappings, random);
   if (!compiled.ok) {
-    faults.push(compiled.refusal);
+    errors.push(compiled.refusal);
     return undefined;
   }
   return compiled.value;
@@ -154,7 +154,7 @@ function* compileExports(
   { options, exports, importsAndExports }: OpenAccount,
   kind: ExportOptions["kind"],
   others: OtherAccounts,
-  faults: string[],
+  errors: string[],
 ): Gradual<void> {
   if (exports !== null) {
     return;
@@ -170,7 +170,7 @@ function* compileExports(
     if (compiled.ok) {
       addExport(importsAndExports, compiled.value);
     } else {
-      faults.push(compiled.refusal);
+      errors.push(compiled.refusal);
     }
     yield;
   }

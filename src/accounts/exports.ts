@@ -68,9 +68,9 @@ export function compileExport(option: ExportOptions, deps: ExportDeps): Result<E
   if (option.kind === "stream") {
     return accepted({ kind: "stream", ...offer });
   }
-  const fault = latencyFault(option, deps);
-  if (fault !== null) {
-    return refused(`Error adding service latency sampling for ${quoted}${fault}`);
+  const error = latencyError(option, deps);
+  if (error !== null) {
+    return refused(`Error adding service latency sampling for ${quoted}${error}`);
   }
   return accepted({
     kind: "service",
@@ -82,7 +82,7 @@ export function compileExport(option: ExportOptions, deps: ExportDeps): Result<E
   });
 }
 
-function latencyFault(option: ExportOptions, deps: ExportDeps): string | null {
+function latencyError(option: ExportOptions, deps: ExportDeps): string | null {
   if (option.latency === null) {
     return null;
   }

@@ -71,27 +71,27 @@ export function compileStreamImport(
   const from = option.subject;
   const isOffered = isOfferedTo(exporter.streamExports, importer.name, from, option.activation);
   if (option.prefix !== null && option.prefix !== "" && hasWildcard(option.prefix)) {
-    return streamFault(
+    return streamError(
       from,
       isOffered ? "stream import prefix can not contain wildcard tokens" : notAuthorized.stream,
     );
   }
   if (!isOffered) {
-    return streamFault(from, notAuthorized.stream);
+    return streamError(from, notAuthorized.stream);
   }
   const wanted = targetOf(option);
   const circle =
-    circleFault(importer, exporter, wanted, allImportsAndExports, streamSteps) ??
-    circleFault(importer, exporter, from, allImportsAndExports, streamSteps);
+    circleError(importer, exporter, wanted, allImportsAndExports, streamSteps) ??
+    circleError(importer, exporter, from, allImportsAndExports, streamSteps);
   if (circle !== null) {
-    return streamFault(from, circle);
+    return streamError(from, circle);
   }
   let transform: SubjectTransform | null = null;
   if (hasWildcard(from) && wanted !== from) {
     const parsed = SubjectTransform.parseReversible(from, withPlaceholders(wanted));
     if (!parsed.ok) {
       const pair = `${JSON.stringify(from)} to ${JSON.stringify(wanted)}`;
-      return streamFault(
+      return streamError(
         from,
         `failed to create mapping transform for stream import subject from ${pair}: ${parsed.refusal}`,
       );
@@ -99,14 +99,14 @@ export function compileStreamImport(
     transform = parsed.value;
   }
   if (importer.streamImports.some((one) => one.exporter === exporter.name && one.from === from)) {
-    return streamFault(from, "stream import already exists");
+    return streamError(from, "stream import already exists");
   }
   const to = hasWildcard(from) ? withoutPlaceholders(wanted).subject : wanted;
   const allowsTrace = option.allowTrace;
   return accepted({ exporter: exporter.name, from, to, transform, allowsTrace });
 }
 
-function streamFault(subject: string, what: string): { ok: false; refusal: string } {
+function streamError(subject: string, what: string): { ok: false; refusal: string } {
   return refused(`Error adding stream import ${JSON.stringify(subject)}: ${what}`);
 }
 
@@ -137,20 +137,20 @@ export function compileServiceImport(
     );
   }
   if (!isValidSubject(from) || !isValidSubject(to)) {
-    return serviceFault(to, invalidSubject);
+    return serviceError(to, invalidSubject);
   }
   if (!isOfferedTo(exporter.serviceExports, importer.name, to, option.activation)) {
-    return serviceFault(to, notAuthorized.service);
+    return serviceError(to, notAuthorized.service);
   }
   // Compared as the pattern that the finished import will have.
   const pattern = hasWildcard(to) ? withoutPlaceholders(from).subject : from;
-  const circle = circleFault(importer, exporter, pattern, allImportsAndExports, serviceSteps);
+  const circle = circleError(importer, exporter, pattern, allImportsAndExports, serviceSteps);
   if (circle !== null) {
-    return serviceFault(to, circle);
+    return serviceError(to, circle);
   }
   const offer = findExport(exporter.serviceExports, to);
   const compiled = compileSystemServiceImport(exporter.name, from, to, option.share, offer);
-  return compiled.ok ? compiled : serviceFault(to, compiled.refusal);
+  return compiled.ok ? compiled : serviceError(to, compiled.refusal);
 }
 
 /** The path alone, unchecked: for what the server itself lets accounts import. */
@@ -179,7 +179,7 @@ export function compileSystemServiceImport(
   return accepted({ ...base, from: source, to: target, transform, keepsSubject: false });
 }
 
-function serviceFault(subject: string, what: string): { ok: false; refusal: string } {
+function serviceError(subject: string, what: string): { ok: false; refusal: string } {
   return refused(`Error adding service import ${JSON.stringify(subject)}: ${what}`);
 }
 
@@ -238,7 +238,7 @@ interface Search {
 }
 
 /** Follows what the exporter itself imports under subjects that `subject` touches; null when nothing leads back. */
-function circleFault(
+function circleError(
   importer: ImportsAndExports,
   exporter: ImportsAndExports,
   subject: string,
@@ -276,9 +276,9 @@ function follow(
       return formsCycle;
     }
     path.add(importsAndExports.name);
-    const fault = follow(search, next, isSubset(step.becomes, wanted) ? step.becomes : wanted);
-    if (fault !== null) {
-      return fault;
+    const error = follow(search, next, isSubset(step.becomes, wanted) ? step.becomes : wanted);
+    if (error !== null) {
+      return error;
     }
   }
   if (!isImporter) {

@@ -103,9 +103,9 @@ function compileMapping(option: MappingOptions, random: Random): Result<Mapping,
   if (!isValidSubject(source)) {
     return refused(`Subject ${JSON.stringify(source)} is not a valid subject`);
   }
-  const fault = weightFault(destinations);
-  if (fault !== null) {
-    return refused(`${introduction(option)} : ${fault}`);
+  const error = weightError(destinations);
+  if (error !== null) {
+    return refused(`${introduction(option)} : ${error}`);
   }
   const transforms = new Map<string, SubjectTransform>();
   for (const { destination } of destinations) {
@@ -133,7 +133,7 @@ function introduction({ source, destinations }: MappingOptions): string {
   return isShort ? `${from} to ${JSON.stringify(only.destination)}` : from;
 }
 
-function weightFault(destinations: readonly MappingDestination[]): string | null {
+function weightError(destinations: readonly MappingDestination[]): string | null {
   const seen = new Set<string>();
   const totals = new Map<string, number>();
   for (const { destination, weight, cluster } of destinations) {

@@ -22,11 +22,11 @@ export const failed = "authentication error";
 export function refusal(
   request: ConnectOptions,
   detail: string,
-  told: ClosingViolation = violationOf(detail),
+  sent: ClosingViolation = violationOf(detail),
 ): { readonly ok: false; readonly refusal: AuthRefusal } {
   const claim = claimOf(request);
   const claimant = claim.kind === "none" ? "" : ` - ${claimText(claim)}`;
-  return refused({ violation: told, logText: `${failed}${claimant}`, detail });
+  return refused({ violation: sent, logText: `${failed}${claimant}`, detail });
 }
 
 /** Who came the wrong way is told the same as anybody, and pages say why. */

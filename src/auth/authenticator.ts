@@ -12,15 +12,15 @@ import { withoutAsking } from "./callout/callout-subject.ts";
 import type { ConfiguredCallout } from "./callout/configured-callout.ts";
 import { ConfiguredLogin } from "./configured-login.ts";
 import { hasSecret, type Identity } from "./identity.ts";
-import type { TokenUsers, TokenVerdict } from "./jwt/token-users.ts";
+import type { JwtAuthResult, JwtUsers } from "./jwt/token-users.ts";
 import { KnownUsers } from "./known-users.ts";
 import { realmOf } from "./realm.ts";
-import type { TransportFacts } from "./transport-facts.ts";
+import type { TransportInfo } from "./transport-facts.ts";
 import { proxyRequired, TrustedProxies } from "./trusted-proxies.ts";
 
 export interface AuthenticatorDeps {
   /** In operator mode, user JWTs replace the configured users. */
-  readonly tokenUsers: TokenUsers | null;
+  readonly jwtUsers: JwtUsers | null;
   /** The auth callout of the configuration file. */
   readonly callout: ConfiguredCallout | null;
   warn(text: string): void;
@@ -36,7 +36,7 @@ export interface LoginRequirements {
   readonly needsNonce: boolean;
 }
 
-const noDeps: AuthenticatorDeps = { tokenUsers: null, callout: null, warn: () => undefined };
+const noDeps: AuthenticatorDeps = { jwtUsers: null, callout: null, warn: () => undefined };
 const nonceBytes = 11;
 
 export class Authenticator {
@@ -63,7 +63,7 @@ export class Authenticator {
 
   requirementsFor(type: ConnectionType): LoginRequirements {
     const { hasCredentials, noAuthUser, users } = this.#loginFor(type).realm;
-    const usesTokens = this.#deps.tokenUsers !== null;
+    const usesTokens = this.#deps.jwtUsers !== null;
     const isRequired = usesTokens || hasCredentials;
     return {
       isRequired,
@@ -77,36 +77,36 @@ export class Authenticator {
     return users.hasPlainPasswords || single?.password.isBcrypt === false;
   }
 
-  /** The value for `TransportFacts.proxy`. */
+  /** The value for `TransportInfo.proxy`. */
   proxyOf(signature: string, nonce: string): string | null {
     return this.#proxies.signerOf(signature, nonce);
   }
 
   /** Whether auth callout requests are published in this account. */
   hasCalloutIn(account: string): boolean {
-    const { callout, tokenUsers } = this.#deps;
-    return callout?.account === account || tokenUsers?.hasCalloutIn(account) === true;
+    const { callout, jwtUsers } = this.#deps;
+    return callout?.account === account || jwtUsers?.hasCalloutIn(account) === true;
   }
 
   hasExpired(account: string): boolean {
-    return this.#deps.tokenUsers?.hasExpired(account) ?? false;
+    return this.#deps.jwtUsers?.hasExpired(account) ?? false;
   }
 
   /** Returns a promise only if it must wait for bcrypt, an account resolver or an auth callout. `signal` cancels that work. */
   authenticate(
     request: ConnectOptions,
-    transport: TransportFacts,
+    transport: TransportInfo,
     signal?: AbortSignal,
   ): AuthResult | Promise<AuthResult> {
     if (transport.proxy === null) {
       return refusal(request, "proxy is not trusted", violation.proxyNotTrusted);
     }
     const login = this.#loginFor(transport.connectionType);
-    const { tokenUsers, callout } = login.realm.isDelegated ? this.#deps : noDeps;
+    const { jwtUsers, callout } = login.realm.isDelegated ? this.#deps : noDeps;
     const first =
-      tokenUsers === null
+      jwtUsers === null
         ? login.authenticate(request, transport, signal)
-        : andThen(tokenUsers.judge(request, transport, signal), (of) => byToken(request, of));
+        : andThen(jwtUsers.authenticate(request, transport, signal), (of) => byToken(request, of));
     const decided = andThen(first, (known) => {
       if (known.ok && known.value.needsProxy && !transport.proxy) {
         return refusal(request, proxyRequired);
@@ -125,9 +125,9 @@ export class Authenticator {
   }
 
   /** The identity of a client whose first operation is not CONNECT. Null if it must authenticate. */
-  withoutConnect(transport: TransportFacts): Identity | null {
-    const { tokenUsers, callout } = this.#deps;
-    if (tokenUsers !== null || callout !== null || transport.requiresSecret === true) {
+  withoutConnect(transport: TransportInfo): Identity | null {
+    const { jwtUsers, callout } = this.#deps;
+    if (jwtUsers !== null || callout !== null || transport.requiresSecret === true) {
       return null;
     }
     const identity = this.#loginFor(transport.connectionType).withoutConnect(transport);
@@ -141,16 +141,16 @@ export class Authenticator {
   renewed(
     identity: Identity,
     former: Authenticator,
-    transport: TransportFacts,
+    transport: TransportInfo,
   ): Result<Identity, ClosingViolation> {
-    const { tokenUsers, callout } = this.#deps;
+    const { jwtUsers, callout } = this.#deps;
     const { proxy = "", connectionType } = transport;
     if (proxy === null || (proxy !== "" && !this.#proxies.has(proxy))) {
       return refused(violation.proxyNotTrusted);
     }
-    if (identity.token !== null && tokenUsers !== null) {
-      const verdict = tokenUsers.renewed(identity, identity.token.user, transport);
-      return verdict.ok ? verdict : refused(verdict.refusal.violation);
+    if (identity.token !== null && jwtUsers !== null) {
+      const result = jwtUsers.renewed(identity, identity.token.user, transport);
+      return result.ok ? result : refused(result.refusal.violation);
     }
     if (identity.token !== null) {
       // The decision of an auth callout holds as long as the same service is configured.
@@ -201,12 +201,12 @@ function andThen<Value>(
   return value instanceof Promise ? value.then(next) : next(value);
 }
 
-function byToken(request: ConnectOptions, verdict: TokenVerdict): AuthResult {
-  if (verdict.ok) {
-    return verdict;
+function byToken(request: ConnectOptions, result: JwtAuthResult): AuthResult {
+  if (result.ok) {
+    return result;
   }
   // The user named in a rejected JWT is not logged, because nothing vouches for it.
-  const { detail } = verdict.refusal;
+  const { detail } = result.refusal;
   const logText = request.jwt === "" ? refusal(request, detail).refusal.logText : failed;
   return refused({ violation: violationOf(detail), logText, detail });
 }

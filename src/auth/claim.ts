@@ -25,7 +25,7 @@ export function claimOf(request: ConnectOptions): Claim {
 }
 
 /** As monitoring and events show it. */
-export function shownUser(claim: Claim): string {
+export function displayUser(claim: Claim): string {
   return claim.kind === "token" ? redacted : claim.name;
 }
 

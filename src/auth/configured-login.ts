@@ -7,12 +7,12 @@ import { type ConnectOptions, connectDefaults } from "../protocol/connect-option
 import { goQuote } from "../protocol/go-quote.ts";
 import { type AuthResult, refusal } from "./auth-result.ts";
 import { userOfCertificate } from "./certificate-user.ts";
-import { type Claim, claimOf, shownUser } from "./claim.ts";
+import { type Claim, claimOf, displayUser } from "./claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "./identity.ts";
-import { signatureFault } from "./nkey.ts";
+import { signatureError } from "./nkey.ts";
 import { isSameText, type Password } from "./password.ts";
 import type { Realm } from "./realm.ts";
-import type { TransportFacts } from "./transport-facts.ts";
+import type { TransportInfo } from "./transport-facts.ts";
 import { type ConfiguredUser, globalAccount } from "./user-list.ts";
 
 type Login = AuthResult | Promise<AuthResult>;
@@ -29,8 +29,8 @@ export class ConfiguredLogin {
   }
 
   /** Returns a promise only if a bcrypt hash must be checked. */
-  authenticate(request: ConnectOptions, transport: TransportFacts, signal?: AbortSignal): Login {
-    const { hasCredentials, openAccount, users, mappedUsers, isOpenBesideSystem } = this.realm;
+  authenticate(request: ConnectOptions, transport: TransportInfo, signal?: AbortSignal): Login {
+    const { hasCredentials, openAccount, users, mappedUsers, allowsAnonymousGlobal } = this.realm;
     if (!hasCredentials) {
       return accepted({ ...globalIdentity(claimOf(request), "none"), account: openAccount });
     }
@@ -42,14 +42,14 @@ export class ConfiguredLogin {
       return this.#byCertificate(request, transport, signal);
     }
     const byName =
-      users.hasNames || isOpenBesideSystem ? this.#byName(request, transport, signal) : null;
+      users.hasNames || allowsAnonymousGlobal ? this.#byName(request, transport, signal) : null;
     return byName ?? this.#bySingleSecret(request, signal);
   }
 
   /** The identity of a client whose first operation is not CONNECT, or null. A no_auth_user that is an nkey does not apply. */
-  withoutConnect({ connectionType }: TransportFacts): Identity | null {
-    const { hasCredentials, isOpenBesideSystem, users, noAuthUser } = this.realm;
-    if (!hasCredentials || isOpenBesideSystem) {
+  withoutConnect({ connectionType }: TransportInfo): Identity | null {
+    const { hasCredentials, allowsAnonymousGlobal, users, noAuthUser } = this.realm;
+    if (!hasCredentials || allowsAnonymousGlobal) {
       return globalIdentity({ kind: "none", name: "" }, "none");
     }
     const user = users.byName(noAuthUser);
@@ -62,7 +62,7 @@ export class ConfiguredLogin {
    * The current identity of a connection that `former` accepted, or null if it is no longer accepted. The secrets that clients
    * send are not kept, so a login stays valid only while its configured secret is unchanged.
    */
-  renewed(identity: Identity, former: Realm, transport: TransportFacts): Identity | null {
+  renewed(identity: Identity, former: Realm, transport: TransportInfo): Identity | null {
     const { mappedUsers, hasCredentials } = this.realm;
     const { proof, claim } = identity;
     if (mappedUsers !== null && claim.kind !== "nkey") {
@@ -74,7 +74,7 @@ export class ConfiguredLogin {
     return proof === "certificate" ? null : this.#renewedBySecret(identity, former, transport);
   }
 
-  #renewedByCertificate(former: Realm, transport: TransportFacts): Identity | null {
+  #renewedByCertificate(former: Realm, transport: TransportInfo): Identity | null {
     const user = this.#userOfCertificate(transport);
     if (user === null) {
       return null;
@@ -86,7 +86,7 @@ export class ConfiguredLogin {
 
   #renewedWithoutCredentials(
     { claim, user, nkey }: Identity,
-    transport: TransportFacts,
+    transport: TransportInfo,
   ): Identity | null {
     const result = this.authenticate(connectDefaults, transport);
     if (result instanceof Promise || !result.ok) {
@@ -95,7 +95,7 @@ export class ConfiguredLogin {
     return result.value.proof === "none" ? { ...result.value, claim, user, nkey } : result.value;
   }
 
-  #renewedBySecret(identity: Identity, former: Realm, transport: TransportFacts): Identity | null {
+  #renewedBySecret(identity: Identity, former: Realm, transport: TransportInfo): Identity | null {
     const { claim, proof } = identity;
     const { kind, name } = claim;
     if (proof === "none") {
@@ -123,7 +123,7 @@ export class ConfiguredLogin {
   }
 
   /** Null if no nkey is involved. */
-  #byKey(request: ConnectOptions, transport: TransportFacts): AuthResult | null {
+  #byKey(request: ConnectOptions, transport: TransportInfo): AuthResult | null {
     const { users, noAuthUser } = this.realm;
     const isDefault = hasNoCredentials(request) && request.nkey === "";
     const key = isDefault ? noAuthUser : request.nkey;
@@ -140,17 +140,17 @@ export class ConfiguredLogin {
     if (key === noAuthUser) {
       return accepted(identityOf(user, "nkey", "default"));
     }
-    const fault = signatureFault(this.#crypto, key, transport.nonce, request.signature);
-    return fault === null ? accepted(identityOf(user, "nkey", "secret")) : refusal(request, fault);
+    const error = signatureError(this.#crypto, key, transport.nonce, request.signature);
+    return error === null ? accepted(identityOf(user, "nkey", "secret")) : refusal(request, error);
   }
 
-  #userOfCertificate({ certificate }: TransportFacts): ConfiguredUser | null {
+  #userOfCertificate({ certificate }: TransportInfo): ConfiguredUser | null {
     const { mappedUsers } = this.realm;
     return certificate && mappedUsers && userOfCertificate(certificate, mappedUsers);
   }
 
   /** A user that has a password must send it as well. */
-  #byCertificate(request: ConnectOptions, transport: TransportFacts, signal?: AbortSignal): Login {
+  #byCertificate(request: ConnectOptions, transport: TransportInfo, signal?: AbortSignal): Login {
     const user = this.#userOfCertificate(transport);
     if (user === null) {
       return refusal(request, "no user matches the certificate");
@@ -164,10 +164,10 @@ export class ConfiguredLogin {
   }
 
   /** Null if no user name is involved. */
-  #byName(request: ConnectOptions, transport: TransportFacts, signal?: AbortSignal): Login | null {
-    const { users, noAuthUser, isOpenBesideSystem } = this.realm;
+  #byName(request: ConnectOptions, transport: TransportInfo, signal?: AbortSignal): Login | null {
+    const { users, noAuthUser, allowsAnonymousGlobal } = this.realm;
     const isDefault = hasNoCredentials(request);
-    if (isDefault && isOpenBesideSystem) {
+    if (isDefault && allowsAnonymousGlobal) {
       return accepted(globalIdentity(claimOf(request), "none"));
     }
     const name = isDefault ? noAuthUser : request.user;
@@ -254,7 +254,7 @@ function globalIdentity(claim: Claim, proof: Proof): Identity {
     account: globalAccount,
     proof,
     claim,
-    user: shownUser(claim),
+    user: displayUser(claim),
     nkey: claim.kind === "nkey" ? claim.name : null,
     permissions: null,
     limits: null,

@@ -17,7 +17,7 @@ export type Proof =
   | "certificate";
 
 /** The user JWT from which an identity was derived. */
-export interface TokenGrant {
+export interface JwtGrant {
   readonly user: UserClaims;
   /** The JWT is the reply of an auth callout. */
   readonly isByCallout: boolean;
@@ -43,7 +43,7 @@ export interface Identity {
   /** The connection must come through a trusted proxy. */
   readonly needsProxy: boolean;
   /** Null for users of the configuration. */
-  readonly token: TokenGrant | null;
+  readonly token: JwtGrant | null;
 }
 
 export function hasSecret({ proof }: Identity): boolean {

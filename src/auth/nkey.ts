@@ -90,7 +90,7 @@ export function encodePrivateNkey(seed: Uint8Array, crypto: Crypto): string {
 }
 
 /** Why a signature over the nonce does not prove the key; null when it does. */
-export function signatureFault(
+export function signatureError(
   crypto: Crypto,
   publicKey: string,
   nonce: string,

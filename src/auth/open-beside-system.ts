@@ -8,7 +8,7 @@ const defaultSystemAccount = "$SYS";
  * Whoever only gives the system account users wants to watch the server, not to lock everybody else out. Any
  * authorization block, any other account or a no_auth_user says otherwise.
  */
-export function isOpenBesideSystem(options: Options): boolean {
+export function allowsAnonymousGlobal(options: Options): boolean {
   const { user, password, token, users, defaultPermissions, timeoutMillis, callout } =
     options.authorization;
   const hasBlock =

@@ -5,7 +5,7 @@
 import type { ConnectionType, Options } from "../config/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { KnownUsers } from "./known-users.ts";
-import { isOpenBesideSystem } from "./open-beside-system.ts";
+import { allowsAnonymousGlobal } from "./open-beside-system.ts";
 import { Password } from "./password.ts";
 import { isLeafnode } from "./transport-facts.ts";
 import {
@@ -28,7 +28,7 @@ export interface Realm {
   /** "" if there is none. */
   readonly noAuthUser: string;
   /** Only the system account has users, so connections without credentials join the global account. */
-  readonly isOpenBesideSystem: boolean;
+  readonly allowsAnonymousGlobal: boolean;
   readonly token: Password | null;
   readonly single: { readonly user: string; readonly password: Password } | null;
   /** Whether the single user, or the token, must come through a trusted proxy. */
@@ -50,7 +50,7 @@ export function realmOf(
   }
   const view = withListenerOverrides(options, type);
   const { user, password, token, needsProxy = false } = view.authorization;
-  const isOpen = isOpenBesideSystem(view);
+  const isOpen = allowsAnonymousGlobal(view);
   return {
     hasCredentials: users.hasNames || users.hasKeys || isOpen || Boolean(user || token),
     openAccount: (isLeafnode(type) && options.leafnodes?.openAccount) || globalAccount,
@@ -58,7 +58,7 @@ export function realmOf(
     users,
     mappedUsers,
     noAuthUser: view.noAuthUser ?? "",
-    isOpenBesideSystem: isOpen,
+    allowsAnonymousGlobal: isOpen,
     token: token ? new Password(token, crypto) : null,
     single: user ? { user, password: new Password(password ?? "", crypto) } : null,
     needsProxy,
@@ -70,7 +70,7 @@ const usersOnly: Omit<Realm, "users" | "mappedUsers"> = {
   openAccount: globalAccount,
   isDelegated: false,
   noAuthUser: "",
-  isOpenBesideSystem: false,
+  allowsAnonymousGlobal: false,
   token: null,
   single: null,
   needsProxy: false,

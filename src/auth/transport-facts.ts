@@ -3,7 +3,7 @@
 import type { ConnectionType } from "../config/options.ts";
 import type { PeerCertificate, TlsSession } from "../ports/tls.ts";
 
-export interface TransportFacts {
+export interface TransportInfo {
   readonly id: number;
   readonly host: string;
   readonly nonce: string;

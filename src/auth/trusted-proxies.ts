@@ -1,7 +1,7 @@
 // Proxies that are trusted prove by a signature over the server's nonce that a client came through them (ADR-55).
 
 import type { Crypto } from "../ports/crypto.ts";
-import { signatureFault } from "./nkey.ts";
+import { signatureError } from "./nkey.ts";
 
 /** For debug lines: of a user who may only come through one of them. */
 export const proxyRequired = "proxy connection required";
@@ -29,7 +29,7 @@ export class TrustedProxies {
       return "";
     }
     const isSigner = (key: string): boolean =>
-      signatureFault(this.#crypto, key, nonce, signature) === null;
+      signatureError(this.#crypto, key, nonce, signature) === null;
     return this.#keys.find(isSigner) ?? null;
   }
 }

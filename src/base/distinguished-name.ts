@@ -68,9 +68,9 @@ export function parseName(text: string): readonly Part[] | null {
   return text !== "" && parts.every((part) => part.length > 0) ? parts : null;
 }
 
-export type Likeness = "same" | "reordered" | "other";
+export type NameMatch = "same" | "reordered" | "other";
 
-export function compareNames(one: readonly Part[], subject: readonly string[]): Likeness {
+export function compareNames(one: readonly Part[], subject: readonly string[]): NameMatch {
   const mine = one.map(keyOf);
   const theirs = subject.map((text) => keyOf(partOf(text)));
   if (mine.length !== theirs.length) {

@@ -5,14 +5,14 @@ const spare = 1000;
 
 export class FirstInOrder<Item> {
   readonly #compare: (one: Item, other: Item) => number;
-  readonly #most: number;
+  readonly #max: number;
   #held: Item[] = [];
   /** Behind it nothing is wanted any more. */
   #last: Item | undefined;
 
-  constructor(compare: (one: Item, other: Item) => number, most: number) {
+  constructor(compare: (one: Item, other: Item) => number, max: number) {
     this.#compare = compare;
-    this.#most = most;
+    this.#max = max;
   }
 
   add(item: Item): void {
@@ -20,7 +20,7 @@ export class FirstInOrder<Item> {
       return;
     }
     this.#held.push(item);
-    if (this.#held.length >= this.#most * 2 + spare) {
+    if (this.#held.length >= this.#max * 2 + spare) {
       this.#held = [...this.items()];
       this.#last = this.#held.at(-1);
     }
@@ -28,6 +28,6 @@ export class FirstInOrder<Item> {
 
   /** In order. */
   items(): readonly Item[] {
-    return this.#held.sort(this.#compare).slice(0, this.#most);
+    return this.#held.sort(this.#compare).slice(0, this.#max);
   }
 }

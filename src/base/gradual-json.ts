@@ -95,9 +95,9 @@ export function* jsonPieces(value: unknown, indent = "", margin = ""): Generator
 }
 
 function* found(value: GradualValue): Generator<string, unknown> {
-  const finding = value.find();
+  const diagnostic = value.find();
   for (;;) {
-    const part = finding.next();
+    const part = diagnostic.next();
     if (part.done === true) {
       return part.value;
     }

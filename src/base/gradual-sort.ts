@@ -3,19 +3,19 @@
 import type { Gradual } from "./gradual.ts";
 
 /** Less than a millisecond. */
-const sortedAtOnce = 500;
+const sortBatchSize = 500;
 
 /** A list of its own, as toSorted() gives it. */
 export function* sorted<Item>(
   items: readonly Item[],
   compare: (one: Item, other: Item) => number,
 ): Gradual<Item[]> {
-  if (items.length <= sortedAtOnce) {
+  if (items.length <= sortBatchSize) {
     return items.toSorted(compare);
   }
   let runs: Item[][] = [];
-  for (let start = 0; start < items.length; start += sortedAtOnce) {
-    runs.push(items.slice(start, start + sortedAtOnce).sort(compare));
+  for (let start = 0; start < items.length; start += sortBatchSize) {
+    runs.push(items.slice(start, start + sortBatchSize).sort(compare));
     yield;
   }
   while (runs.length > 1) {

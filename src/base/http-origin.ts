@@ -23,7 +23,7 @@ export function parseOrigin(text: string): Result<HttpOrigin, string> {
     return refused(`parse "${text}": invalid URI for request`);
   }
   const written = parts[2] ?? "";
-  const place = splitPlace(written, scheme === "https");
+  const place = splitHostPort(written, scheme === "https");
   if (place !== null) {
     return accepted({ scheme, ...place });
   }
@@ -34,7 +34,7 @@ export function parseOrigin(text: string): Result<HttpOrigin, string> {
 }
 
 /** host, host:port or [host]:port as in a Host header. Null when it is neither. */
-export function splitPlace(
+export function splitHostPort(
   text: string,
   isSecure: boolean,
 ): { readonly host: string; readonly port: string } | null {

@@ -4,12 +4,12 @@
 export function nearestWord(word: string, known: readonly string[]): string | null {
   const plain = plainOf(word);
   let nearest: string | null = null;
-  let least = Math.floor((plain.length + 1) / 3) + 1;
+  let min = Math.floor((plain.length + 1) / 3) + 1;
   for (const candidate of known) {
     const distance = distanceBetween(plain, plainOf(candidate));
-    if (distance < least) {
+    if (distance < min) {
       nearest = candidate;
-      least = distance;
+      min = distance;
     }
   }
   return nearest;

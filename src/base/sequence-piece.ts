@@ -5,7 +5,7 @@ const pieceBits = 16;
 export const pieceSize: number = 1 << pieceBits;
 export const bitmapWords: number = pieceSize / 32;
 /** A longer list of runs becomes a bitmap. */
-const mostRuns = 256;
+const maxRuns = 256;
 const lastLow = pieceSize - 1;
 /** Below it, numbers are whole ones of 32 bits. */
 const smallLimit = 2 ** 32;
@@ -219,7 +219,7 @@ function addToRuns(piece: SequencePiece, runs: Uint16Array, low: number): boolea
 }
 
 function insertRun(piece: SequencePiece, runs: Uint16Array, run: number, low: number): boolean {
-  if (piece.runCount === mostRuns) {
+  if (piece.runCount === maxRuns) {
     return false;
   }
   let list = runs;

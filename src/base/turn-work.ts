@@ -7,7 +7,7 @@ import { TurnBudget, type TurnClock } from "./turn-budget.ts";
 export type Step = () => unknown;
 
 /** So many places of steps that are done are kept before the others move up. */
-const doneMost = 1024;
+const maxFinishedSteps = 1024;
 
 export class TurnWork {
   readonly #budget: TurnBudget;
@@ -90,7 +90,7 @@ export class TurnWork {
 
   #moveUp(): void {
     this.#isAwake = false;
-    if (this.#next === this.#steps.length || this.#next >= doneMost) {
+    if (this.#next === this.#steps.length || this.#next >= maxFinishedSteps) {
       this.#steps.splice(0, this.#next);
       this.#next = 0;
     }

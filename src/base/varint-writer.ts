@@ -77,9 +77,9 @@ export class VarintWriter {
   }
 
   /** Gives its memory back when it grew beyond `most`. */
-  trim(most: number): void {
+  trim(max: number): void {
     this.#length = 0;
-    if (this.#bytes.length > most) {
+    if (this.#bytes.length > max) {
       this.#bytes = noBytes;
     }
   }

@@ -10,13 +10,13 @@ const fewestWords = 64;
 /** Number 0 means none, so the first word is never given away. */
 const reservedWords = 1;
 /** References are 31 bits. */
-const mostPages = 1 << (31 - pageBits);
+const maxPages = 1 << (31 - pageBits);
 const noWords: Uint32Array<ArrayBuffer> = new Uint32Array(0);
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
 export class WordArena {
   /** The largest record it can hold. */
-  static readonly mostWords: number = pageWords - reservedWords;
+  static readonly maxWords: number = pageWords - reservedWords;
 
   #words: Uint32Array<ArrayBuffer>[] = [];
   #bytes: Uint8Array<ArrayBuffer>[] = [];
@@ -107,7 +107,7 @@ export class WordArena {
 
   #extend(size: number): number {
     assert(
-      size > 0 && size <= WordArena.mostWords,
+      size > 0 && size <= WordArena.maxWords,
       `a record of ${size} words exceeds the arena page size`,
     );
     const last = this.#words.length - 1;
@@ -122,7 +122,7 @@ export class WordArena {
       this.#bytes = [new Uint8Array(longer.buffer)];
       return this.#take(0, size);
     }
-    assert(this.#words.length < mostPages, "the arena has reached its page limit");
+    assert(this.#words.length < maxPages, "the arena has reached its page limit");
     const first = this.#words.length === 0;
     if (!first) {
       this.#freeWords += pageWords - this.#end;

@@ -20,7 +20,7 @@ import { ClosingSlots } from "./connection/closing-slots.ts";
 import type { Connection } from "./connection/connection.ts";
 import type { ConnectionDeps } from "./connection/connection-deps.ts";
 import { logClosing } from "./connection/connection-label.ts";
-import { ConnectionOpener, deafHandlers } from "./connection/connection-opener.ts";
+import { ConnectionOpener, ignoringHandlers } from "./connection/connection-opener.ts";
 import type { ConnectionOrigin } from "./connection/connection-origin.ts";
 import { closedRecordOf, wallNanos } from "./connection/connection-record.ts";
 import { type ConnectionListener, ConnectionRegistry } from "./connection/connection-registry.ts";
@@ -30,7 +30,7 @@ import { Keepalive } from "./connection/keepalive.ts";
 import { Lingering } from "./connection/lingering.ts";
 import { type LinkShare, LinkShares } from "./connection/link-share.ts";
 import { linkSlotOptions } from "./connection/slot-options.ts";
-import { SlowConsumers, slowConsumerFault } from "./connection/slow-consumer.ts";
+import { SlowConsumers, slowConsumerError } from "./connection/slow-consumer.ts";
 import type { TransportSecurity } from "./connection/transport-security.ts";
 import { writableWatch } from "./connection/writable-watch.ts";
 import { AccountImports } from "./imports/account-imports.ts";
@@ -187,7 +187,7 @@ export class Broker implements AccountIndexes {
 
   /** The same for a socket that was accepted or dialled to speak something else. */
   open(socket: Socket, sessions: SessionFactory): SocketHandlers {
-    return this.#opener.open(socket, sessions) ?? deafHandlers;
+    return this.#opener.open(socket, sessions) ?? ignoringHandlers;
   }
 
   /** Of clients. */
@@ -304,7 +304,7 @@ export class Broker implements AccountIndexes {
     this.#limits = limits;
     this.slowConsumers.applyLimits(limits);
     this.keepalive.applyLimits(limits);
-    this.connections.closedMax = limits.maxClosedClients;
+    this.connections.maxClosedConnections = limits.maxClosedClients;
     this.#clients.applyInfo();
     this.admissions.renewSlots();
     closeSurplus(this);
@@ -326,7 +326,7 @@ export class Broker implements AccountIndexes {
   }
 
   /** The JWTs of these accounts were replaced, or have expired. */
-  applyTokens(accounts: ReadonlySet<Account>): void {
+  applyJwts(accounts: ReadonlySet<Account>): void {
     this.admissions.review(this.#authenticator, accounts);
     this.admissions.closeBeyondLimits(accounts);
     this.flushList.want();
@@ -434,7 +434,7 @@ export class Broker implements AccountIndexes {
     const account = opened?.session.account?.name ?? "";
     this.#slowByAccount.set(account, (this.#slowByAccount.get(account) ?? 0) + 1);
     const limits = { ...this.#limits, ...connection.writeLimits };
-    const what = slowConsumerFault(reason, limits, this.fabric.pendingBytes(connection.slot));
+    const what = slowConsumerError(reason, limits, this.fabric.pendingBytes(connection.slot));
     this.#deps.log.notice(`${connection.label} - Slow Consumer Detected: ${what}`);
   }
 }

@@ -7,11 +7,11 @@ import type { AccountIndex, Fabric, InterestChange, SlotIndex } from "../wasm/fa
 import type { AccountShare } from "../wasm/links.ts";
 
 /** So many are told in one turn at most, the others in the next. */
-const toldAtOnceMost = 4096;
+const maxChangesPerTurn = 4096;
 /** Told before the time of the turn is looked at. */
-const toldUnlooked = 32;
+const changesPerClockCheck = 32;
 /** A link that has more than this to read is told what stood here before it only when it has read that. */
-const toldPendingMax = 1024 * 1024;
+const maxPendingBytes = 1024 * 1024;
 
 /** `isIncomplete` changes name no account and are told to all. */
 export type OnInterestChange = (change: InterestChange) => void;
@@ -38,7 +38,7 @@ export class InterestFeed {
   }
 
   /** From now on the link is told who listens here, beginning with what there is. */
-  tellLink(slot: SlotIndex, share?: AccountShare): void {
+  advertiseToLink(slot: SlotIndex, share?: AccountShare): void {
     this.#fabric.links.tell(slot, share);
     this.#links.set(slot, true);
     this.#wantTurnEnd();
@@ -82,8 +82,8 @@ export class InterestFeed {
       return;
     }
     this.#budget.renew();
-    for (let left = toldAtOnceMost; left > 0; left--) {
-      if (left % toldUnlooked === 0 && this.#budget.isSpent) {
+    for (let left = maxChangesPerTurn; left > 0; left--) {
+      if (left % changesPerClockCheck === 0 && this.#budget.isSpent) {
         break;
       }
       const change = this.#fabric.takeInterestChange();
@@ -91,7 +91,7 @@ export class InterestFeed {
         this.#tellMore();
         return;
       }
-      this.#tell(change);
+      this.#sendChange(change);
     }
     this.#wantTurnEnd();
   }
@@ -99,13 +99,13 @@ export class InterestFeed {
   #tellMore(): void {
     for (const [slot, hasMore] of this.#links) {
       if (hasMore) {
-        this.#tellPart(slot);
+        this.#sendBatch(slot);
       }
     }
   }
 
-  #tellPart(slot: SlotIndex): void {
-    if (this.#fabric.pendingBytes(slot) > toldPendingMax) {
+  #sendBatch(slot: SlotIndex): void {
+    if (this.#fabric.pendingBytes(slot) > maxPendingBytes) {
       this.#whenWritable(slot, this.#wantTurnEnd);
       return;
     }
@@ -116,11 +116,11 @@ export class InterestFeed {
     }
   }
 
-  #tell(change: InterestChange): void {
-    const told = change.isIncomplete
+  #sendChange(change: InterestChange): void {
+    const sent = change.isIncomplete
       ? [...this.#watchers.values()].flatMap((watchers) => [...watchers])
       : [...(this.#watchers.get(change.account) ?? [])];
-    for (const onChange of told) {
+    for (const onChange of sent) {
       onChange(change);
     }
   }

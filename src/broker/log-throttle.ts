@@ -5,11 +5,11 @@ import type { Clock } from "../ports/clock.ts";
 /** The same statement is said again after so long. */
 const quietMillis = 1000;
 /** So many statements are remembered; a crowd with different words must not eat the memory. */
-const rememberedMax = 1000;
+const maxRememberedMessages = 1000;
 
 export class LogThrottle {
   readonly #clock: Clock;
-  readonly #saidAt: Map<string, number> = new Map();
+  readonly #loggedAt: Map<string, number> = new Map();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -18,14 +18,14 @@ export class LogThrottle {
   /** Whether it may be said now; if so it counts as said. */
   allows(statement: string): boolean {
     const now = this.#clock.monotonicMillis();
-    const said = this.#saidAt.get(statement);
+    const said = this.#loggedAt.get(statement);
     if (said !== undefined && now - said < quietMillis) {
       return false;
     }
-    if (this.#saidAt.size >= rememberedMax) {
-      this.#saidAt.clear();
+    if (this.#loggedAt.size >= maxRememberedMessages) {
+      this.#loggedAt.clear();
     }
-    this.#saidAt.set(statement, now);
+    this.#loggedAt.set(statement, now);
     return true;
   }
 }

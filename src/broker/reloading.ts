@@ -45,7 +45,7 @@ function openAdded(broker: Broker, changes: AccountChanges | null): void {
 /** Nobody stays in an account that is gone. */
 function expire(broker: Broker, changes: AccountChanges | null): void {
   for (const { connection } of sessionsIn(broker, changes?.removed ?? [])) {
-    connection.tell(violation.accountExpired);
+    connection.sendViolation(violation.accountExpired);
   }
 }
 
@@ -82,7 +82,7 @@ export function closeSurplus(broker: Broker): void {
   const surplus = maxConnections > 0 ? broker.connections.clientCount - maxConnections : 0;
   if (surplus > 0) {
     for (const { connection } of [...broker.connections.clients].slice(-surplus)) {
-      connection.tell(violation.maxConnections);
+      connection.sendViolation(violation.maxConnections);
     }
   }
 }
@@ -98,7 +98,7 @@ export function closeAccountSurplus(broker: Broker, account: Account): void {
     ({ session }) => session.account === account && session.isAnnounced,
   );
   for (const { connection } of own.slice(-surplus)) {
-    connection.tell(violation.maxAccountConnections);
+    connection.sendViolation(violation.maxAccountConnections);
   }
 }
 

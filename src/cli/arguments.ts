@@ -36,8 +36,8 @@ const definitions: ReadonlyMap<string, FlagDefinition> = new Map(
   ),
 );
 
-const truths: ReadonlySet<string> = new Set(["1", "t", "T", "TRUE", "true", "True"]);
-const untruths: ReadonlySet<string> = new Set(["0", "f", "F", "FALSE", "false", "False"]);
+const trueValues: ReadonlySet<string> = new Set(["1", "t", "T", "TRUE", "true", "True"]);
+const falseValues: ReadonlySet<string> = new Set(["0", "f", "F", "FALSE", "false", "False"]);
 
 export function parseArguments(args: readonly string[]): Request {
   let scan: Scan;
@@ -158,22 +158,22 @@ function valueOfKind(kind: FlagDefinition["kind"], name: string, text: string): 
       return integerOf(name, text, "an integer");
     case "port": {
       const port = integerOf(name, text, portForm);
-      return isPort(port) ? port : misfit(name, text, portForm);
+      return isPort(port) ? port : mismatch(name, text, portForm);
     }
     default:
       return text;
   }
 }
 
-function misfit(name: string, text: string, takes: string): never {
+function mismatch(name: string, text: string, takes: string): never {
   throw new Misuse(`invalid value ${JSON.stringify(text)} for flag -${name}: it takes ${takes}`);
 }
 
 function booleanOf(name: string, text: string): boolean {
-  if (truths.has(text)) {
+  if (trueValues.has(text)) {
     return true;
   }
-  if (untruths.has(text)) {
+  if (falseValues.has(text)) {
     return false;
   }
   throw new Misuse(
@@ -187,12 +187,12 @@ const integerPattern: RegExp =
 function integerOf(name: string, text: string, takes: string): number {
   const match = integerPattern.exec(text);
   if (match === null) {
-    return misfit(name, text, takes);
+    return mismatch(name, text, takes);
   }
   const digits = (match[2] ?? "").replaceAll("_", "");
   const value = Number(/^0[0-7]+$/.test(digits) ? `0o${digits.slice(1)}` : digits);
   if (!Number.isSafeInteger(value)) {
-    return misfit(name, text, takes);
+    return mismatch(name, text, takes);
   }
   return match[1] === "-" ? -value : value;
 }

@@ -5,13 +5,13 @@ import type { Flags } from "../config/flags.ts";
 import type { ConfigPorts } from "../config/load.ts";
 import type { Options } from "../config/options.ts";
 import { checkConfig } from "../config/report/check.ts";
-import { type Remark, remarkIn, remarkText } from "../config/report/remark.ts";
+import { type ConfigDiagnostic, diagnosticIn, diagnosticText } from "../config/report/remark.ts";
 import { configSchema } from "../config/report/schema.ts";
-import { type ShownValue, shownConfig } from "../config/report/show.ts";
+import { formatConfig, type ShownValue } from "../config/report/show.ts";
 import { parseArguments } from "./arguments.ts";
 
 /** What stands on stdout, and the exit code. */
-export interface Printed {
+export interface CommandOutput {
   readonly text: string;
   readonly code: number;
 }
@@ -19,7 +19,7 @@ export interface Printed {
 export interface ConfigCommandDeps {
   readonly ports: ConfigPorts;
   /** What only a server made of the options finds wrong, by line. */
-  readonly faultsOf: (options: Options) => readonly string[];
+  readonly errorsOf: (options: Options) => readonly string[];
 }
 
 export const configUsage = `Usage: PROGRAM config check FILE [--json] [--strict] [flags]
@@ -27,7 +27,7 @@ export const configUsage = `Usage: PROGRAM config check FILE [--json] [--strict]
        PROGRAM config schema
 `;
 
-export function configCommand(args: readonly string[], deps: ConfigCommandDeps): Printed {
+export function configCommand(args: readonly string[], deps: ConfigCommandDeps): CommandOutput {
   const [command = "", ...rest] = args;
   const options = new Set<string>(rest.filter((word) => word === "--json" || word === "--strict"));
   const words = rest.filter((word) => !options.has(word));
@@ -53,7 +53,7 @@ export function configCommand(args: readonly string[], deps: ConfigCommandDeps):
   }
 }
 
-function misused(): Printed {
+function misused(): CommandOutput {
   return { text: configUsage, code: 1 };
 }
 
@@ -62,7 +62,9 @@ function json(value: unknown): string {
 }
 
 /** Null without a file. */
-function flagsOf(words: readonly string[]): (Flags & { readonly config: string }) | Printed | null {
+function flagsOf(
+  words: readonly string[],
+): (Flags & { readonly config: string }) | CommandOutput | null {
   const [file = "", ...others] = words;
   if (file === "" || file.startsWith("-")) {
     return null;
@@ -78,13 +80,17 @@ function check(
   flags: Flags & { readonly config: string },
   isJson: boolean,
   isStrict: boolean,
-  { ports, faultsOf }: ConfigCommandDeps,
-): Printed {
-  const { remarks, options, accountsPlace } = checkConfig(flags, ports);
-  const late = (options === null ? [] : faultsOf(options)).map((fault) =>
-    remarkIn("error", accountsPlace === null ? fault : `${accountsPlace}: ${fault}`, flags.config),
+  { ports, errorsOf }: ConfigCommandDeps,
+): CommandOutput {
+  const { remarks: diagnostics, options, accountsLocation } = checkConfig(flags, ports);
+  const late = (options === null ? [] : errorsOf(options)).map((error) =>
+    diagnosticIn(
+      "error",
+      accountsLocation === null ? error : `${accountsLocation}: ${error}`,
+      flags.config,
+    ),
   );
-  const all = [...remarks, ...late].toSorted(byPlace);
+  const all = [...diagnostics, ...late].toSorted(byPlace);
   const errors = all.filter(({ severity }) => severity === "error").length;
   const warnings = all.length - errors;
   const code = errors > 0 || (isStrict && warnings > 0) ? 1 : 0;
@@ -92,11 +98,11 @@ function check(
     return { text: json({ valid: errors === 0, errors, warnings, remarks: all }), code };
   }
   const sum = `${flags.config}: ${counted(errors, "error")}, ${counted(warnings, "warning")}`;
-  const lines = all.map(remarkText);
+  const lines = all.map(diagnosticText);
   return { text: [...lines, sum, ""].join("\n"), code };
 }
 
-function byPlace(one: Remark, other: Remark): number {
+function byPlace(one: ConfigDiagnostic, other: ConfigDiagnostic): number {
   return one.file === other.file
     ? one.line - other.line || one.column - other.column
     : Number(one.file > other.file) - 0.5;
@@ -106,9 +112,9 @@ function counted(count: number, what: string): string {
   return `${count === 0 ? "no" : count} ${what}${count === 1 ? "" : "s"}`;
 }
 
-function show(flags: Flags, isJson: boolean, { ports }: ConfigCommandDeps): Printed {
+function show(flags: Flags, isJson: boolean, { ports }: ConfigCommandDeps): CommandOutput {
   try {
-    const values = shownConfig(flags, ports);
+    const values = formatConfig(flags, ports);
     return { text: isJson ? json(values) : table(values), code: 0 };
   } catch (failure) {
     if (failure instanceof ConfigError) {

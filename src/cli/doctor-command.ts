@@ -5,7 +5,7 @@ import { withoutLogin } from "../config/link-url.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
 import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options.ts";
 import type { Host } from "../ports/host.ts";
-import type { Finding } from "../server/doctor/finding.ts";
+import type { Diagnostic } from "../server/doctor/finding.ts";
 import { examineServer } from "../server/doctor/server-examination.ts";
 import { examineStore, requireOwnStore } from "../server/doctor/store-examination.ts";
 
@@ -13,7 +13,7 @@ export const doctorUsage = `Usage: PROGRAM doctor DIR [-c FILE] [--quick] [--jso
        PROGRAM doctor URL [--json]                       check a running server through its monitoring port
 `;
 
-const folderOfStreams = "jetstream";
+const directoryOfStreams = "jetstream";
 
 interface Asked {
   readonly target: string;
@@ -34,12 +34,12 @@ export async function doctorCommand(
     print(doctorUsage);
     return 1;
   }
-  const findings: Finding[] = [];
+  const diagnostics: Diagnostic[] = [];
   try {
-    for await (const finding of examine(asked, host, ports)) {
-      findings.push(finding);
+    for await (const diagnostic of examine(asked, host, ports)) {
+      diagnostics.push(diagnostic);
       if (!asked.isJson) {
-        print(textOf(finding));
+        print(textOf(diagnostic));
       }
     }
   } catch (failure) {
@@ -49,12 +49,12 @@ export async function doctorCommand(
     print(`${withoutLogin(asked.target)}: ${reasonOf(failure)}\n`);
     return 1;
   }
-  const count = (severity: Finding["severity"]): number =>
-    findings.filter((finding) => finding.severity === severity).length;
+  const count = (severity: Diagnostic["severity"]): number =>
+    diagnostics.filter((diagnostic) => diagnostic.severity === severity).length;
   const [errors, warnings] = [count("error"), count("warning")];
   print(
     asked.isJson
-      ? `${JSON.stringify({ errors, warnings, findings }, null, 2)}\n`
+      ? `${JSON.stringify({ errors, warnings, findings: diagnostics }, null, 2)}\n`
       : `${withoutLogin(asked.target)}: ${errors + warnings === 0 ? "no problems found" : `${errors} errors, ${warnings} warnings`}\n`,
   );
   return errors > 0 ? 1 : 0;
@@ -89,16 +89,16 @@ function examine(
   { target, config, isQuick }: Asked,
   host: Host,
   ports: ConfigPorts,
-): AsyncIterable<Finding> {
+): AsyncIterable<Diagnostic> {
   if (isUrl(target)) {
     return examineServer(host.httpClient, target, host.clock.wallMillis());
   }
   const path = host.disk.absolute(target);
-  const inner = `${path}/${folderOfStreams}`;
-  const folder = host.disk.isDirectory(inner) ? inner : path;
-  requireOwnStore(host, folder);
+  const inner = `${path}/${directoryOfStreams}`;
+  const directory = host.disk.isDirectory(inner) ? inner : path;
+  requireOwnStore(host, directory);
   return examineStore(host, {
-    folder,
+    directory,
     options: config === null ? defaultJetStreamOptions : optionsIn(config, ports),
     isThorough: !isQuick,
   });
@@ -108,6 +108,6 @@ function optionsIn(config: string, ports: ConfigPorts): JetStreamOptions {
   return configure({ config }, ports).options.jetStream;
 }
 
-function textOf({ severity, subject, problem, advice }: Finding): string {
+function textOf({ severity, subject, problem, advice }: Diagnostic): string {
   return `${severity}: ${subject}: ${problem}\n${advice === "" ? "" : `  ${advice}\n`}`;
 }

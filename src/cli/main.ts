@@ -25,7 +25,7 @@ import { usage } from "./usage.ts";
 const host: BunHost = new BunHost("midge");
 const program: string = host.process.executableName;
 /** Every other failure ends with 1. */
-const faultCode = 2;
+const errorExitCode = 2;
 
 function print(text: string): 0 {
   process.stdout.write(text);
@@ -99,7 +99,7 @@ function makeServer(loaded: LoadedOptions, reread: (() => Gradual<Options>) | nu
   try {
     return new Server(loaded.options, host, reread);
   } catch (failure) {
-    const place = loaded.accountsPlace;
+    const place = loaded.accountsLocation;
     if (failure instanceof ServerError && failure.code === "accounts" && place !== null) {
       const lines = failure.message.split("\n").map((line) => `${place}: ${line}`);
       throw withMessage(failure, lines.join("\n"));
@@ -175,7 +175,7 @@ function answer(request: Request): number | Promise<number> {
 function explain(args: readonly string[]): number {
   const { text, code } = configCommand(args, {
     ports,
-    faultsOf: (options) => {
+    errorsOf: (options) => {
       const failure = failureOf(() => new Server(options, host, null));
       return failure === null ? [] : failure.message.split("\n");
     },
@@ -206,18 +206,18 @@ async function main(): Promise<number> {
 }
 
 /** Also stops what a top-level await waits for, which the runtime alone would not. */
-function stopBecauseOf(fault: unknown): never {
-  host.log.fatal(`A fault of the server (an internal error) is stopping it: ${traceOf(fault)}`);
-  process.exit(faultCode);
+function stopBecauseOf(error: unknown): never {
+  host.log.fatal(`A fault of the server (an internal error) is stopping it: ${traceOf(error)}`);
+  process.exit(errorExitCode);
 }
 
 /** With everything that led to it. */
-function traceOf(fault: unknown): string {
-  if (!(fault instanceof Error)) {
-    return String(fault);
+function traceOf(error: unknown): string {
+  if (!(error instanceof Error)) {
+    return String(error);
   }
-  const own = fault.stack ?? String(fault);
-  return fault.cause === undefined ? own : `${own}\ncaused by ${traceOf(fault.cause)}`;
+  const own = error.stack ?? String(error);
+  return error.cause === undefined ? own : `${own}\ncaused by ${traceOf(error.cause)}`;
 }
 
 process.on("uncaughtException", stopBecauseOf);

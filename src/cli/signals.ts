@@ -6,7 +6,7 @@ import { ServerError } from "../base/server-error.ts";
 import type { Log } from "../ports/log.ts";
 
 /** What a server must offer to be steered by signals. */
-export interface Steered {
+export interface SignalTarget {
   readonly isLameDuck: boolean;
   readonly reloads: {
     /** Rejects with ServerError when the new configuration cannot be had; the old one stays in force. */
@@ -32,7 +32,7 @@ export interface SignalSource {
   on(signal: Handled, action: () => void): unknown;
 }
 
-export function handleSignals(source: SignalSource, server: Steered, log: Log): void {
+export function handleSignals(source: SignalSource, server: SignalTarget, log: Log): void {
   const actions: Readonly<Record<Handled, () => void | Promise<void>>> = {
     SIGINT: () => server.stop(),
     // A server that is already leaving must not be hurried by the supervisor that asked it to leave.
@@ -49,7 +49,7 @@ export function handleSignals(source: SignalSource, server: Steered, log: Log): 
   }
 }
 
-async function reload(server: Steered, log: Log): Promise<void> {
+async function reload(server: SignalTarget, log: Log): Promise<void> {
   try {
     await server.reloads.add();
   } catch (failure) {

@@ -3,7 +3,7 @@
 
 import type { ConfigEntries, ConfigNode } from "./tree.ts";
 
-const mostWithoutTable = 12;
+const maxKeysWithoutIndex = 12;
 
 export class BlockBuilder {
   readonly #few: ConfigNode[] = [];
@@ -15,7 +15,7 @@ export class BlockBuilder {
 
   /** The last of equal keys wins, and stands where it was written. */
   set(node: ConfigNode): void {
-    if (this.#many === null && this.#few.length === mostWithoutTable) {
+    if (this.#many === null && this.#few.length === maxKeysWithoutIndex) {
       this.#many = new Map(this.#few.map((one) => [one.key, one]));
     }
     if (this.#many !== null) {

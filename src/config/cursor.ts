@@ -13,7 +13,7 @@ const firstSurrogate = 0xd800;
 
 /** Spaces of every kind, line breaks too. */
 const spaces = /[\s\x85]*/y;
-const blanks = /[ \t]*/y;
+const whitespace = /[ \t]*/y;
 const comment = /(?:#|\/\/)[^\n\0]*/y;
 
 export class Cursor {
@@ -58,8 +58,8 @@ export class Cursor {
     this.skip(spaces);
   }
 
-  skipBlank(): void {
-    this.skip(blanks);
+  skipWhitespace(): void {
+    this.skip(whitespace);
   }
 
   /** Takes what the sticky pattern matches here; "" when it does not. */

@@ -1,6 +1,6 @@
 // Takes a value of the tree as the type its key needs, whatever it looks like, or throws WrongType.
 
-import { type Findings, WrongType } from "./findings.ts";
+import { type Diagnostics, WrongType } from "./findings.ts";
 import { isPort, portForm } from "./port.ts";
 import { isPublicKey, type PublicKeyRole } from "./public-key.ts";
 import { parseDuration } from "./quantity.ts";
@@ -76,12 +76,12 @@ export function integerOf(node: ConfigNode, takes = "an integer"): number {
 
 export function integerBetween(
   node: ConfigNode,
-  least: number,
-  most: number,
-  takes: string = `a number from ${least} to ${most}`,
+  min: number,
+  max: number,
+  takes: string = `a number from ${min} to ${max}`,
 ): number {
   const value = integerOf(node, takes);
-  if (value < least || value > most) {
+  if (value < min || value > max) {
     throw new WrongType(node, wrongValue(node, takes));
   }
   return value;
@@ -121,9 +121,12 @@ export function stringsOf(node: ConfigNode): readonly string[] {
 }
 
 /** A text under each key. */
-export function textsOf(node: ConfigNode, findings: Findings): Readonly<Record<string, string>> {
+export function textsOf(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): Readonly<Record<string, string>> {
   const texts = entriesOf(node, "a block of strings").flatMap((value) => {
-    const text = findings.guard(() => stringOf(value));
+    const text = diagnostics.guard(() => stringOf(value));
     return text === null ? [] : [[value.key, text]];
   });
   return Object.fromEntries(texts);
@@ -133,7 +136,7 @@ export function textsOf(node: ConfigNode, findings: Findings): Readonly<Record<s
 export function durationOf(
   node: ConfigNode,
   field: string,
-  findings: Findings,
+  diagnostics: Diagnostics,
   takes: string = durationForm,
 ): number {
   const millis = durationIn(node);
@@ -141,19 +144,19 @@ export function durationOf(
     return millis;
   }
   const seconds = integerOf(node, takes);
-  findings.doubtfulUse(node, field, `${field} should be converted to a duration`);
+  diagnostics.warnAboutUse(node, field, `${field} should be converted to a duration`);
   return seconds * 1000;
 }
 
 /** Up to 100, with or without the sign. */
 export function percentOf(
   node: ConfigNode,
-  least: 0 | 1,
-  takes = `a percentage from ${least} to 100`,
+  min: 0 | 1,
+  takes = `a percentage from ${min} to 100`,
 ): number {
   const text = textOf(node)?.replace(/%$/, "") ?? "";
   const percent = /^\+?[0-9]+$/.test(text) ? Number(text) : -1;
-  if (percent < least || percent > 100) {
+  if (percent < min || percent > 100) {
     throw new WrongType(node, wrongValue(node, takes));
   }
   return percent;
@@ -206,7 +209,7 @@ function textOf({ content }: ConfigNode): string | null {
 }
 
 /** The value as a person would write it, for texts that repeat it. */
-export function shownValue(node: ConfigNode): string {
+export function formatValue(node: ConfigNode): string {
   const content = node.content;
   switch (content.kind) {
     case "string":
@@ -215,7 +218,7 @@ export function shownValue(node: ConfigNode): string {
     case "null":
       return content.kind;
     case "array":
-      return `[${content.items.map(shownValue).join(" ")}]`;
+      return `[${content.items.map(formatValue).join(" ")}]`;
     case "map":
       return `map[${content.entries.map(({ key }) => key).join(" ")}]`;
     default:

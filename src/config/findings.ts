@@ -33,7 +33,7 @@ export interface FoundError {
   readonly isUnknownKey: boolean;
 }
 
-export class Findings {
+export class Diagnostics {
   /** Hears of every block that is read by a table of keys. */
   onKeys?: (entries: ConfigEntries, keys: Readonly<Record<string, unknown>>) => void;
   readonly #errors: FoundError[] = [];
@@ -81,7 +81,7 @@ export class Findings {
     this.#notes.push(`${placeOf(node)}: ${quote(node.key)} has no effect: ${reason}`);
   }
 
-  doubtfulUse(node: ConfigNode, field: string, reason: string): void {
+  warnAboutUse(node: ConfigNode, field: string, reason: string): void {
     this.warning(`${placeOf(node)}: invalid use of field ${quote(field)}: ${reason}`);
   }
 

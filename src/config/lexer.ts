@@ -11,7 +11,7 @@ type Expected = "entry" | "value" | "after value" | "block end";
 
 const nestingLimit = 1000;
 const separator = /[\s\x85]*(?:[=:][\s\x85]*)?/y;
-const blanks = /[^\S\n]*/y;
+const whitespace = /[^\S\n]*/y;
 const restOfKey = /[^\s\x85=:\0]*/y;
 const singleQuotedKey = /[^'\0]*/y;
 const includedFile = /[^\n \t;}'\0]*/y;
@@ -204,7 +204,7 @@ export class Lexer {
 
   #value(): Token {
     if (isSpace(this.#cursor.peek())) {
-      this.#cursor.skip(blanks);
+      this.#cursor.skip(whitespace);
     }
     this.#expected = "after value";
     switch (this.#cursor.peek()) {
@@ -246,7 +246,7 @@ export class Lexer {
   // What may stand behind a value.
 
   #afterValue(inside: Nesting): Token | null {
-    this.#cursor.skipBlank();
+    this.#cursor.skipWhitespace();
     if (this.#cursor.skipComment()) {
       this.#expected = inside === "top" ? "entry" : "after value";
       return null;
@@ -317,7 +317,7 @@ export class Lexer {
   }
 
   #include(): Token {
-    this.#cursor.skipBlank();
+    this.#cursor.skipWhitespace();
     this.#expected = "after value";
     const char = this.#cursor.peek();
     if (char === '"' || char === "'") {

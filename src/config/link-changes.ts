@@ -63,7 +63,7 @@ function clusterChanges(old: Options, next: Options): LinkChanges {
     clusterName,
     listen: null,
     routes: null,
-    tls: withoutPlace(cluster.tls),
+    tls: withoutLocation(cluster.tls),
   });
   if (!sameValue(rest(before, old), rest(after, next))) {
     changes.push({ kind: "cluster", old: before, text: "Reloaded: cluster" });
@@ -99,7 +99,7 @@ function leafnodeChanges(
     kind: "leafnodes",
     text: `Reloaded: LeafNode ${what}`,
   });
-  if (!sameValue(withoutPlace(before.tls), withoutPlace(after.tls))) {
+  if (!sameValue(withoutLocation(before.tls), withoutLocation(after.tls))) {
     changes.push(of(`TLS HandshakeFirst value is: ${after.tls?.handshakeFirst ?? false}`));
   }
   if (!sameValue(before.compression, after.compression)) {
@@ -159,7 +159,7 @@ function remoteChanges(
 function changesOfRemote(old: LeafnodeRemote, remote: LeafnodeRemote): readonly LinkChange[] {
   const rows: readonly (readonly [boolean, "tls" | "compression" | "disabled", string])[] = [
     [
-      !sameValue(withoutPlace(old.tls), withoutPlace(remote.tls)),
+      !sameValue(withoutLocation(old.tls), withoutLocation(remote.tls)),
       "tls",
       `TLS HandshakeFirst value is: ${remote.tls?.handshakeFirst ?? false}`,
     ],
@@ -192,7 +192,7 @@ function gatewayChanges({ gateway: before }: Options, { gateway: after }: Option
       gateways: gateway.gateways.map(({ name, urls }) => ({ name, urls })),
     };
   const secured = (gateway: GatewayOptions | null): unknown =>
-    gateway && [gateway, ...gateway.gateways].map(({ tls }) => withoutPlace(tls));
+    gateway && [gateway, ...gateway.gateways].map(({ tls }) => withoutLocation(tls));
   const address = addressChange(before?.listen ?? null, after?.listen ?? null);
   if (address !== null || !sameValue(fixed(before), fixed(after))) {
     return { changes: [], unsupported: ["Gateway"] };
@@ -224,7 +224,7 @@ function changedField(
 }
 
 /** Where a block stands in the file means nothing. */
-function withoutPlace(tls: TlsOptions | null): TlsOptions | null {
+function withoutLocation(tls: TlsOptions | null): TlsOptions | null {
   return tls && { ...tls, place: null };
 }
 

@@ -20,7 +20,7 @@ export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null 
   const user = decoded(cut < 0 ? login : login.slice(0, cut));
   const password = decoded(cut < 0 ? "" : login.slice(cut + 1));
   const number = port ? Number(port) : defaultPort;
-  const folder = trim(path, "/");
+  const directory = trim(path, "/");
   return user === null || password === null || number > highestPort
     ? null
     : {
@@ -29,7 +29,7 @@ export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null 
         port: number,
         user,
         password,
-        ...(folder === "" ? {} : { path: folder }),
+        ...(directory === "" ? {} : { path: directory }),
       };
 }
 

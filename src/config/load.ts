@@ -5,7 +5,7 @@ import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { digestOf } from "./digest.ts";
 import { withExpandedPath } from "./expand-path.ts";
-import { Findings } from "./findings.ts";
+import { Diagnostics } from "./findings.ts";
 import { applyFlags, type Flags } from "./flags.ts";
 import { type ConfigDisk, ConfigSources, type Environment } from "./include.ts";
 import { defaultOptions, type Options } from "./options.ts";
@@ -29,7 +29,7 @@ export interface LoadedOptions {
   /** Whole lines about keys that are accepted for compatibility and have no effect. */
   readonly notes: readonly string[];
   /** file:line:column of the accounts block, for faults that only building the accounts finds. */
-  readonly accountsPlace: string | null;
+  readonly accountsLocation: string | null;
   /** Whether it says where clients connect; else that is the default. */
   readonly namesClientAddress: boolean;
 }
@@ -58,7 +58,7 @@ export function* configureGradually(flags: Flags, ports: ConfigPorts): Gradual<L
           options: defaultOptions,
           warnings: [],
           notes: [],
-          accountsPlace: null,
+          accountsLocation: null,
           namesClientAddress: false,
         }
       : yield* readFile(flags.config, ports);
@@ -78,30 +78,30 @@ function* decoded(
   ports: ConfigPorts,
 ): Gradual<LoadedOptions> {
   const entries = yield* parsing;
-  const findings = new Findings();
+  const diagnostics = new Diagnostics();
   if (entries.length === 0) {
-    findings.warning(`${path}: config has no values or is empty`);
+    diagnostics.warning(`${path}: config has no values or is empty`);
   }
-  const draft = yield* draftOf(entries, findings, ports);
-  findings.throwIfErrors();
+  const draft = yield* draftOf(entries, diagnostics, ports);
+  diagnostics.throwIfErrors();
   return {
     options: yield* optionsOf(path, entries, draft, ports),
-    warnings: findings.warnings,
-    notes: findings.notes,
-    accountsPlace: draft.accountsNode === null ? null : placeOf(draft.accountsNode),
+    warnings: diagnostics.warnings,
+    notes: diagnostics.notes,
+    accountsLocation: draft.accountsNode === null ? null : placeOf(draft.accountsNode),
     namesClientAddress: draft.client !== defaultOptions.client,
   };
 }
 
 export function* draftOf(
   entries: ConfigEntries,
-  findings: Findings,
+  diagnostics: Diagnostics,
   ports: ConfigPorts,
 ): Gradual<Draft> {
-  const draft = yield* decodeTopLevel(entries, findings);
-  readOperators(draft, ports.disk, findings);
-  if (!findings.hasErrors) {
-    yield* checkImportsAndExports(draft, findings);
+  const draft = yield* decodeTopLevel(entries, diagnostics);
+  readOperators(draft, ports.disk, diagnostics);
+  if (!diagnostics.hasErrors) {
+    yield* checkImportsAndExports(draft, diagnostics);
   }
   return draft;
 }

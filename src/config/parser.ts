@@ -35,7 +35,7 @@ const bcryptHash = /^2[abxy]\$/;
 const undecodable = "\ufffd";
 const sizeLimit = 1_000_000;
 /** Tokens read in one go: some tenths of a millisecond. */
-const tokensAtOnce = 128;
+const tokenBatchSize = 128;
 /** Under this key the text of an environment variable is parsed. */
 const variableKey = "pk";
 /** A variable's text that begins a list, a block, quotes or another variable is configuration; any other is one value. */
@@ -89,7 +89,7 @@ class Parser {
         yield* this.#include(included);
       }
       count++;
-      if (count % tokensAtOnce === 0) {
+      if (count % tokenBatchSize === 0) {
         yield;
       }
     }

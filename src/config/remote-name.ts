@@ -14,9 +14,9 @@ export function remoteIdentity({ urls, account, credentialsFile, nkey }: Leafnod
 export function remoteName({ urls, account, credentialsFile, nkey }: LeafnodeRemote): string {
   const key = nkey === null ? "" : ', nkey="[REDACTED]"';
   const login = credentialsFile === null ? key : `, credentials=${quote(credentialsFile)}`;
-  return `urls=${shownUrls(urls)}, account=${quote(account ?? "$G")}${login}`;
+  return `urls=${formatUrls(urls)}, account=${quote(account ?? "$G")}${login}`;
 }
 
-export function shownUrls(urls: readonly LinkUrl[]): string {
+export function formatUrls(urls: readonly LinkUrl[]): string {
   return quoteAll(urls.map((url) => `${url.scheme}://${hostAndPort(url)}`));
 }

@@ -20,8 +20,8 @@ interface BoundUser {
 type Kind = "byKey" | "byName";
 
 export function* tenancyDifferences(old: Options, next: Options): Gradual<TenancyDifferences> {
-  const before = yield* usersBeside(old, next);
-  const after = yield* usersBeside(next, old);
+  const before = yield* usersNotIn(old, next);
+  const after = yield* usersNotIn(next, old);
   const accountsDiffer =
     !sameValue(old.mappings, next.mappings) ||
     (yield* differ(old.accounts, next.accounts, ({ name }) => name, isSameButForUsers));
@@ -33,7 +33,7 @@ export function* tenancyDifferences(old: Options, next: Options): Gradual<Tenanc
 }
 
 /** Leaves out the users of accounts that have the very same list there. */
-function* usersBeside(options: Options, other: Options): Gradual<Record<Kind, BoundUser[]>> {
+function* usersNotIn(options: Options, other: Options): Gradual<Record<Kind, BoundUser[]>> {
   const known = yield* mapBy(other.accounts, ({ name }) => name);
   const found: Record<Kind, BoundUser[]> = { byKey: [], byName: [] };
   const global = { name: null, users: options.authorization.users };

@@ -8,7 +8,7 @@ import { quote, quoteAll } from "./quote.ts";
 import { splitHostPort } from "./sections/listen.ts";
 
 /** host or host:port; null when it is neither given nor wrong. */
-export function advertiseFault(advertise: string | null, of = "ClientAdvertise"): string | null {
+export function advertiseError(advertise: string | null, of = "ClientAdvertise"): string | null {
   if (advertise === null) {
     return null;
   }
@@ -17,7 +17,7 @@ export function advertiseFault(advertise: string | null, of = "ClientAdvertise")
   return isHost || /^[-+]?[0-9]+$/.test(port) ? null : `invalid ${of} value of ${advertise}`;
 }
 
-export function clusterFault({ cluster, clusterName, gateway }: Options): string | null {
+export function clusterError({ cluster, clusterName, gateway }: Options): string | null {
   if (gateway !== null && gateway.name !== clusterName) {
     return "cluster name conflicts between cluster and gateway definitions";
   }
@@ -30,11 +30,11 @@ export function clusterFault({ cluster, clusterName, gateway }: Options): string
     return "pool_size cannot be negative if pinned accounts are specified";
   }
   return twice === undefined
-    ? advertiseFault(advertise, "Cluster.Advertise")
+    ? advertiseError(advertise, "Cluster.Advertise")
     : `found duplicate account name ${quote(twice)} in pinned accounts list ${quoteAll(accounts)}`;
 }
 
-export function gatewayFault({ gateway }: Options): string | null {
+export function gatewayError({ gateway }: Options): string | null {
   if (gateway === null) {
     return null;
   }
@@ -50,29 +50,29 @@ export function gatewayFault({ gateway }: Options): string | null {
   }
   const unreachable = gateway.gateways.find(({ urls }) => urls.length === 0);
   return unreachable === undefined
-    ? advertiseFault(gateway.advertise, "Gateway.Advertise")
+    ? advertiseError(gateway.advertise, "Gateway.Advertise")
     : `gateway ${quote(unreachable.name)} has no URL`;
 }
 
-export function leafnodesFault(options: Options): string | null {
+export function leafnodesError(options: Options): string | null {
   const { leafnodes, gateway, systemAccount } = options;
   if (leafnodes === null) {
     return null;
   }
-  const fault =
+  const error =
     options.operatorMode === null
-      ? strangeAccountFault(options, leafnodes)
-      : publicKeysFault(leafnodes);
-  if (fault !== null) {
-    return fault;
+      ? strangeAccountError(options, leafnodes)
+      : publicKeysError(leafnodes);
+  if (error !== null) {
+    return error;
   }
   return leafnodes.listen !== null && gateway !== null && systemAccount === null
     ? "leaf nodes and gateways (both being defined) require a system account to also be configured"
-    : advertiseFault(leafnodes.advertise, "LeafNode.Advertise");
+    : advertiseError(leafnodes.advertise, "LeafNode.Advertise");
 }
 
 /** Whoever comes in or is dialled meets an account that is there. */
-function strangeAccountFault(options: Options, leafnodes: LeafnodeOptions): string | null {
+function strangeAccountError(options: Options, leafnodes: LeafnodeOptions): string | null {
   const { authorization, remotes } = leafnodes;
   const known = new Set(["$G", ...options.accounts.map((account) => account.name)]);
   if (options.systemAccount === null && !options.noSystemAccount) {
@@ -94,7 +94,7 @@ function strangeAccountFault(options: Options, leafnodes: LeafnodeOptions): stri
 }
 
 /** Tokens define the accounts, which have no other name than their key then. */
-function publicKeysFault({ authorization, remotes }: LeafnodeOptions): string | null {
+function publicKeysError({ authorization, remotes }: LeafnodeOptions): string | null {
   if (authorization !== null && authorization.users.length > 0) {
     return "operator mode does not allow specifying users in leafnode config";
   }
@@ -108,7 +108,7 @@ function publicKeysFault({ authorization, remotes }: LeafnodeOptions): string | 
 }
 
 /** Only accounts without streams here have them elsewhere. */
-export function defaultDomainsFault(options: Options): string | null {
+export function defaultDomainsError(options: Options): string | null {
   const { defaultJetStreamDomains: domains, operatorMode, accounts } = options;
   const system = options.systemAccount ?? "$SYS";
   for (const [name, domain] of Object.entries(domains)) {

@@ -4,24 +4,24 @@ import type { Gradual } from "../base/gradual.ts";
 import { parseOrigin } from "../base/http-origin.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
-import type { Findings } from "./findings.ts";
+import type { Diagnostics } from "./findings.ts";
 import type { Options, PermissionOptions, UserOptions } from "./options.ts";
 import { isPublicKey } from "./public-key.ts";
 import { formatDuration } from "./quantity.ts";
 import { quote } from "./quote.ts";
 import type { Draft } from "./sections/draft.ts";
-import { subjectFault } from "./sections/permissions.ts";
+import { subjectError } from "./sections/permissions.ts";
 import {
-  advertiseFault,
-  clusterFault,
-  defaultDomainsFault,
-  gatewayFault,
-  leafnodesFault,
+  advertiseError,
+  clusterError,
+  defaultDomainsError,
+  gatewayError,
+  leafnodesError,
 } from "./validate-links.ts";
 import type { WebsocketOptions } from "./websocket-options.ts";
 
 /** Accounts that are traded with must be there. Asked once all sections were read without an error. */
-export function* checkImportsAndExports(draft: Draft, findings: Findings): Gradual<void> {
+export function* checkImportsAndExports(draft: Draft, diagnostics: Diagnostics): Gradual<void> {
   const node = draft.accountsNode;
   if (node === null) {
     return;
@@ -31,17 +31,17 @@ export function* checkImportsAndExports(draft: Draft, findings: Findings): Gradu
     for (const exported of account.exports) {
       for (const name of exported.accounts.filter((other) => !names.has(other))) {
         const reason = `${quote(name)} account not defined for ${exported.kind} export`;
-        findings.error(node, reason, { written: name, known: [...names] });
+        diagnostics.error(node, reason, { written: name, known: [...names] });
       }
       if (exported.latency !== null && draft.noSystemAccount) {
-        findings.error(
+        diagnostics.error(
           node,
           `Error adding service latency sampling for ${quote(exported.subject)}: system account not setup`,
         );
       }
     }
     for (const imported of account.imports.filter((other) => !names.has(other.account))) {
-      findings.error(
+      diagnostics.error(
         node,
         `${quote(imported.account)} account not defined for ${imported.kind} import`,
         { written: imported.account, known: [...names] },
@@ -52,70 +52,70 @@ export function* checkImportsAndExports(draft: Draft, findings: Findings): Gradu
 }
 
 /** The keys whose values a rule looks at, first the one that it is about, and what it finds wrong; null is nothing. */
-type Rule = readonly [keys: string, faultOf: (options: Options) => string | null];
+type Rule = readonly [keys: string, errorOf: (options: Options) => string | null];
 
 const rules: readonly Rule[] = [
-  ["lame_duck_grace_period lame_duck_duration", lameDuckFault],
-  ["max_payload max_pending", payloadFault],
-  ["server_name cluster", namesFault],
-  ["client_advertise", ({ clientAdvertise }) => advertiseFault(clientAdvertise)],
-  ["authorization accounts", usersFault],
-  ["operator trusted_keys resolver accounts authorization", operatorModeFault],
-  ["authorization accounts", calloutFault],
+  ["lame_duck_grace_period lame_duck_duration", lameDuckError],
+  ["max_payload max_pending", payloadError],
+  ["server_name cluster", namesError],
+  ["client_advertise", ({ clientAdvertise }) => advertiseError(clientAdvertise)],
+  ["authorization accounts", usersError],
+  ["operator trusted_keys resolver accounts authorization", operatorModeError],
+  ["authorization accounts", calloutError],
   [
     "no_auth_user authorization accounts",
-    (options) => noAuthUserFault(options, options.noAuthUser),
+    (options) => noAuthUserError(options, options.noAuthUser),
   ],
-  ["leafnodes leaf accounts gateway system_account operator", leafnodesFault],
-  ["gateway", gatewayFault],
-  ["cluster gateway", clusterFault],
-  ["websocket ws authorization accounts operator", websocketFault],
-  ["https https_port http http_port tls", pagesFault],
-  ["default_js_domain accounts operator", defaultDomainsFault],
-  ["jetstream cluster server_name", jetStreamFault],
+  ["leafnodes leaf accounts gateway system_account operator", leafnodesError],
+  ["gateway", gatewayError],
+  ["cluster gateway", clusterError],
+  ["websocket ws authorization accounts operator", websocketError],
+  ["https https_port http http_port tls", pagesError],
+  ["default_js_domain accounts operator", defaultDomainsError],
+  ["jetstream cluster server_name", jetStreamError],
 ];
 
-export interface RuleFault {
+export interface RuleViolation {
   /** As the rule has them. */
   readonly keys: readonly string[];
-  readonly fault: string;
+  readonly error: string;
 }
 
 /** Of all rules but those about keys that could not be read. Asked after the command line was applied. */
-export function* faultsIn(
+export function* errorsIn(
   options: Options,
   unread: ReadonlySet<string> = new Set(),
-): Iterable<RuleFault> {
-  for (const [names, faultOf] of rules) {
+): Iterable<RuleViolation> {
+  for (const [names, errorOf] of rules) {
     const keys = names.split(" ");
-    const fault = keys.some((key) => unread.has(key)) ? null : faultOf(options);
-    if (fault !== null) {
-      yield { keys, fault };
+    const error = keys.some((key) => unread.has(key)) ? null : errorOf(options);
+    if (error !== null) {
+      yield { keys, error };
     }
   }
 }
 
 /** Throws ConfigError with the first. */
 export function validateOptions(options: Options): void {
-  for (const { fault } of faultsIn(options)) {
-    throw new ConfigError(fault);
+  for (const { error } of errorsIn(options)) {
+    throw new ConfigError(error);
   }
 }
 
-function lameDuckFault(options: Options): string | null {
+function lameDuckError(options: Options): string | null {
   const { lameDuckDurationMillis: duration, lameDuckGraceMillis: grace } = options;
   return duration > 0 && grace >= duration
     ? `lame duck grace period (${formatDuration(grace)}) should be strictly lower than lame duck duration (${formatDuration(duration)})`
     : null;
 }
 
-function payloadFault({ maxPayload, maxPending }: Options): string | null {
+function payloadError({ maxPayload, maxPending }: Options): string | null {
   return maxPayload > maxPending
     ? `max_payload (${maxPayload}) cannot be higher than max_pending (${maxPending})`
     : null;
 }
 
-function namesFault(options: Options): string | null {
+function namesError(options: Options): string | null {
   if (options.serverName?.includes(" ")) {
     return "server name cannot contain spaces";
   }
@@ -127,42 +127,42 @@ function allUsers(options: Options): readonly UserOptions[] {
 }
 
 /** Options made by hand were not seen by the decoders. */
-function usersFault(options: Options): string | null {
+function usersError(options: Options): string | null {
   for (const user of allUsers(options)) {
-    const fault = permissionsFault(user.permissions);
-    if (fault !== null) {
+    const error = permissionsError(user.permissions);
+    if (error !== null) {
       const who =
         user.nkey === null ? `user ${quote(user.name ?? "")}` : `nkey ${quote(user.nkey)}`;
-      return `invalid permissions for ${who}: ${fault}`;
+      return `invalid permissions for ${who}: ${error}`;
     }
   }
   return null;
 }
 
-function permissionsFault(permissions: PermissionOptions | null): string | null {
+function permissionsError(permissions: PermissionOptions | null): string | null {
   if (permissions === null) {
     return null;
   }
   const { publish, subscribe } = permissions;
   return (
-    listFault("publish allow", publish.allow ?? [], false) ??
-    listFault("publish deny", publish.deny, false) ??
-    listFault("subscribe allow", subscribe.allow ?? [], true) ??
-    listFault("subscribe deny", subscribe.deny, true)
+    listError("publish allow", publish.allow ?? [], false) ??
+    listError("publish deny", publish.deny, false) ??
+    listError("subscribe allow", subscribe.allow ?? [], true) ??
+    listError("subscribe deny", subscribe.deny, true)
   );
 }
 
-function listFault(what: string, subjects: readonly string[], takesQueues: boolean): string | null {
+function listError(what: string, subjects: readonly string[], takesQueues: boolean): string | null {
   for (const subject of subjects) {
-    const fault = isValidSubject(subject) ? null : subjectFault(subject, takesQueues);
-    if (fault !== null) {
-      return `${what}: ${fault}`;
+    const error = isValidSubject(subject) ? null : subjectError(subject, takesQueues);
+    if (error !== null) {
+      return `${what}: ${error}`;
     }
   }
   return null;
 }
 
-function noAuthUserFault(options: Options, name: string | null): string | null {
+function noAuthUserError(options: Options, name: string | null): string | null {
   if (name === null) {
     return null;
   }
@@ -176,7 +176,7 @@ function noAuthUserFault(options: Options, name: string | null): string | null {
 }
 
 /** Tokens say who accounts and users are, or this file does: not both. */
-function operatorModeFault(options: Options): string | null {
+function operatorModeError(options: Options): string | null {
   const { operatorMode } = options;
   if (operatorMode === null) {
     return null;
@@ -208,7 +208,7 @@ function operatorModeFault(options: Options): string | null {
 }
 
 /** Whoever the service itself is must be let in without it. */
-function calloutFault(options: Options): string | null {
+function calloutError(options: Options): string | null {
   const { callout } = options.authorization;
   if (callout === null || options.operatorMode !== null) {
     return null;
@@ -225,7 +225,7 @@ function calloutFault(options: Options): string | null {
     : `auth_callout user ${quote(unknown)} not found in configured users`;
 }
 
-function jetStreamFault(options: Options): string | null {
+function jetStreamError(options: Options): string | null {
   const { isEnabled, domain } = options.jetStream;
   const subject = `$JS.${domain}.API.>`;
   if (domain !== null && !isValidSubject(subject)) {
@@ -253,7 +253,7 @@ const ownHeaders: ReadonlySet<string> = new Set([
   "nats-no-masking",
 ]);
 
-function websocketFault(options: Options): string | null {
+function websocketError(options: Options): string | null {
   const { websocket } = options;
   if (websocket === null) {
     return null;
@@ -262,14 +262,14 @@ function websocketFault(options: Options): string | null {
     return "websocket requires TLS configuration";
   }
   return (
-    originsFault(websocket.allowedOrigins) ??
-    noAuthUserFault(options, websocket.noAuthUser) ??
-    websocketSecretsFault(websocket, allUsers(options).length > 0, options.operatorMode !== null) ??
-    websocketHeadersFault(Object.keys(websocket.headers))
+    originsError(websocket.allowedOrigins) ??
+    noAuthUserError(options, websocket.noAuthUser) ??
+    websocketSecretsError(websocket, allUsers(options).length > 0, options.operatorMode !== null) ??
+    websocketHeadersError(Object.keys(websocket.headers))
   );
 }
 
-function pagesFault({ http, https, tls }: Options): string | null {
+function pagesError({ http, https, tls }: Options): string | null {
   if (https === null) {
     return null;
   }
@@ -284,7 +284,7 @@ function pagesFault({ http, https, tls }: Options): string | null {
     : null;
 }
 
-function originsFault(origins: readonly string[]): string | null {
+function originsError(origins: readonly string[]): string | null {
   for (const text of origins) {
     const origin = parseOrigin(text);
     if (!origin.ok) {
@@ -301,7 +301,7 @@ function originsFault(origins: readonly string[]): string | null {
   return null;
 }
 
-function websocketSecretsFault(
+function websocketSecretsError(
   websocket: WebsocketOptions,
   hasUsers: boolean,
   isInOperatorMode: boolean,
@@ -317,7 +317,7 @@ function websocketSecretsFault(
     : `trusted operators or trusted keys configuration is required for JWT authentication via cookie ${quote(websocket.jwtCookie)}`;
 }
 
-function websocketHeadersFault(names: readonly string[]): string | null {
+function websocketHeadersError(names: readonly string[]): string | null {
   for (const name of names) {
     const plain = name.toLowerCase();
     if (ownHeaders.has(plain)) {

@@ -7,23 +7,23 @@ import type { ServerView } from "../monitor/server-view.ts";
 import { accountCountBody } from "../system/account-counts.ts";
 import type { AccountTraffic } from "../system/server-facts.ts";
 
-const rowsMost = 200;
-const lookedAtOnce = 100;
+const maxRows = 200;
+const scanBatchSize = 100;
 
-export interface AccountsWanted {
+export interface AccountsQuery {
   /** Part of a name; "" is all. */
   readonly search: string;
   readonly offset: number;
   readonly limit: number;
 }
 
-export function accountsPage(view: ServerView, wanted: AccountsWanted): object {
+export function accountsPage(view: ServerView, wanted: AccountsQuery): object {
   return new GradualValue(() => pageOf(view, wanted));
 }
 
-function* pageOf(view: ServerView, { search, offset, limit }: AccountsWanted): Gradual<object> {
+function* pageOf(view: ServerView, { search, offset, limit }: AccountsQuery): Gradual<object> {
   const part = search.toLowerCase();
-  const first = new FirstInOrder(busiestFirst, offset + Math.min(limit, rowsMost));
+  const first = new FirstInOrder(busiestFirst, offset + Math.min(limit, maxRows));
   let total = 0;
   let looked = 0;
   for (const name of view.accountNames()) {
@@ -33,7 +33,7 @@ function* pageOf(view: ServerView, { search, offset, limit }: AccountsWanted): G
       total += 1;
     }
     looked += 1;
-    if (looked % lookedAtOnce === 0) {
+    if (looked % scanBatchSize === 0) {
       yield;
     }
   }

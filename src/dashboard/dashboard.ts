@@ -67,11 +67,11 @@ export class Dashboard implements Disposable {
       const isWanted = method === "GET" && prefersHtml(request.header("accept"));
       return isWanted ? this.#page.answer(request) : null;
     }
-    const folder = `${this.#root === "/" ? "" : this.#root}/dashboard/`;
-    if (!path.startsWith(folder)) {
+    const directory = `${this.#root === "/" ? "" : this.#root}/dashboard/`;
+    if (!path.startsWith(directory)) {
       return null;
     }
-    const name = path.slice(folder.length);
+    const name = path.slice(directory.length);
     return method === "POST"
       ? this.#sessions.answer(name, request)
       : (this.#answers.get(name)?.(new URLSearchParams(request.query)) ?? null);

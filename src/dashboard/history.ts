@@ -7,10 +7,10 @@ import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 
 const sampleMillis = 5000;
-const samplesMost = 720;
+const maxSamples = 720;
 /** How often it is looked whether the event loop is on time. */
-const beatMillis = 1000;
-const beatsPerSample: number = sampleMillis / beatMillis;
+const tickMillis = 1000;
+const ticksPerSample: number = sampleMillis / tickMillis;
 
 /** Messages, bytes, requests and syncs are counted since the start; the rest is how it was at that moment. Times are milliseconds. */
 const measures: readonly string[] = [
@@ -43,18 +43,18 @@ export interface HistoryBody {
 export class History implements Disposable {
   readonly #view: ServerView;
   readonly #clock: Clock;
-  readonly #samples: Ring<Sample> = new Ring(samplesMost);
+  readonly #samples: Ring<Sample> = new Ring(maxSamples);
   readonly #timer: Disposable;
   /** Not known before the first beat: what a start takes, nobody waits for. */
   #expectedMillis: number = Number.POSITIVE_INFINITY;
   /** The longest that the event loop was late since the last sample. */
   #delayMillis = 0;
-  #beats = 0;
+  #ticks = 0;
 
   constructor(view: ServerView, clock: Clock, timers: Pick<Timers, "every">) {
     this.#view = view;
     this.#clock = clock;
-    this.#timer = timers.every(beatMillis, () => this.#beat());
+    this.#timer = timers.every(tickMillis, () => this.#tick());
     this.#take();
   }
 
@@ -66,13 +66,13 @@ export class History implements Disposable {
     return { measures, samples };
   }
 
-  #beat(): void {
+  #tick(): void {
     const now = this.#clock.monotonicMillis();
     this.#delayMillis = Math.max(this.#delayMillis, now - this.#expectedMillis);
-    this.#expectedMillis = now + beatMillis;
-    this.#beats += 1;
-    if (this.#beats >= beatsPerSample) {
-      this.#beats = 0;
+    this.#expectedMillis = now + tickMillis;
+    this.#ticks += 1;
+    if (this.#ticks >= ticksPerSample) {
+      this.#ticks = 0;
       this.#take();
     }
   }
@@ -80,7 +80,7 @@ export class History implements Disposable {
   #take(): void {
     const { connections, slowConsumers, received, sent } = this.#view.traffic();
     const { residentBytes, cpuPercent } = this.#view.process();
-    const streams = this.#view.jetStreamFigures();
+    const streams = this.#view.jetStreamStats();
     this.#samples.add({
       wallMillis: Math.round(this.#clock.wallMillis()),
       values: [

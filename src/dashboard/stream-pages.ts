@@ -10,12 +10,12 @@ import { consumerInfoJson } from "../jetstream/api/consumer-info.ts";
 import { streamInfoJson, timeOf } from "../jetstream/api/stream-info.ts";
 import type { JetStreamView } from "../monitor/server-view.ts";
 
-const rowsMost = 200;
-const lookedAtOnce = 100;
+const maxRows = 200;
+const scanBatchSize = 100;
 /** Of a stream with more of them the list does not say how far they are: that would take long. */
-const summedMost = 50;
+const maxSummedConsumers = 50;
 
-export interface StreamsWanted {
+export interface StreamsQuery {
   /** "" is all. */
   readonly account: string;
   /** Part of a name; "" is all. */
@@ -35,14 +35,14 @@ const orders: Readonly<Record<string, Key>> = {
   last: ({ access }) => access.store.state.lastTimeMicros,
 };
 
-export function streamsPage(jetStream: JetStreamView, wanted: StreamsWanted): object {
+export function streamsPage(jetStream: JetStreamView, wanted: StreamsQuery): object {
   return new GradualValue(() => pageOf(jetStream, wanted));
 }
 
-function* pageOf(jetStream: JetStreamView, wanted: StreamsWanted): Gradual<object> {
+function* pageOf(jetStream: JetStreamView, wanted: StreamsQuery): Gradual<object> {
   const key = Object.hasOwn(orders, wanted.sort) ? orders[wanted.sort] : undefined;
   const { offset } = wanted;
-  const limit = Math.min(wanted.limit, rowsMost);
+  const limit = Math.min(wanted.limit, maxRows);
   const first = new FirstInOrder<Found>(inOrder, offset + limit);
   const part = wanted.search.toLowerCase();
   let total = 0;
@@ -54,7 +54,7 @@ function* pageOf(jetStream: JetStreamView, wanted: StreamsWanted): Gradual<objec
       total += 1;
     }
     looked += 1;
-    if (looked % lookedAtOnce === 0) {
+    if (looked % scanBatchSize === 0) {
       yield;
     }
   }
@@ -79,7 +79,7 @@ function inOrder(one: Found, other: Found): number {
   return one.account < other.account ? -1 : 1;
 }
 
-export interface ConsumersWanted {
+export interface ConsumersQuery {
   readonly account: string;
   readonly stream: string;
   readonly offset: number;
@@ -87,13 +87,13 @@ export interface ConsumersWanted {
 }
 
 /** Null: there is no such stream. */
-export function streamPage(jetStream: JetStreamView, wanted: ConsumersWanted): object | null {
+export function streamPage(jetStream: JetStreamView, wanted: ConsumersQuery): object | null {
   const stream = jetStream.account(wanted.account)?.stream(byteTextOf(wanted.stream)) ?? null;
   if (stream === null) {
     return null;
   }
   const consumers = [...stream.consumers()].sort((one, other) => (one.name < other.name ? -1 : 1));
-  const shown = consumers.slice(wanted.offset, wanted.offset + Math.min(wanted.limit, rowsMost));
+  const shown = consumers.slice(wanted.offset, wanted.offset + Math.min(wanted.limit, maxRows));
   const { context } = jetStream;
   return {
     account: wanted.account,
@@ -133,7 +133,7 @@ function row({ context }: JetStreamView, stream: ApiStream): object {
     bytes: state.bytes,
     last: state.lastSequence === 0 ? null : timeOf(state.lastTimeMicros, state.lastRestNanos),
     consumers: consumerCount,
-    ...(consumerCount > summedMost ? {} : sums(stream)),
+    ...(consumerCount > maxSummedConsumers ? {} : sums(stream)),
   };
 }
 

@@ -9,16 +9,16 @@ const largeBytes = 1024 * 1024;
 const bytesAMilli = 1024 * 1024;
 
 /** Rejects with what the system says. A folder that is not there is gone already. */
-export async function removeInBackground(folder: string): Promise<void> {
-  const entries = await readdir(folder, { recursive: true }).catch(() => []);
+export async function removeInBackground(directory: string): Promise<void> {
+  const entries = await readdir(directory, { recursive: true }).catch(() => []);
   for (const entry of entries) {
     // One by one: there may be very many.
-    const path = join(folder, entry);
+    const path = join(directory, entry);
     const found = await stat(path).catch(() => null);
     if (found?.isFile() && found.size >= largeBytes) {
       await rm(path, { force: true });
       await Bun.sleep(found.size / bytesAMilli);
     }
   }
-  await rm(folder, { recursive: true, force: true });
+  await rm(directory, { recursive: true, force: true });
 }

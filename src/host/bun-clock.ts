@@ -3,7 +3,7 @@
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import { DueAction } from "./due-actions.ts";
-import { endingOnFault } from "./faults.ts";
+import { exitingOnError } from "./faults.ts";
 import { timerTurns } from "./loop-turns.ts";
 
 /** So far the sum of both clocks may be ahead by rounding. */
@@ -53,15 +53,15 @@ const longestMillis = 2 ** 31 - 1;
 export class BunTimers implements Timers {
   after(millis: number, action: () => void): Disposable {
     const due = new DueAction(timerTurns.work, action);
-    due.timer = setTimeout(endingOnFault, Math.min(millis, longestMillis), () => due.be());
+    due.timer = setTimeout(exitingOnError, Math.min(millis, longestMillis), () => due.be());
     return due;
   }
 
   every(millis: number, action: () => void): Disposable {
-    return new Interval(setInterval(endingOnFault, Math.min(millis, longestMillis), action));
+    return new Interval(setInterval(exitingOnError, Math.min(millis, longestMillis), action));
   }
 
   endOfTurn(action: () => void): void {
-    setImmediate(endingOnFault, action);
+    setImmediate(exitingOnError, action);
   }
 }

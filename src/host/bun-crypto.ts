@@ -25,7 +25,7 @@ function privateKey(seed: Uint8Array): KeyObject {
 }
 
 /** Checks run on the threads that also write to disk, one to a core: one of them stays free of checks. */
-const checksAtOnce: number = Math.max(1, availableParallelism() - 1);
+const maxConcurrentChecks: number = Math.max(1, availableParallelism() - 1);
 
 type VerifyPassword = (password: Uint8Array, hash: string) => Promise<boolean>;
 
@@ -65,7 +65,7 @@ export class BunCrypto implements Crypto {
 
   /** Waits until a thread may be taken. */
   async #begin(): Promise<void> {
-    while (this.#checks >= checksAtOnce) {
+    while (this.#checks >= maxConcurrentChecks) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));
     }
     this.#checks += 1;

@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import type { DiskFile, FileAccess, OnSynced } from "../ports/disk.ts";
 import { attempt, failureOf } from "./disk-failure.ts";
-import { endingOnFault } from "./faults.ts";
+import { exitingOnError } from "./faults.ts";
 import type { OpenLimit } from "./open-limit.ts";
 
 const flags: Readonly<Record<FileAccess, string>> = { read: "r", update: "r+", create: "w+" };
@@ -107,7 +107,7 @@ export class BunDiskFile implements DiskFile {
         this.sync(next);
       }
       const isDone = cause === null || cause === undefined;
-      endingOnFault(() => onDone(isDone ? null : failureOf("sync", this.path, cause)));
+      exitingOnError(() => onDone(isDone ? null : failureOf("sync", this.path, cause)));
     });
   }
 

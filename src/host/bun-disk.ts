@@ -34,7 +34,7 @@ import { BunDiskFile } from "./bun-disk-file.ts";
 import { BunFileLock } from "./bun-file-lock.ts";
 import { syncVolume } from "./bun-volume.ts";
 import { attempt, failureOf } from "./disk-failure.ts";
-import { endingOnFault } from "./faults.ts";
+import { exitingOnError } from "./faults.ts";
 import { FileRemoval } from "./file-removal.ts";
 import { OpenLimit } from "./open-limit.ts";
 import { SharedSyncs } from "./shared-syncs.ts";
@@ -82,11 +82,11 @@ export class BunDisk implements Disk {
   /** On macOS fsync promises less, and what Bun makes of it was never tried there. */
   readonly syncsReachDisk: boolean = process.platform !== "darwin";
   readonly #limit: OpenLimit = new OpenLimit();
-  readonly #folderSyncs: SharedSyncs = new SharedSyncs();
-  readonly #removal: FileRemoval = new FileRemoval(this.#limit.most);
+  readonly #directorySyncs: SharedSyncs = new SharedSyncs();
+  readonly #removal: FileRemoval = new FileRemoval(this.#limit.max);
 
-  get openMost(): number {
-    return this.#limit.most;
+  get maxOpenFiles(): number {
+    return this.#limit.max;
   }
 
   shareFiles(kept: number, giveUp: () => boolean): Disposable {
@@ -158,7 +158,7 @@ export class BunDisk implements Disk {
         this.#close(descriptor);
         onSynced(isSyncDone(cause) ? null : failureOf("sync", path, cause));
       });
-    if (!this.#folderSyncs.join(`${dev} ${ino}`, begin, onDone)) {
+    if (!this.#directorySyncs.join(`${dev} ${ino}`, begin, onDone)) {
       this.#close(descriptor);
     }
   }
@@ -187,7 +187,7 @@ export class BunDisk implements Disk {
   }
 
   removeInBackground(path: string, onDone: (failure: DiskError | null) => void): void {
-    const done = (failure: DiskError | null): void => endingOnFault(() => onDone(failure));
+    const done = (failure: DiskError | null): void => exitingOnError(() => onDone(failure));
     removeInBackground(path).then(
       () => done(null),
       (cause: unknown) => done(failureOf("remove", path, cause)),

@@ -10,7 +10,7 @@ import { attempt, diskFailure } from "./disk-failure.ts";
 export type Flock = (descriptor: number, operation: number) => number;
 
 /** LOCK_EX | LOCK_NB, the same on Linux and macOS. */
-const exclusiveAtOnce = 6;
+const exclusiveNonBlocking = 6;
 const fileMode = 0o600;
 
 const { errno } = constants;
@@ -59,7 +59,7 @@ export class BunFileLock implements FileLock {
     this.#descriptor = attempt("open", path, () => openSync(path, "a", fileMode));
     let code = flock === null ? errno.ENOSYS : errno.EINTR;
     while (flock !== null && code === errno.EINTR) {
-      code = flock(this.#descriptor, exclusiveAtOnce);
+      code = flock(this.#descriptor, exclusiveNonBlocking);
     }
     this.isExclusive = code === 0;
     if (code !== 0 && !unknown.has(code)) {

@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
 import { loggable } from "../base/loggable.ts";
 import { NetworkError } from "../base/server-error.ts";
-import type { HttpAnswer, HttpClient, HttpRequestOptions } from "../ports/http-client.ts";
+import type { HttpClient, HttpClientResponse, HttpRequestOptions } from "../ports/http-client.ts";
 import type { TlsSettings } from "../ports/tls.ts";
 import { tlsOptions, tlsVersions } from "./bun-tls-context.ts";
 import { hostNameError } from "./certificate-names.ts";
@@ -20,13 +20,13 @@ const defaultTls: TlsSettings = {
 export class BunHttpClient implements HttpClient {
   async get(
     url: string,
-    { timeoutMillis, bytesMax, tls }: HttpRequestOptions,
-  ): Promise<HttpAnswer> {
+    { timeoutMillis, maxBytes, tls }: HttpRequestOptions,
+  ): Promise<HttpClientResponse> {
     const signal = AbortSignal.timeout(timeoutMillis);
     try {
       // Also for an http:// URL, which may redirect to an https:// one.
       const response = await fetch(url, { signal, tls: fetchTls(tls ?? defaultTls) });
-      return { status: response.status, body: await textWithin(response, bytesMax) };
+      return { status: response.status, body: await textWithin(response, maxBytes) };
     } catch (cause) {
       // What fetch itself says may repeat the address with its password.
       const reason = signal.aborted ? "the request timed out" : reasonOf(cause);
@@ -49,14 +49,14 @@ function checkServerIdentity(host: string, { raw }: PeerCertificate): Error | un
   return error === null ? undefined : new NetworkError("EPROTO", `x509: ${loggable(error)}`);
 }
 
-async function textWithin(response: Response, bytesMax: number): Promise<string> {
+async function textWithin(response: Response, maxBytes: number): Promise<string> {
   const decoder = new TextDecoder();
   let text = "";
   let length = 0;
   for await (const chunk of response.body ?? []) {
     length += chunk.length;
-    if (length > bytesMax) {
-      throw new RangeError(`the response exceeds ${bytesMax} bytes`);
+    if (length > maxBytes) {
+      throw new RangeError(`the response exceeds ${maxBytes} bytes`);
     }
     text += decoder.decode(chunk, { stream: true });
   }

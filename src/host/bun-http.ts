@@ -41,7 +41,7 @@ function responseTo(
     query,
     remoteAddress,
     header: (name) => request.headers.get(name) ?? "",
-    body: (bytesMost) => bytesWithin(request, bytesMost),
+    body: (maxBytes) => bytesWithin(request, maxBytes),
   });
   return answered instanceof Promise ? answered.then(sent) : sent(answered);
 }
@@ -52,13 +52,13 @@ function sent({ status, contentType, headers, body }: HttpResponse): Response {
 }
 
 /** Null, too, when who asked leaves before all has come. */
-async function bytesWithin(request: Request, bytesMost: number): Promise<Uint8Array | null> {
+async function bytesWithin(request: Request, maxBytes: number): Promise<Uint8Array | null> {
   const chunks: Uint8Array[] = [];
   let length = 0;
   try {
     for await (const chunk of request.body ?? []) {
       length += chunk.length;
-      if (length > bytesMost) {
+      if (length > maxBytes) {
         return null;
       }
       chunks.push(chunk);
@@ -93,9 +93,9 @@ function serveOn(
     reusePort: false,
     fetch: (request, server) =>
       responseTo(request, plainAddress(server.requestIP(request)?.address), answer),
-    error: (fault) => {
+    error: (error) => {
       // A fault of ours: it must stop the process, but outside of Bun's own handling of requests.
-      setImmediate(throwAsLast, fault);
+      setImmediate(throwAsLast, error);
       return new Response("internal error", { status: 500 });
     },
   });

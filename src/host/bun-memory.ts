@@ -58,7 +58,7 @@ export class BunMemory implements Memory {
     Bun.gc(true);
   }
 
-  collectBeside(): void {
+  collectInBackground(): void {
     try {
       while (this.#kept.length < keptMemories) {
         this.#kept.push(smallMemory());

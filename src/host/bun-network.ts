@@ -11,7 +11,7 @@ import type {
   SocketHandlers,
 } from "../ports/network.ts";
 import { type Accept, type BunSocket, sharedHandlers, unanswered } from "./bun-socket.ts";
-import { endingOnFault } from "./faults.ts";
+import { exitingOnError } from "./faults.ts";
 import { listenOn } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
 
@@ -50,14 +50,14 @@ class Attempt implements Disposable {
     const host = ip ?? address.host;
     this.#fail = fail;
     const giveUp = (): void => this.#failWith(dialTimeout(host, port));
-    this.#timer = setTimeout(endingOnFault, timeoutMillis, giveUp);
+    this.#timer = setTimeout(exitingOnError, timeoutMillis, giveUp);
     const socket = sharedHandlers((opened) => this.#open(opened, open));
     // A port that is none is thrown at once; so it is told like all that fails.
     const connected = new Promise((resolve) => {
       resolve(Bun.connect<BunSocket>({ hostname: host, port, socket } as never));
     });
     connected.catch((cause: unknown) => {
-      endingOnFault(() => this.#failWith(dialFailure(host, port, cause)));
+      exitingOnError(() => this.#failWith(dialFailure(host, port, cause)));
     });
   }
 
@@ -95,7 +95,7 @@ export class BunNetwork implements Network {
     fail: (error: NetworkError) => void,
   ): Disposable {
     let isWanted = true;
-    const finish = (report: () => void): void => (isWanted ? endingOnFault(report) : undefined);
+    const finish = (report: () => void): void => (isWanted ? exitingOnError(report) : undefined);
     // The system resolver honours /etc/hosts, nsswitch.conf and search domains.
     const lookup = new Promise<Bun.DNSLookup[]>((resolve) => {
       resolve(Bun.dns.lookup(host, { backend: "system", socketType: "tcp" }));

@@ -6,7 +6,7 @@ import { microsPerSecond } from "../base/time-units.ts";
 import type { ProcessInfo } from "../ports/process.ts";
 
 /** Over a shorter time the work of answering who asks would count as load. */
-const leastSampleMillis = 500;
+const minSampleMillis = 500;
 
 /** A compiled program's main file stands in a file system that only it sees. */
 function isCompiled(): boolean {
@@ -51,7 +51,7 @@ export class BunProcess implements ProcessInfo {
   cpuPercent(): number {
     const now = performance.now();
     const elapsedMillis = now - this.#atMillis;
-    if (elapsedMillis >= leastSampleMillis) {
+    if (elapsedMillis >= minSampleMillis) {
       const used = usedMicros();
       this.#cpuPercent = (used - this.#usedMicros) / (elapsedMillis * 10);
       this.#usedMicros = used;

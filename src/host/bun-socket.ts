@@ -3,7 +3,7 @@
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
-import { endingOnFault, throwAsLast } from "./faults.ts";
+import { exitingOnError, throwAsLast } from "./faults.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
 
@@ -211,16 +211,16 @@ export class BunSocket implements Socket {
     // What was written to it since then had nobody to read it.
     const error = this.#hasPeerEnded ? undefined : failure;
     if (this.#reading?.isBehind === true) {
-      this.#reading.whenEmpty(() => this.#tellClosed(error));
+      this.#reading.whenEmpty(() => this.#notifyClosed(error));
     } else if (this.#isEnded) {
-      this.#tellClosed(error);
+      this.#notifyClosed(error);
     } else {
       // Thousands may leave in the same turn, each with much to clear up.
-      loopTurns.work.doInTime(() => this.#tellClosed(error));
+      loopTurns.work.doInTime(() => this.#notifyClosed(error));
     }
   }
 
-  #tellClosed(error: Error | undefined): void {
+  #notifyClosed(error: Error | undefined): void {
     this.#isOver = true;
     const handlers = this.#handlers;
     this.#handlers = unanswered;
@@ -244,23 +244,23 @@ export function sharedHandlers(accept: Accept): Bun.SocketHandler<BunSocket> {
       const opened = new BunSocket(socket);
       socket.data = opened;
       socket.setNoDelay(true);
-      endingOnFault(() => opened.answerInTime(accept));
+      exitingOnError(() => opened.answerInTime(accept));
     },
     data(socket, chunk): void {
       try {
         socket.data.read(chunk);
-      } catch (fault) {
-        throwAsLast(fault);
+      } catch (error) {
+        throwAsLast(error);
       }
     },
     drain(socket): void {
-      endingOnFault(() => socket.data.drain());
+      exitingOnError(() => socket.data.drain());
     },
     end(socket): void {
-      endingOnFault(() => socket.data.peerEnded());
+      exitingOnError(() => socket.data.peerEnded());
     },
     close(socket, error): void {
-      endingOnFault(() => socket.data.close(error));
+      exitingOnError(() => socket.data.close(error));
     },
   };
 }

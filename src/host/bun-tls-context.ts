@@ -4,7 +4,7 @@
 import { constants, X509Certificate } from "node:crypto";
 import { createSecureContext, getCACertificates } from "node:tls";
 import { accepted, type Result, refused } from "../base/result.ts";
-import type { CertificateFacts, TlsSettings } from "../ports/tls.ts";
+import type { CertificateInfo, TlsSettings } from "../ports/tls.ts";
 import { codeOf } from "./bun-socket.ts";
 import { isForHost } from "./certificate-names.ts";
 
@@ -19,7 +19,7 @@ let systemPem: string | undefined;
 const invalidCa = "failed to parse root ca certificate";
 
 /** The messages that nats-server gives for the same mistakes. */
-const faults: Readonly<Record<string, string>> = {
+const errors: Readonly<Record<string, string>> = {
   ERR_OSSL_X509_KEY_VALUES_MISMATCH: "tls: private key does not match public key",
   ERR_OSSL_X509_KEY_TYPE_MISMATCH: "tls: private key type does not match public key type",
   ERR_OSSL_PEM_NO_START_LINE: "tls: failed to find any PEM data in certificate or key input",
@@ -66,7 +66,7 @@ export function secureContext(settings: TlsSettings): unknown {
   return context;
 }
 
-export function examineSettings(settings: TlsSettings): Result<CertificateFacts | null, string> {
+export function examineSettings(settings: TlsSettings): Result<CertificateInfo | null, string> {
   // Bun would take an empty CA file for none, and trust its bundled CAs.
   if (settings.authorities?.includes("-----BEGIN ") === false) {
     return refused(invalidCa);
@@ -84,7 +84,7 @@ export function examineSettings(settings: TlsSettings): Result<CertificateFacts 
   } catch (failure) {
     const error = failure instanceof Error ? failure : new Error(String(failure));
     return refused(
-      error.message === "Invalid CA" ? invalidCa : (faults[codeOf(error)] ?? error.message),
+      error.message === "Invalid CA" ? invalidCa : (errors[codeOf(error)] ?? error.message),
     );
   }
 }

@@ -8,14 +8,14 @@ import { loggable } from "../base/loggable.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
-import type { CertificateFacts, Handshake, Tls, TlsSession, TlsSettings } from "../ports/tls.ts";
+import type { CertificateInfo, Handshake, Tls, TlsSession, TlsSettings } from "../ports/tls.ts";
 import { BunSocket, codeOf } from "./bun-socket.ts";
 import { examineSettings, secureContext } from "./bun-tls-context.ts";
 import { chainToTrusted, presentedCertificates } from "./certificate-chain.ts";
 import { throwAsLast } from "./faults.ts";
 import { describeCertificate, type Rejection, verifyPeer } from "./peer-verification.ts";
 import { alert, encryptedAlert, plaintextAlert } from "./tls-alert.ts";
-import { handshakeFault } from "./tls-faults.ts";
+import { handshakeError } from "./tls-faults.ts";
 
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
 type Fail = (error: NetworkError) => void;
@@ -27,11 +27,11 @@ const serverSecretLabel = "SERVER_TRAFFIC_SECRET_0 ";
 const established = 1;
 
 /** Bun hands what is thrown here to its `error` handler, where it would pass for a fault of the connection. */
-function apart(action: () => void): void {
+function runGuarded(action: () => void): void {
   try {
     action();
-  } catch (fault) {
-    setImmediate(throwAsLast, fault);
+  } catch (error) {
+    setImmediate(throwAsLast, error);
   }
 }
 
@@ -50,13 +50,13 @@ class Securing implements Disposable {
   #opened: BunSocket | null = null;
   #isOver = false;
   /** What the other side, or the system, had against it. */
-  #fault: Error | undefined;
+  #error: Error | undefined;
 
   constructor(handshake: Handshake, open: Open, fail: Fail) {
     this.#handshake = handshake;
     this.#open = open;
     this.#fail = fail;
-    this.#timer = setTimeout(apart, handshake.timeoutMillis, () => {
+    this.#timer = setTimeout(runGuarded, handshake.timeoutMillis, () => {
       this.#end(new NetworkError("ETIMEDOUT", "tls: handshake timeout"));
     });
   }
@@ -66,7 +66,7 @@ class Securing implements Disposable {
     if (plain.readyState !== established) {
       // The peer closed while its first bytes were waiting to be handled. Bun would throw on the upgrade.
       plain.terminate();
-      setImmediate(apart, () => this.closed(undefined));
+      setImmediate(runGuarded, () => this.closed(undefined));
       return;
     }
     const [raw, tls] = plain.upgradeTLS<Securing>({
@@ -170,15 +170,15 @@ class Securing implements Disposable {
   }
 
   broke(error: Error): void {
-    this.#fault ??= error;
+    this.#error ??= error;
   }
 
   closed(error: Error | undefined): void {
-    const fault = this.#fault ?? error;
+    const problem = this.#error ?? error;
     if (this.#opened === null) {
-      this.#end(handshakeFailure(fault ?? null));
+      this.#end(handshakeFailure(problem ?? null));
     } else {
-      this.#opened.close(fault);
+      this.#opened.close(problem);
     }
   }
 
@@ -193,16 +193,16 @@ class Securing implements Disposable {
 /** `keylog` is what node:tls uses for its event of that name; Bun's types omit it. */
 const handlers: Bun.SocketHandler<Securing> & { keylog(tls: TlsSocket, line: Buffer): void } = {
   binaryType: "uint8array",
-  keylog: (tls, line) => apart(() => tls.data.keyLogged(line)),
+  keylog: (tls, line) => runGuarded(() => tls.data.keyLogged(line)),
   handshake: (tls, isSuccess, error) =>
-    apart(() => tls.data.handshakeEnded(tls, isSuccess, error ?? null)),
-  data: (tls, chunk) => apart(() => tls.data.data(chunk)),
-  drain: (tls) => apart(() => tls.data.drain()),
+    runGuarded(() => tls.data.handshakeEnded(tls, isSuccess, error ?? null)),
+  data: (tls, chunk) => runGuarded(() => tls.data.data(chunk)),
+  drain: (tls) => runGuarded(() => tls.data.drain()),
   end: (tls) => {
     tls.end();
   },
   error: (tls, error) => tls.data.broke(error),
-  close: (tls, error) => apart(() => tls.data.closed(error)),
+  close: (tls, error) => runGuarded(() => tls.data.closed(error)),
 };
 
 /**
@@ -222,7 +222,7 @@ function hasOnlyCertificateError(tls: TlsSocket, error: Error | null): boolean {
 }
 
 function handshakeFailure(cause: Error | null): NetworkError {
-  return new NetworkError(cause === null ? "EPROTO" : codeOf(cause), handshakeFault(cause), cause);
+  return new NetworkError(cause === null ? "EPROTO" : codeOf(cause), handshakeError(cause), cause);
 }
 
 function sessionOf(
@@ -261,7 +261,7 @@ function presentedOn(tls: TlsSocket): readonly X509Certificate[] {
 }
 
 export class BunTls implements Tls {
-  examine(settings: TlsSettings): Result<CertificateFacts | null, string> {
+  examine(settings: TlsSettings): Result<CertificateInfo | null, string> {
     return examineSettings(settings);
   }
 

@@ -7,8 +7,8 @@ import type { NetworkError } from "../base/server-error.ts";
 import type { Listener, Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
 import type {
-  UpgradeAnswer,
   UpgradeRequest,
+  UpgradeResponse,
   WebsocketListener,
   WebsocketRequest,
   WebsocketServing,
@@ -17,14 +17,14 @@ import type {
   WireHandlers,
 } from "../ports/websocket.ts";
 import { BunNetwork } from "./bun-network.ts";
-import { endingOnFault } from "./faults.ts";
+import { exitingOnError } from "./faults.ts";
 import { HeadReader, type UpgradeHead } from "./upgrade-head.ts";
-import { keySuffix, unmaskedHeader, WebsocketAsker } from "./websocket-request.ts";
+import { keySuffix, unmaskedHeader, WebsocketRequester } from "./websocket-request.ts";
 import { type Packing, WebsocketWire } from "./websocket-wire.ts";
 
-type Judge = (request: UpgradeRequest) => UpgradeAnswer;
-type Refused = Extract<UpgradeAnswer, { kind: "refused" }>;
-type Accepted = Extract<UpgradeAnswer, { kind: "accepted" }>;
+type UpgradeValidator = (request: UpgradeRequest) => UpgradeResponse;
+type Refused = Extract<UpgradeResponse, { kind: "refused" }>;
+type Accepted = Extract<UpgradeResponse, { kind: "accepted" }>;
 
 const extension = "permessage-deflate";
 const agreed = `${extension}; server_no_context_takeover; client_no_context_takeover`;
@@ -84,7 +84,7 @@ function responseOf(first: string, headers: Readonly<Record<string, string>>, bo
 }
 
 /** One connection: a request, then either a wire or a refusal. */
-class Entrant implements SocketHandlers {
+class PendingUpgrade implements SocketHandlers {
   readonly #listener: BunWebsocketListener;
   readonly #socket: Socket;
   readonly #tls: TlsSession | null;
@@ -103,7 +103,7 @@ class Entrant implements SocketHandlers {
     this.#socket = socket;
     this.#tls = tls;
     const giveUp = (): void => socket.terminate();
-    this.#deadline = setTimeout(endingOnFault, requestTimeoutMillis, giveUp);
+    this.#deadline = setTimeout(exitingOnError, requestTimeoutMillis, giveUp);
   }
 
   data(chunk: Uint8Array): void {
@@ -120,7 +120,7 @@ class Entrant implements SocketHandlers {
 
   close(error?: Error): void {
     clearTimeout(this.#deadline);
-    this.#listener.entrants.delete(this);
+    this.#listener.pendingUpgrades.delete(this);
     this.wire?.closed(error);
   }
 
@@ -138,13 +138,13 @@ class Entrant implements SocketHandlers {
     if (typeof head === "number") {
       this.#refuse({ kind: "refused", status: head, headers: {}, body: `${reasons[head]}\n` });
     } else if (head !== null) {
-      this.#judge(head);
+      this.#validate(head);
     }
   }
 
-  #judge(head: UpgradeHead): void {
+  #validate(head: UpgradeHead): void {
     const { remoteAddress, remotePort } = this.#socket;
-    const answer = this.#listener.judge({
+    const answer = this.#listener.validate({
       method: head.method,
       path: head.path,
       remoteAddress,
@@ -193,7 +193,7 @@ class Entrant implements SocketHandlers {
   }
 }
 
-const unavailable: UpgradeAnswer = {
+const unavailable: UpgradeResponse = {
   kind: "refused",
   status: 503,
   headers: {},
@@ -204,18 +204,18 @@ class BunWebsocketListener implements WebsocketListener {
   readonly host: string;
   readonly port: number;
   readonly packing: Packing | null;
-  readonly entrants: Set<Entrant> = new Set();
+  readonly pendingUpgrades: Set<PendingUpgrade> = new Set();
   readonly #listener: Listener;
-  readonly #judge: Judge;
+  readonly #validate: UpgradeValidator;
   #isStopped = false;
 
-  constructor(network: Network, serving: WebsocketServing, judge: Judge) {
+  constructor(network: Network, serving: WebsocketServing, validate: UpgradeValidator) {
     this.packing = serving.compresses ? packingUpTo(serving.maxCompressedBytes) : null;
-    this.#judge = judge;
-    const enter = (socket: Socket, tls: TlsSession | null): Entrant => {
-      const entrant = new Entrant(this, socket, tls, serving.requestTimeoutMillis);
-      this.entrants.add(entrant);
-      return entrant;
+    this.#validate = validate;
+    const enter = (socket: Socket, tls: TlsSession | null): PendingUpgrade => {
+      const pendingUpgrade = new PendingUpgrade(this, socket, tls, serving.requestTimeoutMillis);
+      this.pendingUpgrades.add(pendingUpgrade);
+      return pendingUpgrade;
     };
     const { secure } = serving;
     this.#listener = network.listen(serving, (socket) =>
@@ -226,8 +226,8 @@ class BunWebsocketListener implements WebsocketListener {
   }
 
   /** Connections that were open before may still make requests. */
-  judge(request: UpgradeRequest): UpgradeAnswer {
-    return this.#isStopped ? unavailable : this.#judge(request);
+  validate(request: UpgradeRequest): UpgradeResponse {
+    return this.#isStopped ? unavailable : this.#validate(request);
   }
 
   stop(): void {
@@ -237,8 +237,8 @@ class BunWebsocketListener implements WebsocketListener {
 
   [Symbol.dispose](): void {
     this.stop();
-    for (const entrant of [...this.entrants]) {
-      entrant.end();
+    for (const pendingUpgrade of [...this.pendingUpgrades]) {
+      pendingUpgrade.end();
     }
   }
 }
@@ -246,8 +246,8 @@ class BunWebsocketListener implements WebsocketListener {
 export class BunWebsockets implements Websockets {
   readonly #network: Network = new BunNetwork();
 
-  serve(serving: WebsocketServing, judge: Judge): WebsocketListener {
-    return new BunWebsocketListener(this.#network, serving, judge);
+  serve(serving: WebsocketServing, validate: UpgradeValidator): WebsocketListener {
+    return new BunWebsocketListener(this.#network, serving, validate);
   }
 
   ask(
@@ -257,6 +257,6 @@ export class BunWebsockets implements Websockets {
     fail: (error: NetworkError) => void,
   ): SocketHandlers {
     const packing = packingUpTo(request.maxCompressedBytes);
-    return new WebsocketAsker({ socket, request, packing, open, fail });
+    return new WebsocketRequester({ socket, request, packing, open, fail });
   }
 }

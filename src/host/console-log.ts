@@ -43,7 +43,7 @@ const levelNames: Readonly<Record<Level, string>> = {
 const aboutConnection = /^(\S+:\d+) - ([a-z]id:\d+)\b/;
 const standardError = 2;
 
-export interface ConsoleLogParts {
+export interface ConsoleLogDeps {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly pid: number;
@@ -95,14 +95,14 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
   #second = -1;
   #secondText = "";
 
-  constructor(parts: ConsoleLogParts) {
-    this.#clock = parts.clock;
-    this.#disk = parts.disk;
-    const { pid, program = "midge", machine = "localhost" } = parts;
+  constructor(deps: ConsoleLogDeps) {
+    this.#clock = deps.clock;
+    this.#disk = deps.disk;
+    const { pid, program = "midge", machine = "localhost" } = deps;
     this.#names = { pid, program, machine };
     this.#prefix = `[${pid}] `;
-    this.#writeOut = parts.write ?? writeToStandardError;
-    this.#isColored = parts.isColored ?? (parts.write === undefined && isTerminal(standardError));
+    this.#writeOut = deps.write ?? writeToStandardError;
+    this.#isColored = deps.isColored ?? (deps.write === undefined && isTerminal(standardError));
   }
 
   get isDebug(): boolean {

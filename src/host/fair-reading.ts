@@ -14,8 +14,8 @@ export const quickChunkBytes: number = 4 * 1024;
 export const steadyChunkBytes: number = 128 * 1024;
 const firstPieceBytes = 16 * 1024;
 /** As much as Bun reads at once. */
-const pieceBytesMost = 512 * 1024;
-const pieceBytesLeast = 8 * 1024;
+const maxPieceBytes = 512 * 1024;
+const minPieceBytes = 8 * 1024;
 /** Pieces that took less to digest grow, and shrink when they took more: some bytes make much work for others. */
 const quickMillis = 4;
 const slowMillis = 8;
@@ -82,7 +82,7 @@ export class FairReading {
       return;
     }
     if (!this.#isPaused && !work.isSpent) {
-      this.#handOver(chunk);
+      this.#transferLeadership(chunk);
     }
     if (this.isBehind || work.isSpent) {
       this.#socket.pauseReading();
@@ -129,7 +129,7 @@ export class FairReading {
   #goOn(): boolean {
     const [chunk] = this.#waiting;
     if (chunk !== undefined && !this.#isPaused) {
-      this.#handOver(chunk);
+      this.#transferLeadership(chunk);
     }
     this.#isQueued = this.isBehind && !this.#isPaused;
     if (!this.isBehind) {
@@ -144,7 +144,7 @@ export class FairReading {
     return this.#isQueued;
   }
 
-  #handOver(chunk: Uint8Array): void {
+  #transferLeadership(chunk: Uint8Array): void {
     const isLast = chunk.length <= this.#pieceBytes;
     const isWhole = isLast && this.#split === null;
     // The receiver gives the memory of what it took back, which it can only of what has its own.
@@ -159,18 +159,18 @@ export class FairReading {
       this.#split ??= chunk.buffer;
       this.#waiting[0] = chunk.subarray(this.#pieceBytes);
     }
-    this.#pieceBytes = this.#digest(piece, this.#pieceBytes, pieceBytesMost);
+    this.#pieceBytes = this.#digest(piece, this.#pieceBytes, maxPieceBytes);
   }
 
   /** So many bytes were thought to be right for one go; gives how many are, by the time that these took. */
-  #digest(chunk: Uint8Array, bytes: number, most: number): number {
+  #digest(chunk: Uint8Array, bytes: number, max: number): number {
     const { clock } = this.#turns;
     const start = clock.monotonicMillis();
     this.#socket.data(chunk);
     const took = clock.monotonicMillis() - start;
     if (took < quickMillis) {
-      return Math.min(bytes * 2, most);
+      return Math.min(bytes * 2, max);
     }
-    return took > slowMillis ? Math.max(Math.min(bytes, chunk.length) / 2, pieceBytesLeast) : bytes;
+    return took > slowMillis ? Math.max(Math.min(bytes, chunk.length) / 2, minPieceBytes) : bytes;
   }
 }

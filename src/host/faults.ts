@@ -2,11 +2,11 @@
 // used; but while a program's top-level await waits, Bun only prints it.
 
 /** Hands the fault to whoever listens for uncaught ones, else to the runtime, and ends the process behind its report. */
-export function throwAsLast(fault: unknown): never {
+export function throwAsLast(error: unknown): never {
   if (process.listenerCount("uncaughtException") === 0 && !isTestRun()) {
     process.nextTick(() => process.exit(1));
   }
-  throw fault;
+  throw error;
 }
 
 /** A test run reports what is thrown as the failure of a test, and goes on with the others. */
@@ -15,10 +15,10 @@ function isTestRun(): boolean {
 }
 
 /** For callbacks that the runtime gets. */
-export function endingOnFault(action: () => void): void {
+export function exitingOnError(action: () => void): void {
   try {
     action();
-  } catch (fault) {
-    throwAsLast(fault);
+  } catch (error) {
+    throwAsLast(error);
   }
 }

@@ -8,25 +8,25 @@ type Close = (descriptor: number, onClosed: () => void) => void;
 /** A smaller file is gone as quickly as it is handed over. */
 const largeBytes = 1024 * 1024;
 /** Removed files whose room is still taken; each has a descriptor. More are waited for. */
-const waitingMost = 1024;
+const maxWaiting = 1024;
 /** Of all that the process may have open. */
 const largestShare = 1 / 16;
 
 export class FileRemoval {
   readonly #close: Close;
-  readonly #most: number;
+  readonly #max: number;
   readonly #waiting: number[] = [];
   #isFreeing = false;
 
-  /** `openMost`: files and sockets that the process may have open. */
-  constructor(openMost: number, closeInBackground: Close = close) {
-    this.#most = Math.min(waitingMost, Math.floor(openMost * largestShare));
+  /** `maxOpenFiles`: files and sockets that the process may have open. */
+  constructor(maxOpenFiles: number, closeInBackground: Close = close) {
+    this.#max = Math.min(maxWaiting, Math.floor(maxOpenFiles * largestShare));
     this.#close = closeInBackground;
   }
 
   /** Throws what the system throws. */
   remove(path: string): void {
-    const descriptor = this.#waiting.length < this.#most ? openLarge(path) : null;
+    const descriptor = this.#waiting.length < this.#max ? openLarge(path) : null;
     try {
       rmSync(path);
     } catch (failure) {

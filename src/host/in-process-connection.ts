@@ -81,14 +81,14 @@ class StreamEnd implements SocketHandlers {
 }
 
 /** Until the streams are there: nothing is called back so early. */
-const nobody: SocketHandlers = { data() {}, drain() {}, close() {} };
+const ignoringHandlers: SocketHandlers = { data() {}, drain() {}, close() {} };
 
 /** Connects to whoever accepts sockets, inside this process. */
 export function connectInProcess(
   timers: Timers,
   accept: (socket: Socket) => SocketHandlers,
 ): InProcessConnection {
-  const socket = openPipe(timers, { accept, dial: () => nobody });
+  const socket = openPipe(timers, { accept, dial: () => ignoringHandlers });
   const end = new StreamEnd(socket);
   socket.redirect(end);
   return {

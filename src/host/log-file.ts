@@ -100,10 +100,10 @@ export class LogFile implements Disposable {
 
   #purge(): void {
     const cut = this.path.lastIndexOf("/");
-    const folder = cut < 0 ? "." : this.path.slice(0, cut + 1);
+    const directory = cut < 0 ? "." : this.path.slice(0, cut + 1);
     const stem = `${this.path.slice(cut + 1)}.`;
     const backups = this.#disk
-      .list(folder)
+      .list(directory)
       .filter((name) => name.startsWith(stem) && backupPattern.test(name.slice(stem.length)));
     for (const name of backups.slice(0, Math.max(0, backups.length - this.#maxFiles + 1))) {
       try {

@@ -3,7 +3,7 @@
 
 import { TurnWork } from "../base/turn-work.ts";
 import type { Clock } from "../ports/clock.ts";
-import { endingOnFault } from "./faults.ts";
+import { exitingOnError } from "./faults.ts";
 
 export class LoopTurns {
   readonly clock: Pick<Clock, "monotonicMillis">;
@@ -21,7 +21,7 @@ export class LoopTurns {
 
 const loopClock: Pick<Clock, "monotonicMillis"> = { monotonicMillis: () => performance.now() };
 const atEndOfTurn = (run: () => void): void => {
-  setImmediate(endingOnFault, run);
+  setImmediate(exitingOnError, run);
 };
 
 export const loopTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);

@@ -5,29 +5,29 @@ import { closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
 
 /** What most systems allow at least. */
-const usualMost = 256;
+const defaultLimit = 256;
 
 type GiveUp = () => boolean;
 
 export class OpenLimit {
-  readonly most: number;
-  readonly #askers: Set<GiveUp> = new Set();
+  readonly max: number;
+  readonly #waiters: Set<GiveUp> = new Set();
   /** Descriptors of nothing, each closed when its place is needed. */
   readonly #kept: number[] = [];
   #wanted = 0;
 
-  constructor(most: number = limitOfProcess()) {
-    this.most = most;
+  constructor(max: number = limitOfProcess()) {
+    this.max = max;
   }
 
   /** As the disk's `shareFiles`. */
   share(kept: number, giveUp: GiveUp): Disposable {
-    this.#askers.add(giveUp);
+    this.#waiters.add(giveUp);
     this.#wanted += kept;
     this.#keep();
     return {
       [Symbol.dispose]: (): void => {
-        if (this.#askers.delete(giveUp)) {
+        if (this.#waiters.delete(giveUp)) {
           this.#wanted -= kept;
           this.#keep();
         }
@@ -56,7 +56,7 @@ export class OpenLimit {
   }
 
   #makePlace(): boolean {
-    for (const giveUp of this.#askers) {
+    for (const giveUp of this.#waiters) {
       if (giveUp()) {
         return true;
       }
@@ -102,7 +102,7 @@ function limitOfProcess(): number {
   if (soft === "unlimited") {
     return Number.MAX_SAFE_INTEGER;
   }
-  return typeof soft === "number" && soft > 0 ? soft : usualMost;
+  return typeof soft === "number" && soft > 0 ? soft : defaultLimit;
 }
 
 function fieldOf(value: unknown, name: string): unknown {

@@ -8,7 +8,7 @@ type Begin = (onSynced: OnSynced) => void;
 
 interface Sync {
   readonly begin: Begin;
-  readonly told: OnSynced[];
+  readonly callbacks: OnSynced[];
 }
 
 export class SharedSyncs {
@@ -19,16 +19,16 @@ export class SharedSyncs {
   join(key: string, begin: Begin, onDone: OnSynced): boolean {
     const next = this.#running.get(key);
     if (next === undefined) {
-      this.#start(key, { begin, told: [onDone] });
+      this.#start(key, { begin, callbacks: [onDone] });
     } else if (next === null) {
-      this.#running.set(key, { begin, told: [onDone] });
+      this.#running.set(key, { begin, callbacks: [onDone] });
     } else {
-      next.told.push(onDone);
+      next.callbacks.push(onDone);
     }
     return next === undefined || next === null;
   }
 
-  #start(key: string, { begin, told }: Sync): void {
+  #start(key: string, { begin, callbacks }: Sync): void {
     this.#running.set(key, null);
     begin((failure: DiskError | null) => {
       const next = this.#running.get(key) ?? null;
@@ -37,7 +37,7 @@ export class SharedSyncs {
       } else {
         this.#start(key, next);
       }
-      for (const onDone of told) {
+      for (const onDone of callbacks) {
         onDone(failure);
       }
     });

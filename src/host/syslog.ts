@@ -16,8 +16,8 @@ const daemon = 3 << 3;
 const noFacility = 0;
 /** Where systems have their log. */
 const localPaths: readonly string[] = ["/dev/log", "/var/run/syslog", "/var/run/log"];
-const waitingLinesMost = 1000;
-const waitingBytesMost = 1024 * 1024;
+const maxWaitingLines = 1000;
+const maxWaitingBytes = 1024 * 1024;
 const reconnectMillis = 1000;
 const months = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
 const encoder: TextEncoder = new TextEncoder();
@@ -144,7 +144,7 @@ class DatagramSender implements Sender {
   send(line: string): void {
     if (this.#waiting === null) {
       this.#socket.send(encoder.encode(line), () => undefined);
-    } else if (this.#waiting.length < waitingLinesMost) {
+    } else if (this.#waiting.length < maxWaitingLines) {
       this.#waiting.push(line);
     }
   }
@@ -171,7 +171,7 @@ class StreamSender implements Sender {
       this.#triedMillis = now;
       this.#socket = this.#connect();
     }
-    if (this.#socket !== null && this.#socket.writableLength < waitingBytesMost) {
+    if (this.#socket !== null && this.#socket.writableLength < maxWaitingBytes) {
       this.#socket.write(line);
     }
   }

@@ -16,15 +16,15 @@ const reasons: readonly (readonly [string, string])[] = [
 ];
 
 /** `cause` is null if the peer just closed the connection. */
-export function handshakeFault(cause: Error | null): string {
+export function handshakeError(cause: Error | null): string {
   if (cause === null) {
     return "EOF";
   }
   const code = "code" in cause ? String(cause.code) : "";
-  const told = `${code} ${cause.message}`;
+  const description = `${code} ${cause.message}`;
   const own = /OPENSSL_internal:(\w+)/.exec(cause.message)?.[1]?.toLowerCase();
   return (
-    reasons.find(([sign]) => told.includes(sign))?.[1] ??
+    reasons.find(([sign]) => description.includes(sign))?.[1] ??
     (own === undefined ? cause.message || code : `tls: ${own.replaceAll("_", " ")}`)
   );
 }

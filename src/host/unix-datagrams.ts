@@ -11,7 +11,7 @@ const unixFamily = 1;
 const datagrams = 2;
 /** A receiver that does not read keeps nobody waiting. */
 const dontWait = process.platform === "darwin" ? 0x80 : 0x40;
-const pathMost = 104;
+const maxPathBytes = 104;
 
 interface Calls {
   socket(family: number, type: number, protocol: number): number;
@@ -73,10 +73,10 @@ export class UnixDatagrams implements Disposable {
 /** struct sockaddr_un. */
 function addressOf(path: string): Uint8Array {
   const bytes = new TextEncoder().encode(path);
-  if (bytes.length >= pathMost) {
+  if (bytes.length >= maxPathBytes) {
     throw new DiskError("ENAMETOOLONG", `connect ${path}: the path is too long for a socket`);
   }
-  const address = new Uint8Array(2 + pathMost);
+  const address = new Uint8Array(2 + maxPathBytes);
   address.set(process.platform === "darwin" ? [address.length, unixFamily] : [unixFamily, 0]);
   address.set(bytes, 2);
   return address;

@@ -4,7 +4,7 @@ import { trim } from "../base/trim.ts";
 import { targetOf } from "./request-target.ts";
 
 /** As much as the reference takes. */
-const headBytesMax = 1024 * 1024;
+const maxHeadBytes = 1024 * 1024;
 const headEnd = "\r\n\r\n";
 
 export interface UpgradeHead {
@@ -34,7 +34,7 @@ export class HeadReader {
     this.#chunks.push(chunk);
     this.#length += chunk.length;
     this.#tail = text.slice(1 - headEnd.length);
-    if ((found < 0 ? this.#length : end) > headBytesMax) {
+    if ((found < 0 ? this.#length : end) > maxHeadBytes) {
       return 431;
     }
     if (found < 0) {

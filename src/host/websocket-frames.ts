@@ -18,7 +18,7 @@ const longestHead = 14;
 const maskBytes = 4;
 export const longestControl = 125;
 /** What short frames carry is moved together, so that many of them are one call; longer parts stay where they are. */
-const movedMost = 1024;
+const maxCoalescedBytes = 1024;
 /** From so many bytes on, masks come off by words. */
 const wordsFrom = 64;
 
@@ -29,7 +29,7 @@ export interface FrameHandlers {
   /** The peer leaves; what it says of that, as it came. */
   leave(body: Uint8Array): void;
   /** The peer broke the rules. Nothing more is read. */
-  fault(code: number, reason: string): void;
+  error(code: number, reason: string): void;
 }
 
 /** Compressed messages must be whole before they can be read. Null: this wire has none. */
@@ -109,9 +109,9 @@ export class FrameReader {
       this.#head[this.#headLength++] = chunk[at++] ?? 0;
     }
     this.#headLength = 0;
-    const fault = this.#begin();
-    if (fault !== null) {
-      this.#fail(chunk, closeCode.protocol, fault);
+    const error = this.#begin();
+    if (error !== null) {
+      this.#fail(chunk, closeCode.protocol, error);
     }
     return at;
   }
@@ -147,7 +147,7 @@ export class FrameReader {
     this.#kind = kind;
     this.#isFinal = isFinal;
     if (kind >= opcode.close) {
-      return this.#controlFault(kind, isFinal, isCompressed);
+      return this.#controlError(kind, isFinal, isCompressed);
     }
     return this.#beginPart(kind, isFinal, isCompressed);
   }
@@ -166,7 +166,7 @@ export class FrameReader {
     this.#mask = isMasked ? view.getInt32(at, true) : 0;
   }
 
-  #controlFault(kind: number, isFinal: boolean, isCompressed: boolean): string | null {
+  #controlError(kind: number, isFinal: boolean, isCompressed: boolean): string | null {
     if (kind > opcode.pong) {
       return "unknown frame opcode";
     }
@@ -210,7 +210,7 @@ export class FrameReader {
   }
 
   #gather(chunk: Uint8Array, at: number, length: number): void {
-    if (length > movedMost || this.#from === this.#to) {
+    if (length > maxCoalescedBytes || this.#from === this.#to) {
       this.#handOn(chunk);
       this.#from = at;
       this.#to = at;
@@ -252,7 +252,7 @@ export class FrameReader {
   }
 
   #endAll(chunk: Uint8Array): void {
-    if (!isFarewell(this.#control)) {
+    if (!isValidCloseBody(this.#control)) {
       this.#fail(chunk, closeCode.protocol, "the close frame has an invalid status code");
     } else if (!this.#isOver) {
       this.#isOver = true;
@@ -283,7 +283,7 @@ export class FrameReader {
     if (!this.#isOver) {
       this.#isOver = true;
       this.#packed = [];
-      this.#handlers.fault(code, reason);
+      this.#handlers.error(code, reason);
     }
   }
 
@@ -314,7 +314,7 @@ export class FrameReader {
 }
 
 /** Nothing at all, or a code that peers may send, and maybe a reason. */
-function isFarewell(body: Uint8Array): boolean {
+function isValidCloseBody(body: Uint8Array): boolean {
   const [high, low] = body;
   if (high === undefined || low === undefined) {
     return body.length === 0;

@@ -4,7 +4,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { WebsocketRequest, Wire, WireHandlers } from "../ports/websocket.ts";
-import { endingOnFault } from "./faults.ts";
+import { exitingOnError } from "./faults.ts";
 import type { Packing } from "./websocket-wire.ts";
 import { WebsocketWire } from "./websocket-wire.ts";
 
@@ -14,7 +14,7 @@ export const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
 export const unmaskedHeader = "Nats-No-Masking";
 const offer = "permessage-deflate; server_no_context_takeover; client_no_context_takeover";
 const keyBytes = 16;
-const headBytesMax = 64 * 1024;
+const maxHeadBytes = 64 * 1024;
 const headEnd = "\r\n\r\n";
 
 export interface Asking {
@@ -26,7 +26,7 @@ export interface Asking {
   readonly fail: (error: NetworkError) => void;
 }
 
-export class WebsocketAsker implements SocketHandlers {
+export class WebsocketRequester implements SocketHandlers {
   readonly #asking: Asking;
   readonly #key: string = randomBytes(keyBytes).toString("base64");
   readonly #deadline: ReturnType<typeof setTimeout>;
@@ -38,7 +38,7 @@ export class WebsocketAsker implements SocketHandlers {
     this.#asking = asking;
     const { timeoutMillis } = asking.request;
     const giveUp = (): void => this.#fail("no response to the WebSocket upgrade request");
-    this.#deadline = setTimeout(endingOnFault, timeoutMillis, giveUp);
+    this.#deadline = setTimeout(exitingOnError, timeoutMillis, giveUp);
     this.#ask();
   }
 
@@ -80,7 +80,7 @@ export class WebsocketAsker implements SocketHandlers {
     const end = head.indexOf(headEnd);
     if (end >= 0) {
       this.#read(head.toString("latin1", 0, end), head.subarray(end + headEnd.length));
-    } else if (head.length > headBytesMax) {
+    } else if (head.length > maxHeadBytes) {
       this.#fail("invalid websocket connection");
     } else {
       this.#head = head;

@@ -19,9 +19,9 @@ const longestHead = 14;
 const maskBit = 0x80;
 const maskBytes = 4;
 /** A peer that sends pings and reads no answers is not answered any more. */
-const unsentPongsMost = 64 * 1024;
+const maxUnsentPongs = 64 * 1024;
 const goingAway = 1001;
-const unheard: WireHandlers = { message() {}, drain() {}, close() {} };
+const ignoringHandlers: WireHandlers = { message() {}, drain() {}, close() {} };
 const encoder: TextEncoder = new TextEncoder();
 
 export interface Packing extends Inflating {
@@ -48,10 +48,10 @@ export class WebsocketWire implements Wire, FrameHandlers {
   readonly #masks: boolean;
   readonly #unsent: Uint8Array[] = [];
   #unsentBytes = 0;
-  #handlers: WireHandlers = unheard;
-  #fault: Error | undefined;
+  #handlers: WireHandlers = ignoringHandlers;
+  #error: Error | undefined;
   /** A close frame went out, and nothing may follow it. */
-  #saidFarewell = false;
+  #hasSentClose = false;
   /** What becomes of the connection when all was sent. */
   #ending: "shutdown" | "end" | null = null;
   #isClosed = false;
@@ -112,7 +112,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
   }
 
   close(code: number, reason: string): void {
-    this.#sayLastWords(code, reason);
+    this.#sendFinalWrites(code, reason);
     this.#endWith("shutdown");
   }
 
@@ -122,7 +122,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
 
   /** Because the server stops: nobody waits for what the peer says to it. */
   goAway(): void {
-    this.#sayLastWords(goingAway, "");
+    this.#sendFinalWrites(goingAway, "");
     if (this.#unsentBytes === 0) {
       this.#socket.end();
     } else {
@@ -162,8 +162,8 @@ export class WebsocketWire implements Wire, FrameHandlers {
       this.#isClosed = true;
       this.#reader.stop();
       const handlers = this.#handlers;
-      this.#handlers = unheard;
-      handlers.close(this.#fault ?? error);
+      this.#handlers = ignoringHandlers;
+      handlers.close(this.#error ?? error);
     }
   }
 
@@ -174,7 +174,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
   }
 
   ping(body: Uint8Array): void {
-    if (this.#unsentBytes < unsentPongsMost) {
+    if (this.#unsentBytes < maxUnsentPongs) {
       this.#sendFrame(opcode.pong, body);
     }
   }
@@ -182,24 +182,24 @@ export class WebsocketWire implements Wire, FrameHandlers {
   leave(body: Uint8Array): void {
     // The same code says that it was understood; without one there is none to say.
     this.#sendFrame(opcode.close, body.subarray(0, codeBytes));
-    this.#saidFarewell = true;
+    this.#hasSentClose = true;
     this.#endWith("end");
   }
 
-  fault(code: number, reason: string): void {
-    this.#fault = new NetworkError("EPROTO", reason);
-    this.#sayLastWords(code, reason);
+  error(code: number, reason: string): void {
+    this.#error = new NetworkError("EPROTO", reason);
+    this.#sendFinalWrites(code, reason);
     this.#endWith("end");
   }
 
   // --- sending
 
-  #sayLastWords(code: number, reason: string): void {
+  #sendFinalWrites(code: number, reason: string): void {
     const body = new Uint8Array(longestControl);
     new DataView(body.buffer).setUint16(0, code);
     const { written } = encoder.encodeInto(reason, body.subarray(codeBytes));
     this.#sendFrame(opcode.close, body.subarray(0, codeBytes + written));
-    this.#saidFarewell = true;
+    this.#hasSentClose = true;
   }
 
   #endWith(ending: "shutdown" | "end"): void {
@@ -210,7 +210,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
   }
 
   #sendFrame(kind: number, body: Uint8Array): void {
-    if (this.#isClosed || this.#saidFarewell) {
+    if (this.#isClosed || this.#hasSentClose) {
       return;
     }
     if (scratch.length < body.length + longestHead) {

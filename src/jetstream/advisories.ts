@@ -35,7 +35,7 @@ export class Advisories {
   }
 
   /** For what costs something to say. */
-  isHeard(subject: string): boolean {
+  hasInterest(subject: string): boolean {
     return this.#deps.accountClient.hasInterest(subject);
   }
 

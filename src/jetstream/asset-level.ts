@@ -47,7 +47,11 @@ export function keptMetadata(metadata: Metadata | null, level: number): Metadata
 }
 
 /** What answers show. */
-export function shownMetadata(metadata: Metadata | null, version: string, level: number): Metadata {
+export function reportedMetadata(
+  metadata: Metadata | null,
+  version: string,
+  level: number,
+): Metadata {
   return { ...metadata, [serverVersion]: version, [serverLevel]: String(level) };
 }
 

@@ -22,7 +22,7 @@ const lookMillis = 1000;
 /** Looks without anything new, until all streams are looked through again: servers may have come or gone. */
 const idleLooks = 10;
 /** Streams that get what they lack, in one look. */
-const healedMost = 100;
+const maxRepairsPerPass = 100;
 
 export interface ClusterAdministrationDeps {
   readonly timers: Timers;
@@ -34,7 +34,7 @@ export interface ClusterAdministrationDeps {
   readonly streams: () => ReadonlyMap<string, KnownStream>;
   readonly hashOf: (name: string) => string;
   /** Somebody else leads the stream's group soon. False: nobody can. */
-  readonly handOver: (replica: ReplicaId, to?: ReplicaId) => boolean;
+  readonly transferLeadership: (replica: ReplicaId, to?: ReplicaId) => boolean;
   readonly onRescued: (quorum: RescuedQuorum) => void;
 }
 
@@ -78,34 +78,40 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     const { group } = this.#deps.meta;
     return group === null
       ? apiErrors.clusterNotAvail
-      : this.#handOver(group, placement, (to) => group.handOver(to));
+      : this.#transferLeadership(group, placement, (to) => group.transferLeadership(to));
   }
 
   stepDownStream(account: string, stream: string, placement: Placement | null): ApiError | null {
     const known = this.#find(account, stream);
     const group = known && this.#deps.replicator.group(known.placed.stream.group);
-    const { handOver } = this.#deps;
-    return group ? this.#handOver(group, placement, (to) => handOver(group.id, to)) : null;
+    const { transferLeadership } = this.#deps;
+    return group
+      ? this.#transferLeadership(group, placement, (to) => transferLeadership(group.id, to))
+      : null;
   }
 
-  #handOver(
+  #transferLeadership(
     group: ReplicaGroup,
     placement: Placement | null,
-    handOver: (to?: ReplicaId) => boolean,
+    transferLeadership: (to?: ReplicaId) => boolean,
   ): ApiError | null {
     if (group.members.voters.length === 1) {
       return null;
     }
-    const heir = this.#heirOf(group, placement);
-    if (!heir.ok) {
-      return heir.refusal;
+    const transferee = this.#transfereeOf(group, placement);
+    if (!transferee.ok) {
+      return transferee.refusal;
     }
-    const isDone = (heir.value !== null && handOver(heir.value)) || handOver();
+    const isDone =
+      (transferee.value !== null && transferLeadership(transferee.value)) || transferLeadership();
     return isDone ? null : noReplacement;
   }
 
   /** Null: whoever is best. */
-  #heirOf(group: ReplicaGroup, placement: Placement | null): Result<ReplicaId | null, ApiError> {
+  #transfereeOf(
+    group: ReplicaGroup,
+    placement: Placement | null,
+  ): Result<ReplicaId | null, ApiError> {
     const { replicator } = this.#deps;
     const others = group.members.voters.filter((id) => id !== group.id);
     if (placement === null) {
@@ -233,7 +239,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
       const staying = peers.filter((peer) => !isLeft(peer));
       if (staying.length < peers.length) {
         const excluded = [...known.placed.avoided, ...peers.filter(isEvacuated)];
-        this.#deps.placement.relocate(known, { staying, excluded, least: staying.length });
+        this.#deps.placement.relocate(known, { staying, excluded, min: staying.length });
       }
     }
   }
@@ -249,7 +255,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     this.#empty((peer) => state.leaving.has(peer) || !state.servers.has(peer));
     for (const peer of state.leaving) {
       if (peer === replicator.peer) {
-        group.handOver();
+        group.transferLeadership();
       } else {
         this.#letGo(peer);
       }
@@ -277,10 +283,10 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     const { placement, streams } = this.#deps;
     const isLacking = ({ placed, config }: KnownStream): boolean =>
       placed.origin === null && placed.replicas.length < config.replicas;
-    for (const known of [...streams().values()].filter(isLacking).slice(0, healedMost)) {
+    for (const known of [...streams().values()].filter(isLacking).slice(0, maxRepairsPerPass)) {
       const staying = known.placed.replicas.map(peerOf);
       const excluded = known.placed.avoided;
-      placement.relocate(known, { staying, excluded, least: staying.length + 1 });
+      placement.relocate(known, { staying, excluded, min: staying.length + 1 });
     }
   }
 

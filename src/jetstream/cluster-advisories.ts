@@ -37,7 +37,7 @@ export interface ClusterAdvisoriesDeps {
 }
 
 export interface AnnouncedReplica {
-  readonly hosted: AccountStream;
+  readonly local: AccountStream;
   readonly replicated: { readonly group: ReplicaGroup | null; readonly isLeading: boolean };
 }
 
@@ -45,7 +45,7 @@ export class ClusterAdvisories implements Disposable {
   readonly #deps: ClusterAdvisoriesDeps;
   readonly #ticker: Disposable;
   /** In which term each group was led here when that was announced. */
-  readonly #led: WeakMap<ReplicaGroup, number> = new WeakMap();
+  readonly #announcedTerms: WeakMap<ReplicaGroup, number> = new WeakMap();
   /** Looks since it was said that the quorum is lost. */
   readonly #lost: Map<ReplicaGroup, number> = new Map();
   #metaLeader = "";
@@ -62,11 +62,11 @@ export class ClusterAdvisories implements Disposable {
   /** These may lead since a moment, or somebody else all servers. */
   look(replicas: Iterable<AnnouncedReplica>): void {
     this.#lookAtMeta();
-    for (const { hosted, replicated } of replicas) {
+    for (const { local, replicated } of replicas) {
       const { group, isLeading } = replicated;
-      if (group !== null && isLeading && this.#led.get(group) !== group.term) {
-        this.#led.set(group, group.term);
-        this.#streamLed(group, hosted);
+      if (group !== null && isLeading && this.#announcedTerms.get(group) !== group.term) {
+        this.#announcedTerms.set(group, group.term);
+        this.#announceStreamLeader(group, local);
       }
     }
   }
@@ -121,16 +121,16 @@ export class ClusterAdvisories implements Disposable {
     }
   }
 
-  #streamLed(group: ReplicaGroup, hosted: AccountStream): void {
+  #announceStreamLeader(group: ReplicaGroup, local: AccountStream): void {
     const { serverName: leader, view, ofAccount } = this.#deps;
-    const { account, name: stream } = hosted.access;
+    const { account, name: stream } = local.access;
     const members = { leader, replicas: view.membersOf(group), domain: this.#domain };
     this.#send(account, `STREAM.LEADER_ELECTED.${stream}`, "stream_leader_elected", {
       stream,
       ...members,
     });
-    for (const { name: consumer } of hosted.consumers()) {
-      this.#consumerLed(group, account, stream, consumer);
+    for (const { name: consumer } of local.consumers()) {
+      this.#announceConsumerLeader(group, account, stream, consumer);
     }
     const { log, term } = group;
     if (log.marker.index === 0 && log.termAt(1) === term) {
@@ -145,18 +145,23 @@ export class ClusterAdvisories implements Disposable {
     const { meta, replicator } = this.#deps;
     const group = replicator.group(meta.state?.find(account, stream)?.stream.group ?? "");
     if (group !== undefined) {
-      this.#consumerLed(group, account, stream, consumer);
+      this.#announceConsumerLeader(group, account, stream, consumer);
     }
   }
 
   /** A consumer's leader is its stream's leader. */
-  #consumerLed(group: ReplicaGroup, account: string, stream: string, consumer: string): void {
+  #announceConsumerLeader(
+    group: ReplicaGroup,
+    account: string,
+    stream: string,
+    consumer: string,
+  ): void {
     const { serverName: leader, view, system, ofAccount } = this.#deps;
     const subject = `CONSUMER.LEADER_ELECTED.${stream}.${consumer}`;
-    const isHeard = [system, ofAccount(account)].some((one) =>
-      one?.isHeard(`${prefix}.${subject}`),
+    const hasInterest = [system, ofAccount(account)].some((one) =>
+      one?.hasInterest(`${prefix}.${subject}`),
     );
-    if (!isHeard) {
+    if (!hasInterest) {
       return;
     }
     const members = { leader, replicas: view.membersOf(group), domain: this.#domain };
@@ -178,7 +183,7 @@ export class ClusterAdvisories implements Disposable {
       this.#lost.clear();
       return;
     }
-    for (const { hosted, replicated } of this.#deps.replicas()) {
+    for (const { local, replicated } of this.#deps.replicas()) {
       const { group } = replicated;
       if (group === null || group.leaderlessTicks < lostTicks) {
         if (group !== null) {
@@ -189,7 +194,7 @@ export class ClusterAdvisories implements Disposable {
       const looks = this.#lost.get(group) ?? 0;
       this.#lost.set(group, (looks + 1) % againLooks);
       if (looks === 0 && this.#isFirst(group)) {
-        this.#quorumLost(group, hosted);
+        this.#quorumLost(group, local);
       }
     }
   }
@@ -201,14 +206,14 @@ export class ClusterAdvisories implements Disposable {
     return group.members.voters.filter(isThere).toSorted()[0] === group.id;
   }
 
-  #quorumLost(group: ReplicaGroup, hosted: AccountStream): void {
+  #quorumLost(group: ReplicaGroup, local: AccountStream): void {
     const { log, view } = this.#deps;
-    const { account, name: stream } = hosted.access;
+    const { account, name: stream } = local.access;
     log.warn(
       `JetStream cluster stream '${account} > ${stream}' has NO quorum, stalled: a majority of its replicas must be running`,
     );
     const members = { replicas: view.membersOf(group), domain: this.#domain };
-    for (const { name: consumer } of hosted.consumers()) {
+    for (const { name: consumer } of local.consumers()) {
       const subject = `CONSUMER.QUORUM_LOST.${stream}.${consumer}`;
       this.#send(account, subject, "consumer_quorum_lost", { stream, consumer, ...members });
     }

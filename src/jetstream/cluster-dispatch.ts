@@ -191,7 +191,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
     const waited = clock.monotonicMillis() - owned.sinceMillis;
     if (response.kind !== "retry") {
       this.#finish(owned, response);
-    } else if (this.#isDisposed || waited > patienceOf(owned.request) + 4 * maxRetryMillis) {
+    } else if (this.#isDisposed || waited > timeoutOf(owned.request) + 4 * maxRetryMillis) {
       // The margin leaves time for attempts that are marked as late.
       this.#finish(owned, { kind: "unavailable" });
     } else {
@@ -208,7 +208,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   }
 
   #isLate({ request, sinceMillis }: Owned): boolean {
-    return this.#deps.clock.monotonicMillis() - sinceMillis > patienceOf(request);
+    return this.#deps.clock.monotonicMillis() - sinceMillis > timeoutOf(request);
   }
 
   #takesOffers(peer: PeerId): boolean {
@@ -322,7 +322,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   }
 }
 
-function patienceOf({ operation }: RoutedRequest): number {
+function timeoutOf({ operation }: RoutedRequest): number {
   return operation.kind === "confirm" ? confirmWaitMillis : leaderWaitMillis;
 }
 

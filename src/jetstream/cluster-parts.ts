@@ -6,11 +6,11 @@ import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import type { PlacementRules } from "./stream-placement.ts";
 
-export interface ClusterParts {
+export interface ClusteredEngineDeps {
   readonly clusterName: () => string;
   /** Of the cluster's own files. */
   readonly storage: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   /** Null: streams are not encrypted, and what is replicated is not either. */
   readonly sealer: Sealer | null;
   readonly frames: PeerTransport & Disposable;

@@ -19,7 +19,7 @@ import type { NearClusters } from "./stream-placement.ts";
 const answerMillis = 5000;
 const againMillis = 100;
 /** For the others to know it, and to give it its replicas. */
-const triesMost = 50;
+const maxAttempts = 50;
 
 export interface ClusterRestoresDeps {
   readonly timers: Timers;
@@ -31,7 +31,7 @@ export interface ClusterRestoresDeps {
   /** Nothing is left here of a stream that was called so. */
   readonly isFree: (account: string, stream: string) => boolean;
   /** It is among those of this server from now on, and the others will hear of it. */
-  readonly adopt: (account: AccountAssets, hosted: AccountStream) => void;
+  readonly adopt: (account: AccountAssets, local: AccountStream) => void;
 }
 
 export class ClusterRestores {
@@ -72,7 +72,7 @@ export class ClusterRestores {
     }
     this.#names.set(`${name} ${config.name}`, config);
     const restore = (): void => this.#restore(account, config, cluster.value, onReady);
-    this.#whenFree(name, config.name, triesMost, restore);
+    this.#whenFree(name, config.name, maxAttempts, restore);
   }
 
   #whenFree(account: string, stream: string, triesLeft: number, go: () => void): void {
@@ -91,14 +91,14 @@ export class ClusterRestores {
     onReady: OnChange<StreamRestore>,
   ): void {
     const release = (): boolean => this.#names.delete(`${account.name} ${wanted.name}`);
-    const complete = (hosted: AccountStream, onDone: OnStream): void => {
+    const complete = (local: AccountStream, onDone: OnStream): void => {
       // The first update moves it to the chosen cluster, where it stays after the second one.
       const placed = {
         ...wanted,
         placement: { preferred: "", tags: [], ...wanted.placement, cluster },
       };
-      this.#deps.adopt(account, hosted);
-      this.#update(account.name, [placed, wanted], triesMost, (error) => {
+      this.#deps.adopt(account, local);
+      this.#update(account.name, [placed, wanted], maxAttempts, (error) => {
         release();
         onDone(error, error === null ? account.stream(wanted.name) : null);
       });
@@ -127,7 +127,7 @@ export class ClusterRestores {
     }
     this.#ask(account, `UPDATE.${config.name}`, goJson(streamConfigJson(config)), (error) => {
       if (error === null) {
-        this.#update(account, rest, triesMost, onDone);
+        this.#update(account, rest, maxAttempts, onDone);
       } else if (triesLeft > 0 && error.errCode === apiErrors.streamNotFound.errCode) {
         this.#deps.timers.after(againMillis, () =>
           this.#update(account, configs, triesLeft - 1, onDone),

@@ -53,12 +53,12 @@ export class StreamIndex {
   readonly #stale: Set<string> = new Set();
   #state: MetaState | null = null;
   /** Of which it was said what is new. */
-  #told: MetaState | null = null;
+  #reportedState: MetaState | null = null;
 
   /** Gives the groups of which something is new; null: of all. */
   changed(state: MetaState | null): Iterable<string> | null {
-    const isOther = state !== this.#told;
-    this.#told = state;
+    const isOther = state !== this.#reportedState;
+    this.#reportedState = state;
     for (const group of state?.changed ?? []) {
       this.#stale.add(group);
     }

@@ -14,7 +14,7 @@ import type { Storage, StreamConfig } from "./stream/config/stream-config.ts";
 import type { Amounts } from "./tenancy.ts";
 
 const subject = "$MIDGE.USAGE";
-const tellMillis = 1500;
+const publishMillis = 1500;
 /** Tellings until all accounts are told of again, for who came meanwhile. */
 const wholeEvery = 10;
 const decoder: TextDecoder = new TextDecoder();
@@ -38,7 +38,7 @@ export interface ClusterUsageDeps {
   readonly meta: MetaGroup;
   readonly systemClient: AccountClient;
   readonly accounts: () => Iterable<AccountAssets>;
-  readonly isLedHere: (account: string, stream: string) => boolean;
+  readonly isLocalLeader: (account: string, stream: string) => boolean;
 }
 
 export class ClusterUsage implements Disposable {
@@ -47,14 +47,14 @@ export class ClusterUsage implements Disposable {
   /** By server, then by account. */
   readonly #elsewhere: Map<string, Map<string, Usage>> = new Map();
   /** As the others know it. */
-  readonly #told: Map<string, string> = new Map();
-  #tellings = 0;
+  readonly #published: Map<string, string> = new Map();
+  #publishCount = 0;
 
   constructor(deps: ClusterUsageDeps) {
     this.#deps = deps;
-    const deliver = (message: PassingMessage): void => this.#hear(decoder.decode(message.body));
+    const deliver = (message: PassingMessage): void => this.#onUsage(decoder.decode(message.body));
     this.#resources.use(deps.systemClient.subscribe(subject, { deliver }));
-    this.#resources.use(deps.timers.every(tellMillis, () => this.#tell()));
+    this.#resources.use(deps.timers.every(publishMillis, () => this.#publishUsage()));
   }
 
   [Symbol.dispose](): void {
@@ -99,38 +99,38 @@ export class ClusterUsage implements Disposable {
   }
 
   #here(account: AccountAssets): Usage {
-    const { isLedHere } = this.#deps;
+    const { isLocalLeader } = this.#deps;
     const tiers: Record<string, TierUsage> = {};
     for (const { access, consumerCount, budget } of account.streams()) {
       const { storage, replicas } = access.config;
       budget.replicas = replicas;
       const { bytes } = access.store.state;
-      const isLed = consumerCount > 0 && isLedHere(access.account, access.name);
+      const hasLeader = consumerCount > 0 && isLocalLeader(access.account, access.name);
       const own = {
         memory: storage === "memory" ? bytes : 0,
         storage: storage === "file" ? bytes : 0,
-        consumers: isLed ? consumerCount : 0,
+        consumers: hasLeader ? consumerCount : 0,
       };
       tiers[replicas] = added(tiers[replicas], own);
     }
     return tiers;
   }
 
-  #tell(): void {
+  #publishUsage(): void {
     const { meta, self, systemClient, accounts } = this.#deps;
     for (const peer of this.#elsewhere.keys()) {
       if (meta.state?.servers.has(peer as PeerId) === false) {
         this.#elsewhere.delete(peer);
       }
     }
-    const isWhole = this.#tellings % wholeEvery === 0;
-    this.#tellings++;
+    const isWhole = this.#publishCount % wholeEvery === 0;
+    this.#publishCount++;
     const changed: Record<string, Usage> = {};
     for (const account of accounts()) {
       const usage = this.#here(account);
       const text = goJson(usage);
-      if (text !== (this.#told.get(account.name) ?? "{}") || (isWhole && text !== "{}")) {
-        this.#told.set(account.name, text);
+      if (text !== (this.#published.get(account.name) ?? "{}") || (isWhole && text !== "{}")) {
+        this.#published.set(account.name, text);
         changed[account.name] = usage;
       }
       this.#count(account);
@@ -149,7 +149,7 @@ export class ClusterUsage implements Disposable {
     resources.tierRoom = tiers === undefined ? null : roomIn(tiers, this.#of(account));
   }
 
-  #hear(text: string): void {
+  #onUsage(text: string): void {
     const parsed = parseJsonObject(text);
     const { peer, accounts, change } = parsed.ok ? parsed.value : {};
     const isOther = typeof peer === "string" && peer !== this.#deps.self;

@@ -29,7 +29,7 @@ export interface ClusterViewDeps {
   readonly hashOf: (name: string) => string;
   readonly streams: () => ReadonlyMap<string, KnownStream>;
   /** A stream that runs here without a log. */
-  readonly isSoleHere: (account: string, stream: string) => boolean;
+  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
   /** Requests that wait. */
   readonly waiting: () => { readonly requests: number; readonly infos: number };
 }
@@ -57,11 +57,11 @@ export class ClusterView implements ClusterStatus {
   // --- streams
 
   shown(account: string, stream: string): object | undefined {
-    const { clusterName, serverName, isSoleHere } = this.#deps;
+    const { clusterName, serverName, isLocalUnreplicated } = this.#deps;
     const known = this.#find(account, stream);
     const group = this.#groupOf(known);
     if (group === undefined || known === undefined) {
-      const isHere = isSoleHere(account, stream);
+      const isHere = isLocalUnreplicated(account, stream);
       return isHere ? { name: clusterName(), leader: serverName } : undefined;
     }
     return {
@@ -75,7 +75,7 @@ export class ClusterView implements ClusterStatus {
     };
   }
 
-  shownOfConsumer(account: string, stream: string, replicas: number): object | undefined {
+  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
     const group = this.#groupOf(this.#find(account, stream));
     return replicas > 1 || group === undefined
       ? this.shown(account, stream)
@@ -88,7 +88,7 @@ export class ClusterView implements ClusterStatus {
 
   leads(account: string, stream: string): boolean {
     const group = this.#groupOf(this.#find(account, stream));
-    return group?.isLeading ?? this.#deps.isSoleHere(account, stream);
+    return group?.isLeading ?? this.#deps.isLocalUnreplicated(account, stream);
   }
 
   #find(account: string, stream: string): KnownStream | undefined {
@@ -170,13 +170,13 @@ export class ClusterView implements ClusterStatus {
   }
 
   #body(group: ReplicaGroup): object {
-    const { log, members, leader, fault } = group;
+    const { log, members, leader, error } = group;
     const lastState = group.isLeading ? "LEADER" : "FOLLOWER";
     const state = leader === "" ? "CANDIDATE" : lastState;
     const vote = group.vote === "" ? undefined : this.shortOf(group.vote);
     return {
       id: this.shortOf(group.id),
-      state: fault === null ? state : "CLOSED",
+      state: error === null ? state : "CLOSED",
       size: members.voters.length,
       quorum_needed: group.quorum,
       observer: omitEmpty(!members.voters.includes(group.id)),
@@ -206,7 +206,7 @@ export class ClusterView implements ClusterStatus {
         last_ts: zeroTime,
         consumer_count: 0,
       },
-      wal_error: fault ?? undefined,
+      wal_error: error ?? undefined,
       peers: Object.fromEntries(group.peers.map((id) => [this.shortOf(id), this.#peer(group, id)])),
     };
   }
@@ -285,7 +285,7 @@ export class ClusterView implements ClusterStatus {
 
   // --- health
 
-  trouble(): string | null {
+  problem(): string | null {
     return metaProblem(this.#deps);
   }
 
@@ -294,8 +294,8 @@ export class ClusterView implements ClusterStatus {
   }
 }
 
-function sinceOf({ isLeading, ledSinceNanos }: ReplicaGroup): string | undefined {
-  return isLeading && ledSinceNanos !== null ? goTime(ledSinceNanos) : undefined;
+function sinceOf({ isLeading, leaderSinceNanos }: ReplicaGroup): string | undefined {
+  return isLeading && leaderSinceNanos !== null ? goTime(leaderSinceNanos) : undefined;
 }
 
 function entriesIn({ log }: ReplicaGroup): number {

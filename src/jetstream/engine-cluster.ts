@@ -13,14 +13,14 @@ import { StoredReplicas } from "./cluster/stored-replicas.ts";
 import { ClusterAdministration } from "./cluster-administration.ts";
 import { ClusterAdvisories } from "./cluster-advisories.ts";
 import { ClusterDispatch } from "./cluster-dispatch.ts";
-import type { ClusterParts } from "./cluster-parts.ts";
+import type { ClusteredEngineDeps } from "./cluster-parts.ts";
 import { ClusterRestores } from "./cluster-restores.ts";
 import { type KnownStream, StreamIndex } from "./cluster-streams.ts";
 import { ClusterUsage } from "./cluster-usage.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { LeadershipTransfer } from "./leadership-transfer.ts";
 import { LocalReplicas } from "./local-replicas.ts";
-import { ReplicaMarks } from "./replica-marks.ts";
+import { ReplicaMarkers } from "./replica-marks.ts";
 import { RequestRouting } from "./request-routing.ts";
 import type { FoundStream } from "./store/stores.ts";
 import { StreamPlacement } from "./stream-placement.ts";
@@ -29,7 +29,7 @@ const tendMillis = 1000;
 /** A server that is alone in its cluster decides for itself before it serves; this long at most it is waited for. */
 const readyMillis = 2000;
 
-export interface EngineClusterDeps extends ClusterParts {
+export interface EngineClusterDeps extends ClusteredEngineDeps {
   readonly serverName: string;
   readonly serverId: string;
   readonly accountDeps: AccountDeps;
@@ -49,7 +49,7 @@ export class EngineCluster {
   readonly dispatch: ClusterDispatch;
   readonly #deps: EngineClusterDeps;
   readonly #service: ClusterService;
-  readonly #marks: ReplicaMarks;
+  readonly #markers: ReplicaMarkers;
   readonly #stored: StoredReplicas;
   readonly #replicas: LocalReplicas;
   readonly #transfer: LeadershipTransfer;
@@ -64,13 +64,13 @@ export class EngineCluster {
 
   /** Throws ServerError when its files cannot be read. */
   constructor(deps: EngineClusterDeps) {
-    const { storage, folder, sealer, frames, messages, others, accountDeps, wantTurnEnd } = deps;
+    const { storage, directory, sealer, frames, messages, others, accountDeps, wantTurnEnd } = deps;
     this.#deps = deps;
-    this.#marks = new ReplicaMarks(accountDeps.stores);
+    this.#markers = new ReplicaMarkers(accountDeps.stores);
     this.#transfer = new LeadershipTransfer(storage.clock, storage.timers);
     this.#replicas = new LocalReplicas({
       ...deps,
-      marks: this.#marks,
+      markers: this.#markers,
       service: () => this.#service,
       onLead: () => this.#lookSoon(),
       onChanged: () => {
@@ -80,7 +80,7 @@ export class EngineCluster {
     });
     this.#service = new ClusterService({
       storage,
-      folder,
+      directory,
       sealer,
       frames,
       messages,
@@ -88,7 +88,7 @@ export class EngineCluster {
       wantTurnEnd,
       mayDecide: deps.mayDecide,
       host: this.#replicas,
-      facts: () => ({
+      describeServer: () => ({
         name: deps.serverName,
         cluster: deps.clusterName(),
         tags: deps.tags(),
@@ -106,14 +106,14 @@ export class EngineCluster {
     const { stores } = accountDeps;
     this.#stored = new StoredReplicas({
       storage,
-      folder,
+      directory,
       stores,
       meta,
       replicator,
-      marks: this.#marks,
+      markers: this.#markers,
     });
     const streams = (): ReadonlyMap<string, KnownStream> => this.#known.in(meta.state);
-    const isSoleHere = (account: string, stream: string): boolean =>
+    const isLocalUnreplicated = (account: string, stream: string): boolean =>
       this.#replicas.unreplicated(account, stream) !== null;
     const shared = {
       ...deps,
@@ -121,7 +121,7 @@ export class EngineCluster {
       meta,
       replicator,
       streams,
-      isSoleHere,
+      isLocalUnreplicated,
       rules: deps.placementRules,
     };
     const placement = new StreamPlacement(shared);
@@ -130,7 +130,7 @@ export class EngineCluster {
       new ClusterAdministration({
         ...shared,
         placement,
-        handOver: (id, to) => {
+        transferLeadership: (id, to) => {
           const replica = this.#replicas.withGroup(id);
           return replica !== null && this.#transfer.begin(replica, to);
         },
@@ -140,7 +140,7 @@ export class EngineCluster {
     this.#advisories = this.#timed.use(this.#makeAdvisories());
     const routing = new RequestRouting({
       ...shared,
-      isUnreplicatedHere: isSoleHere,
+      isUnreplicatedHere: isLocalUnreplicated,
       isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
     });
     this.dispatch = this.#makeDispatch(routing);
@@ -186,7 +186,7 @@ export class EngineCluster {
   #makeCatalog(routing: RequestRouting, placement: StreamPlacement): MetaCatalog {
     const { meta, replicator } = this.#service;
     const shared = { ...this.#deps, timers: this.#deps.storage.timers, meta };
-    const isLedHere = (account: string, stream: string): boolean =>
+    const isLocalLeader = (account: string, stream: string): boolean =>
       this.status.leads(account, stream);
     return new MetaCatalog({
       ...shared,
@@ -197,11 +197,11 @@ export class EngineCluster {
         ...shared,
         clusterFor: (config, near) => placement.clusterFor(config, near),
         isFree: (name, stream) => this.#replicas.isFree(name, stream),
-        adopt: (assets, hosted) => this.adopt(assets, hosted),
+        adopt: (assets, local) => this.adopt(assets, local),
       }),
       admin: this.#administration,
       view: this.status,
-      usage: this.#timed.use(new ClusterUsage({ ...shared, self: replicator.peer, isLedHere })),
+      usage: this.#timed.use(new ClusterUsage({ ...shared, self: replicator.peer, isLocalLeader })),
       advisories: this.#advisories,
       routing,
       dispatch: this.dispatch,
@@ -217,7 +217,7 @@ export class EngineCluster {
 
   /** Gives those that run without a log, to be recovered and adopted. */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
-    return this.#marks.found(this.#stored.repair(found));
+    return this.#markers.found(this.#stored.repair(found));
   }
 
   leave(account: AccountAssets): void {
@@ -226,14 +226,14 @@ export class EngineCluster {
 
   handOverOf(account: string): void {
     for (const replica of this.#replicas.replicated()) {
-      if (replica.hosted.access.account === account) {
+      if (replica.local.access.account === account) {
         this.#transfer.beginUnlessRecent(replica);
       }
     }
   }
 
-  adopt(account: AccountAssets, hosted: AccountStream): void {
-    this.#replicas.adopt(account, hosted);
+  adopt(account: AccountAssets, local: AccountStream): void {
+    this.#replicas.adopt(account, local);
   }
 
   /** `onReady` is called when clients may come. */
@@ -255,17 +255,17 @@ export class EngineCluster {
     this.#replicas.tend();
     this.#stored.sweep();
     for (const replica of this.#replicas.replicated()) {
-      const { replicated, hosted } = replica;
-      if (replicated.isLeading && this.#deps.account(hosted.access.account)?.isEnabled === false) {
+      const { replicated, local } = replica;
+      if (replicated.isLeading && this.#deps.account(local.access.account)?.isEnabled === false) {
         this.#transfer.begin(replica);
       }
     }
-    this.#tellMissing();
+    this.#logMissingServers();
     this.#lookSoon();
   }
 
   /** A cluster is founded by all of it, once: else two halves would be two clusters. */
-  #tellMissing(): void {
+  #logMissingServers(): void {
     const { storage, unanswered } = this.#deps;
     const missing = this.#service.meta.group === null ? unanswered().join(", ") : "";
     if (missing !== "" && missing !== this.#missing) {

@@ -8,7 +8,7 @@ import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { AccountClient } from "./account-client.ts";
 import type { ApiContext } from "./api/api-context.ts";
-import type { ClusterParts } from "./cluster-parts.ts";
+import type { ClusteredEngineDeps } from "./cluster-parts.ts";
 import type { EngineSettings } from "./engine-settings.ts";
 import type { Stores } from "./store/stores.ts";
 import type { RecorderOf } from "./stream/stream-parts.ts";
@@ -49,5 +49,5 @@ export interface EngineDeps {
   /** Left out: nobody keeps entries. */
   readonly recorderOf?: RecorderOf;
   /** Asked when the stores are open. Null: the server's streams have no replicas elsewhere. */
-  readonly openCluster?: () => ClusterParts | null;
+  readonly openCluster?: () => ClusteredEngineDeps | null;
 }

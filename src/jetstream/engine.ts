@@ -22,7 +22,7 @@ import { EngineCluster } from "./engine-cluster.ts";
 import type { EngineDeps } from "./engine-deps.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
-import { FeatureMaker } from "./stream/feature-maker.ts";
+import { FeatureFactory } from "./stream/feature-maker.ts";
 import { Reservations, ServerResources } from "./tenancy.ts";
 import type { Tenant } from "./tenant.ts";
 
@@ -141,8 +141,8 @@ export class Engine {
   }
 
   *directConsumersOf({ access }: ApiStream): Iterable<ApiConsumer> {
-    const hosted = this.account(access.account)?.stream(access.name);
-    for (const consumer of hosted?.hosted.all ?? []) {
+    const local = this.account(access.account)?.stream(access.name);
+    for (const consumer of local?.local.all ?? []) {
       if (consumer.config.direct) {
         yield consumer;
       }
@@ -378,7 +378,7 @@ export class Engine {
       turns: this.#turns,
       longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
       interests: this.#interests,
-      features: new FeatureMaker({
+      features: new FeatureFactory({
         hashOf,
         openOrigins: ({ account, name, config }) =>
           this.stores.openOrigins({ account, stream: name }, config.storage),

@@ -23,7 +23,7 @@ export class JsonDecimal {
   }
 }
 
-export interface JsonFault {
+export interface JsonProblem {
   /** The text ended too early; then `message` says nothing. */
   readonly isCutShort: boolean;
   readonly message: string;
@@ -32,8 +32,8 @@ export interface JsonFault {
 }
 
 export type JsonTexts =
-  | { readonly values: readonly JsonValue[]; readonly fault: null }
-  | { readonly values: readonly JsonValue[]; readonly fault: JsonFault };
+  | { readonly values: readonly JsonValue[]; readonly error: null }
+  | { readonly values: readonly JsonValue[]; readonly error: JsonProblem };
 
 /** Where JSON.parse would lose how numbers were written, digits, or the order of keys. */
 const needsCare = /(?:^|"\s*:|[[,])\s*-?\d+[.eE]|"\d+"\s*:|\d{16}/;
@@ -62,7 +62,7 @@ function exactly(value: unknown, depth: number): JsonValue {
     return value;
   }
   if (depth > maxDepth || typeof value !== "object") {
-    throw new Misfit("", 0, false);
+    throw new TypeMismatch("", 0, false);
   }
   if (Array.isArray(value)) {
     return value.map((entry: unknown) => exactly(entry, depth + 1));
@@ -78,7 +78,7 @@ function exactly(value: unknown, depth: number): JsonValue {
 export function parseJsonTexts(text: string): JsonTexts {
   const plain = plainValue(text);
   if (plain !== undefined) {
-    return { values: [plain], fault: null };
+    return { values: [plain], error: null };
   }
   const parser = new Parser(text);
   const values: JsonValue[] = [];
@@ -86,12 +86,12 @@ export function parseJsonTexts(text: string): JsonTexts {
     while (!parser.isAtEnd) {
       values.push(parser.value(0));
     }
-    return { values, fault: null };
-  } catch (fault) {
-    if (fault instanceof Misfit) {
-      return { values, fault };
+    return { values, error: null };
+  } catch (error) {
+    if (error instanceof TypeMismatch) {
+      return { values, error };
     }
-    throw fault;
+    throw error;
   }
 }
 
@@ -99,18 +99,18 @@ export function parseJsonTexts(text: string): JsonTexts {
 export function parseJsonText(text: string): JsonTexts {
   const plain = plainValue(text);
   if (plain !== undefined) {
-    return { values: [plain], fault: null };
+    return { values: [plain], error: null };
   }
   const parser = new Parser(text);
   try {
     const value = parser.value(0);
     parser.end();
-    return { values: [value], fault: null };
-  } catch (fault) {
-    if (fault instanceof Misfit) {
-      return { values: [], fault };
+    return { values: [value], error: null };
+  } catch (error) {
+    if (error instanceof TypeMismatch) {
+      return { values: [], error };
     }
-    throw fault;
+    throw error;
   }
 }
 
@@ -139,7 +139,7 @@ const maxDepth = 500;
 /** No integer of 64 bits is longer; longer ones are not worth the work. */
 const maxIntegerLength = 20;
 
-const blanks = /[ \t\r\n]*/y;
+const whitespace = /[ \t\r\n]*/y;
 /** Neither a quote, nor a backslash, nor a control character. */
 const plainCharacters = /[ -!\u0023-[\]-\uffff]*/y;
 const numberForm = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
@@ -158,7 +158,7 @@ const escapes: Readonly<Record<string, string>> = {
 };
 
 /** Thrown and caught in this file alone: a parser's way out of its depth. */
-class Misfit extends Error implements JsonFault {
+class TypeMismatch extends Error implements JsonProblem {
   readonly isCutShort: boolean;
   readonly offset: number;
 
@@ -178,20 +178,20 @@ class Parser {
   }
 
   get isAtEnd(): boolean {
-    this.#take(blanks);
+    this.#take(whitespace);
     return this.#at >= this.#text.length;
   }
 
   end(): void {
     if (!this.isAtEnd) {
-      throw this.#misfit("after top-level value");
+      throw this.#mismatch("after top-level value");
     }
   }
 
   value(depth: number): JsonValue {
-    this.#take(blanks);
+    this.#take(whitespace);
     if (depth > maxDepth) {
-      throw new Misfit("exceeded max depth", this.#at + 1, false);
+      throw new TypeMismatch("exceeded max depth", this.#at + 1, false);
     }
     switch (this.#text.charAt(this.#at)) {
       case "{":
@@ -214,27 +214,27 @@ class Parser {
   #object(depth: number): JsonMap {
     const map = new Map<string, JsonValue>();
     this.#at += 1;
-    this.#take(blanks);
+    this.#take(whitespace);
     if (this.#takes("}")) {
       return map;
     }
     for (;;) {
-      this.#take(blanks);
+      this.#take(whitespace);
       if (this.#text.charAt(this.#at) !== '"') {
-        throw this.#misfit("looking for beginning of object key string");
+        throw this.#mismatch("looking for beginning of object key string");
       }
       const key = this.#string();
-      this.#take(blanks);
+      this.#take(whitespace);
       if (!this.#takes(":")) {
-        throw this.#misfit("after object key");
+        throw this.#mismatch("after object key");
       }
       map.set(key, this.value(depth + 1));
-      this.#take(blanks);
+      this.#take(whitespace);
       if (this.#takes("}")) {
         return map;
       }
       if (!this.#takes(",")) {
-        throw this.#misfit("after object key:value pair");
+        throw this.#mismatch("after object key:value pair");
       }
     }
   }
@@ -242,18 +242,18 @@ class Parser {
   #array(depth: number): readonly JsonValue[] {
     const values: JsonValue[] = [];
     this.#at += 1;
-    this.#take(blanks);
+    this.#take(whitespace);
     if (this.#takes("]")) {
       return values;
     }
     for (;;) {
       values.push(this.value(depth + 1));
-      this.#take(blanks);
+      this.#take(whitespace);
       if (this.#takes("]")) {
         return values;
       }
       if (!this.#takes(",")) {
-        throw this.#misfit("after array element");
+        throw this.#mismatch("after array element");
       }
     }
   }
@@ -267,7 +267,7 @@ class Parser {
         return text.toWellFormed();
       }
       if (!this.#takes("\\")) {
-        throw this.#misfit("in string literal");
+        throw this.#mismatch("in string literal");
       }
       text += this.#escape();
     }
@@ -278,7 +278,7 @@ class Parser {
     if (character !== "u") {
       const meant = Object.hasOwn(escapes, character) ? escapes[character] : undefined;
       if (meant === undefined) {
-        throw this.#misfit("in string escape code");
+        throw this.#mismatch("in string escape code");
       }
       this.#at += 1;
       return meant;
@@ -287,7 +287,7 @@ class Parser {
     const start = this.#at;
     while (this.#at < start + 4) {
       if (!hexForm.test(this.#text.charAt(this.#at))) {
-        throw this.#misfit("in \\u hexadecimal character escape");
+        throw this.#mismatch("in \\u hexadecimal character escape");
       }
       this.#at += 1;
     }
@@ -297,7 +297,7 @@ class Parser {
   #literal<T>(word: string, value: T): T {
     for (const expected of word) {
       if (!this.#takes(expected)) {
-        throw this.#misfit(`in literal ${word} (expecting '${expected}')`);
+        throw this.#mismatch(`in literal ${word} (expecting '${expected}')`);
       }
     }
     return value;
@@ -308,16 +308,16 @@ class Parser {
     const text = this.#take(numberForm);
     if (text === "") {
       const isNumber = this.#takes("-");
-      throw this.#misfit(isNumber ? "in numeric literal" : "looking for beginning of value");
+      throw this.#mismatch(isNumber ? "in numeric literal" : "looking for beginning of value");
     }
     const next = this.#text.charAt(this.#at);
     if (next === "." && integerForm.test(text)) {
       this.#at += 1;
-      throw this.#misfit("after decimal point in numeric literal");
+      throw this.#mismatch("after decimal point in numeric literal");
     }
     if ((next === "e" || next === "E") && !/[eE]/.test(text)) {
       this.#at += /[+-]/.test(this.#text.charAt(this.#at + 1)) ? 2 : 1;
-      throw this.#misfit("in exponent of numeric literal");
+      throw this.#mismatch("in exponent of numeric literal");
     }
     return numberOf(this.#text.slice(start, this.#at));
   }
@@ -337,11 +337,11 @@ class Parser {
     return true;
   }
 
-  #misfit(context: string): Misfit {
+  #mismatch(context: string): TypeMismatch {
     const point = this.#text.codePointAt(this.#at);
     return point === undefined
-      ? new Misfit("", this.#at, true)
-      : new Misfit(`invalid character ${quoted(point)} ${context}`, this.#at + 1, false);
+      ? new TypeMismatch("", this.#at, true)
+      : new TypeMismatch(`invalid character ${quoted(point)} ${context}`, this.#at + 1, false);
   }
 }
 

@@ -8,8 +8,8 @@ import { accepted, type Result, refused } from "../base/result.ts";
 import { goQuote } from "../protocol/go-quote.ts";
 import {
   JsonDecimal,
-  type JsonFault,
   type JsonMap,
+  type JsonProblem,
   type JsonTexts,
   type JsonValue,
   parseJsonText,
@@ -31,15 +31,15 @@ export class Place {
   readonly #root: string;
   readonly #path: string[] = [];
   #isEntry = false;
-  #fault: string | null = null;
+  #error: string | null = null;
 
   constructor(root: string, isStrict: boolean) {
     this.#root = root;
     this.isStrict = isStrict;
   }
 
-  get fault(): string | null {
-    return this.#fault;
+  get error(): string | null {
+    return this.#error;
   }
 
   inside<T>(name: string, isEntry: boolean, read: () => T): T {
@@ -53,7 +53,7 @@ export class Place {
   }
 
   refuse(reason: string): void {
-    this.#fault ??= reason;
+    this.#error ??= reason;
   }
 
   refuseType(value: JsonValue, typeName: string): void {
@@ -86,35 +86,35 @@ export function decodeRequest<T>(
 ): Result<T, string> {
   return guardedRead(() => {
     const texts = isStrict ? parseJsonTexts(text) : parseJsonText(text.trim() === "" ? "{}" : text);
-    return decoded(texts, kind, isStrict, isStrict ? faultOfStream : faultOfText);
+    return decoded(texts, kind, isStrict, isStrict ? streamError : textError);
   });
 }
 
 /** One value, unknown fields ignored: what is read without strictness even by a strict server. */
 export function decodeText<T>(text: string, kind: Kind<T>): Result<T, string> {
-  return guardedRead(() => decoded(parseJsonText(text), kind, false, faultOfText));
+  return guardedRead(() => decoded(parseJsonText(text), kind, false, textError));
 }
 
 function decoded<T>(
-  { values, fault }: JsonTexts,
+  { values, error }: JsonTexts,
   kind: Kind<T>,
   isStrict: boolean,
-  reasonOf: (fault: JsonFault) => string,
+  reasonOf: (error: JsonProblem) => string,
 ): Result<T, string> {
   const place = new Place(kind.typeName, isStrict);
   const value = kind.read(merged(values), place);
-  if (place.fault !== null) {
-    return refused(place.fault);
+  if (place.error !== null) {
+    return refused(place.error);
   }
-  return fault === null ? accepted(value) : refused(reasonOf(fault));
+  return error === null ? accepted(value) : refused(reasonOf(error));
 }
 
-function faultOfStream(fault: JsonFault): string {
-  return fault.isCutShort ? "unexpected EOF" : `${fault.message} at offset ${fault.offset}`;
+function streamError(error: JsonProblem): string {
+  return error.isCutShort ? "unexpected EOF" : `${error.message} at offset ${error.offset}`;
 }
 
-function faultOfText(fault: JsonFault): string {
-  return fault.isCutShort ? "unexpected end of JSON input" : fault.message;
+function textError(error: JsonProblem): string {
+  return error.isCutShort ? "unexpected end of JSON input" : error.message;
 }
 
 /** Later values of a stream fill the same message. */
@@ -295,13 +295,13 @@ export function shape<Fields extends KindsOf>(
   };
 }
 
-function numberKind(typeName: string, least: bigint, most: bigint): Kind<number> {
-  const exact = bigintKind(typeName, least, most);
+function numberKind(typeName: string, min: bigint, max: bigint): Kind<number> {
+  const exact = bigintKind(typeName, min, max);
   return {
     zero: 0,
     typeName,
     read(value, place): number {
-      if (typeof value === "number" && value >= least && value <= most) {
+      if (typeof value === "number" && value >= min && value <= max) {
         return value;
       }
       const number = Number(exact.read(value, place));
@@ -310,13 +310,13 @@ function numberKind(typeName: string, least: bigint, most: bigint): Kind<number>
   };
 }
 
-function bigintKind(typeName: string, least: bigint, most: bigint): Kind<bigint> {
+function bigintKind(typeName: string, min: bigint, max: bigint): Kind<bigint> {
   return {
     zero: 0n,
     typeName,
     read(value, place): bigint {
       const isWhole = typeof value === "number" || typeof value === "bigint";
-      if (isWhole && value >= least && value <= most) {
+      if (isWhole && value >= min && value <= max) {
         return BigInt(value);
       }
       if (isWhole || value instanceof JsonDecimal) {

@@ -4,7 +4,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { ReplicaGroup } from "../replication/replica-group.ts";
 import type { ReplicaId } from "../replication/replica-id.ts";
-import type { HostedReplica } from "./account/hosted-replica.ts";
+import type { LocalReplica } from "./account/hosted-replica.ts";
 
 /** For publishes that other servers forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;
@@ -25,14 +25,14 @@ export class LeadershipTransfer {
   }
 
   /** Prefers `to`. Returns false if no other member can lead. */
-  begin({ replicated, hosted: { stream } }: HostedReplica, to?: ReplicaId): boolean {
+  begin({ replicated, local: { stream } }: LocalReplica, to?: ReplicaId): boolean {
     const { group } = replicated;
     const transferee = to !== undefined && group?.canHandOver(to) ? to : undefined;
     if (group === null || stream === null || !group.canHandOver(transferee)) {
       return false;
     }
     stream.ingest.listenHere(stream.accountClient);
-    this.#timers.after(drainMillis, () => group.handOver(transferee));
+    this.#timers.after(drainMillis, () => group.transferLeadership(transferee));
     this.#timers.after(transferMillis, () => {
       if (replicated.isLeading) {
         // No member took over, so the subjects are advertised again.
@@ -44,7 +44,7 @@ export class LeadershipTransfer {
   }
 
   /** For a caller that asks repeatedly while this server is a poor leader. */
-  beginUnlessRecent(replica: HostedReplica): void {
+  beginUnlessRecent(replica: LocalReplica): void {
     const { replicated } = replica;
     const now = this.#clock.monotonicMillis();
     if (
@@ -57,11 +57,11 @@ export class LeadershipTransfer {
   }
 
   /** Resolves when other servers lead all of these groups, or after a timeout. */
-  async all(replicas: Iterable<HostedReplica>, meta: ReplicaGroup | null): Promise<void> {
+  async all(replicas: Iterable<LocalReplica>, meta: ReplicaGroup | null): Promise<void> {
     const groups = [...replicas]
       .filter((one) => this.begin(one))
       .map((one) => one.replicated.group);
-    if (meta?.handOver()) {
+    if (meta?.transferLeadership()) {
       groups.push(meta);
     }
     const isAnyLeft = (): boolean => groups.some((group) => group?.isLeading);

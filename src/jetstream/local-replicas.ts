@@ -14,7 +14,7 @@ import { sameStreamConfig } from "./account/account-checks.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
 import { recoverStream } from "./account/account-recovery.ts";
 import type { AccountStream } from "./account/account-stream.ts";
-import { type HostedReplica, hostReplica } from "./account/hosted-replica.ts";
+import { hostReplica, type LocalReplica } from "./account/hosted-replica.ts";
 import type { ClusterService } from "./cluster/cluster-service.ts";
 import { entriesOf } from "./cluster/consumer-recorder.ts";
 import { originEntries } from "./cluster/entry-writer.ts";
@@ -22,10 +22,10 @@ import type { MetaStream } from "./cluster/meta/meta-entry.ts";
 import type { PlacedStream } from "./cluster/meta/meta-state.ts";
 import type { ReplicaHost } from "./cluster/placed-replicas.ts";
 import { progressOf, readProgress } from "./cluster/replicated-stream.ts";
-import { StreamCopy } from "./cluster/stream-copy.ts";
+import { StreamSnapshot } from "./cluster/stream-copy.ts";
 import { writeConsumers } from "./cluster/written-consumers.ts";
 import { descriptionOf, type KnownStream } from "./cluster-streams.ts";
-import { keyOf, type ReplicaMarks } from "./replica-marks.ts";
+import { keyOf, type ReplicaMarkers } from "./replica-marks.ts";
 import {
   isClosed,
   isIdle,
@@ -35,13 +35,13 @@ import {
   type Replicated,
   type Standalone,
 } from "./replica-state.ts";
-import { type OnDone, replicaFiles, type StreamPlace } from "./store/stores.ts";
+import { type OnDone, replicaFiles, type StreamLocation } from "./store/stores.ts";
 import {
   decodeStreamDescription,
   encodeStreamDescription,
 } from "./stream/config/stream-config-json.ts";
 
-const replicasFolder = "replicas";
+const replicasDirectory = "replicas";
 /** The time that the other founders get to open their replicas before the first one campaigns. */
 const campaignDelayMillis = 40;
 /** The log index of the state with which a promoted stream starts its group. */
@@ -56,12 +56,12 @@ const groupSuffixLength = 8;
 
 export interface LocalReplicasDeps {
   readonly storage: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   readonly sealer: Sealer | null;
   readonly accountDeps: AccountDeps;
   readonly account: (name: string) => AccountAssets | null;
   readonly service: () => ClusterService;
-  readonly marks: ReplicaMarks;
+  readonly markers: ReplicaMarkers;
   /** A replica became its group's leader. */
   readonly onLead: () => void;
   /** A transition ended, which assignments and requests may be waiting for. */
@@ -91,7 +91,7 @@ export class LocalReplicas implements ReplicaHost {
   // --- lookups
 
   /** The replicas that have a Raft group. */
-  *replicated(): Iterable<HostedReplica> {
+  *replicated(): Iterable<LocalReplica> {
     for (const { state } of this.#byId.values()) {
       if ("replicated" in state) {
         yield state;
@@ -99,7 +99,7 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  withGroup(id: ReplicaId | undefined): HostedReplica | null {
+  withGroup(id: ReplicaId | undefined): LocalReplica | null {
     const state = id === undefined ? undefined : this.#byId.get(id)?.state;
     return state !== undefined && "replicated" in state ? state : null;
   }
@@ -109,7 +109,7 @@ export class LocalReplicas implements ReplicaHost {
     const replica = this.#named({ account, stream });
     const state = replica?.state.kind === "updating" ? replica.state.from : replica?.state;
     const isDeleted = replica && this.#deps.service().meta.state?.erasing.has(replica.id);
-    return state?.kind === "standalone" && !isDeleted ? state.hosted : null;
+    return state?.kind === "standalone" && !isDeleted ? state.local : null;
   }
 
   isInTransition(account: string, stream: string): boolean {
@@ -121,24 +121,24 @@ export class LocalReplicas implements ReplicaHost {
   configured({ placed: { stream }, config }: KnownStream): AccountStream | null {
     const state = this.#named({ account: stream.account, stream: stream.name })?.state;
     if (state?.kind === "standalone") {
-      return state.description === stream.description ? state.hosted : null;
+      return state.description === stream.description ? state.local : null;
     }
-    const isLed = state?.kind === "replicated" && state.replicated.isLeading;
-    return isLed && sameStreamConfig(state.hosted.access.config, config) ? state.hosted : null;
+    const hasLeader = state?.kind === "replicated" && state.replicated.isLeading;
+    return hasLeader && sameStreamConfig(state.local.access.config, config) ? state.local : null;
   }
 
   /** No stream has this name here, and no files of one are left. */
   isFree(account: string, stream: string): boolean {
     const place = { account, stream };
     const isListed = (this.#deps.account(account)?.stream(stream) ?? null) !== null;
-    return !isListed && this.#named(place) === null && this.#deps.marks.at(place) === null;
+    return !isListed && this.#named(place) === null && this.#deps.markers.at(place) === null;
   }
 
   #get(id: ReplicaId): Replica | null {
     return this.#ifOpen(this.#byId.get(id));
   }
 
-  #named(place: StreamPlace): Replica | null {
+  #named(place: StreamLocation): Replica | null {
     return this.#ifOpen(this.#byName.get(keyOf(place)));
   }
 
@@ -190,13 +190,13 @@ export class LocalReplicas implements ReplicaHost {
     this.#settle(replica, { kind: "halted", group: null });
   }
 
-  #logError({ account, stream }: StreamPlace, text: string): void {
+  #logError({ account, stream }: StreamLocation, text: string): void {
     this.#deps.storage.log.error(`JetStream stream '${account} > ${stream}': ${text}`);
   }
 
   /** Runs a write during which the stream keeps working. The replica may be erased meanwhile. */
   #update(replica: Replica, from: Standalone | Recovered, write: (done: () => void) => void): void {
-    const state = { kind: "updating", hosted: from.hosted, from } as const;
+    const state = { kind: "updating", local: from.local, from } as const;
     replica.state = state;
     write(() => replica.state === state && this.#settle(replica, from));
   }
@@ -204,19 +204,19 @@ export class LocalReplicas implements ReplicaHost {
   // --- assignments with one replica
 
   serve(id: ReplicaId, stream: MetaStream, hasGroup: boolean): boolean {
-    const { marks, service } = this.#deps;
+    const { markers, service } = this.#deps;
     const replica = this.#get(id);
     if (replica !== null) {
       const { state } = replica;
       if (state.kind === "standalone") {
         this.#reconfigure(replica, state, stream);
       }
-      return "hosted" in state ? !("replicated" in state) : !hasGroup;
+      return "local" in state ? !("replicated" in state) : !hasGroup;
     }
     const account = this.#deps.account(stream.account);
     const place = { account: stream.account, stream: stream.name };
-    const mark = marks.at(place);
-    const hadGroup = mark?.id === id && mark.isShared;
+    const marker = markers.at(place);
+    const hadGroup = marker?.id === id && marker.isShared;
     if (hasGroup || (hadGroup && stream.isInMemory)) {
       return false;
     }
@@ -236,40 +236,40 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   #create(id: ReplicaId, account: AccountAssets, stream: MetaStream): void {
-    const { marks } = this.#deps;
+    const { markers } = this.#deps;
     const wanted = descriptionOf(stream);
     if (wanted === null) {
       return;
     }
     const replica = this.#add(id, account, stream.name, { kind: "opening" });
     if (!stream.isInMemory) {
-      marks.begin(replica.place, { id, isShared: false });
+      markers.begin(replica.place, { id, isShared: false });
     }
-    account.host.create(wanted, (hosted) => {
-      if (hosted === null) {
+    account.host.create(wanted, (local) => {
+      if (local === null) {
         // The next periodic pass tries again.
-        marks.gone(replica.place);
+        markers.gone(replica.place);
         this.#remove(replica);
         replica.onSettled?.();
       } else {
         account.advisories.created(stream.name, wanted.createdNanos);
-        this.#settle(replica, { kind: "standalone", hosted, description: stream.description });
+        this.#settle(replica, { kind: "standalone", local, description: stream.description });
       }
     });
   }
 
   #reconfigure(replica: Replica, state: Standalone, stream: MetaStream): void {
-    const { hosted } = state;
+    const { local } = state;
     const config = descriptionOf(stream)?.config;
     if (state.description === stream.description || config === undefined) {
       return;
     }
     this.#update(replica, { ...state, description: stream.description }, (done) => {
-      if (hosted.stream === null || sameStreamConfig(hosted.access.config, config)) {
+      if (local.stream === null || sameStreamConfig(local.access.config, config)) {
         done();
         return;
       }
-      replica.account.host.reconfigure(hosted, config, (error) => {
+      replica.account.host.reconfigure(local, config, (error) => {
         if (error !== null) {
           this.#logError(replica.place, error.description);
         }
@@ -285,7 +285,7 @@ export class LocalReplicas implements ReplicaHost {
     if (replica !== null) {
       const { state } = replica;
       if (state.kind === "standalone") {
-        void this.#promote(replica, state.hosted, stream);
+        void this.#promote(replica, state.local, stream);
       }
       return state.kind === "replicated" && state.replicated.group === null
         ? state.replicated
@@ -304,17 +304,17 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   #openReplicated(id: ReplicaId, account: AccountAssets, stream: MetaStream): Replicated | null {
-    const { storage, accountDeps, marks } = this.#deps;
+    const { storage, accountDeps, markers } = this.#deps;
     const description = descriptionOf(stream);
     if (description === null) {
       return null;
     }
     const place = { account: stream.account, stream: stream.name };
-    const files = marks.claim(id, stream) ?? filesOf(id);
-    const isNew = !marks.isDescribed(files, stream.description);
+    const files = markers.claim(id, stream) ?? filesOf(id);
+    const isNew = !markers.isDescribed(files, stream.description);
     let opened: Replicated | null = null;
     const failure = failureOf(() => {
-      const hosted = hostReplica(account, accountDeps, {
+      const local = hostReplica(account, accountDeps, {
         description,
         files,
         isNew,
@@ -327,7 +327,7 @@ export class LocalReplicas implements ReplicaHost {
         onTurnEnded: () => this.#active.add(id),
         onHalted: (reason) => this.#logError(place, reason),
       });
-      opened = { kind: "replicated", followed: null, ...hosted };
+      opened = { kind: "replicated", followed: null, ...local };
     });
     if (failure !== null) {
       this.#logError(place, `its replica cannot be opened: ${failure.message}`);
@@ -339,8 +339,8 @@ export class LocalReplicas implements ReplicaHost {
 
   /** Records a replica's log position and its consumers. */
   #progressFile(id: ReplicaId, content: () => Uint8Array): ReplacedFile {
-    const { storage, folder, sealer } = this.#deps;
-    return new ReplacedFile(storage, `${folder}/${replicasFolder}`, id, content, sealer);
+    const { storage, directory, sealer } = this.#deps;
+    return new ReplacedFile(storage, `${directory}/${replicasDirectory}`, id, content, sealer);
   }
 
   placed(group: ReplicaGroup): void {
@@ -351,11 +351,11 @@ export class LocalReplicas implements ReplicaHost {
       replica.replicated.group = group;
     }
     if (voters.length === 1 && voters[0] === group.id) {
-      group.tell((node) => node.campaign());
-    } else if (stream?.founders[0] === group.id && group.term === 0) {
+      group.withNode((node) => node.campaign());
+    } else if (stream?.initialMembers[0] === group.id && group.term === 0) {
       this.#deps.storage.timers.after(campaignDelayMillis, () => {
         if (group.leader.length === 0) {
-          group.tell((node) => node.campaign());
+          group.withNode((node) => node.campaign());
         }
       });
     }
@@ -374,14 +374,14 @@ export class LocalReplicas implements ReplicaHost {
     // A deleted stream stops taking messages at once, because another stream may soon have its subjects.
     for (const id of meta.state?.erasingAt(replicator.peer) ?? []) {
       const state = this.#byId.get(id)?.state;
-      if (state !== undefined && "hosted" in state) {
-        state.hosted.stream?.stop();
+      if (state !== undefined && "local" in state) {
+        state.local.stream?.stop();
       }
     }
   }
 
   /** Has each leader apply its assignment. Returns the replicas that became leader or whose assignment changed. */
-  followAssignments(): readonly HostedReplica[] {
+  followAssignments(): readonly LocalReplica[] {
     const { state: assigned } = this.#deps.service().meta;
     const news = [...this.#news].flatMap((id) => this.#byId.get(id) ?? []);
     this.#news.clear();
@@ -390,7 +390,7 @@ export class LocalReplicas implements ReplicaHost {
         return [];
       }
       const {
-        hosted,
+        local,
         replicated: { group, isLeading },
         followed,
       } = state;
@@ -400,8 +400,8 @@ export class LocalReplicas implements ReplicaHost {
           followed?.term === group.term && equalBytes(followed.description, stream.description);
         const config = isDone ? undefined : descriptionOf(stream)?.config;
         state.followed = { description: stream.description, term: group.term };
-        if (config !== undefined && !sameStreamConfig(hosted.latestConfig, config)) {
-          account.host.reconfigure(hosted, config, () => this.#deps.onLead());
+        if (config !== undefined && !sameStreamConfig(local.latestConfig, config)) {
+          account.host.reconfigure(local, config, () => this.#deps.onLead());
         }
       }
       return state;
@@ -418,33 +418,33 @@ export class LocalReplicas implements ReplicaHost {
   // --- promotion and demotion
 
   /** The stream's present state becomes the first entry of its group. */
-  async #promote(replica: Replica, hosted: AccountStream, stream: MetaStream): Promise<void> {
+  async #promote(replica: Replica, local: AccountStream, stream: MetaStream): Promise<void> {
     const { id, account, place } = replica;
     replica.state = { kind: "promoting" };
-    hosted.stream?.stop();
-    await hosted.hosted.stop("leadership");
+    local.stream?.stop();
+    await local.local.stop("leadership");
     if (stream.isInMemory) {
-      account.host.unlist(hosted);
+      account.host.unlist(local);
       const opened = this.#openReplicated(id, account, stream);
-      const isCopied = opened !== null && (await this.#copy(hosted, opened));
-      await account.host.close(hosted, "leadership");
+      const isCopied = opened !== null && (await this.#copy(local, opened));
+      await account.host.close(local, "leadership");
       if (opened !== null && !isCopied) {
-        await account.host.close(opened.hosted, "leadership");
+        await account.host.close(opened.local, "leadership");
       }
       isCopied
         ? this.#settle(replica, opened)
         : this.#fail(replica, "its messages cannot be copied to disk");
       return;
     }
-    const origins = hosted.stream === null ? [] : originEntries(hosted.stream);
-    const entries = [...origins, ...entriesOf(hosted.hosted.logged)];
-    const { lastSequence } = hosted.access.store.state;
+    const origins = local.stream === null ? [] : originEntries(local.stream);
+    const entries = [...origins, ...entriesOf(local.local.logged)];
+    const { lastSequence } = local.access.store.state;
     const progress = progressOf({ index: firstIndex, stored: firstIndex, lastSequence, entries });
     let failure = await completion((done) => this.#progressFile(id, () => progress).replace(done));
-    await account.host.close(hosted, "leadership");
+    await account.host.close(local, "leadership");
     // From here on the files are only valid together with the log.
     failure ??= await completion((done) =>
-      this.#deps.marks.write(place, { id, isShared: true }, done),
+      this.#deps.markers.write(place, { id, isShared: true }, done),
     );
     if (failure === null) {
       this.#settle(replica, null);
@@ -455,9 +455,9 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   /** Replicas of memory streams are kept in files. */
-  #copy({ stream, hosted }: AccountStream, { replicated }: Replicated): Promise<boolean> {
-    const target = replicated.receiveCopy(firstIndex);
-    const copy = stream && new StreamCopy(stream, entriesOf(hosted.logged));
+  #copy({ stream, local }: AccountStream, { replicated }: Replicated): Promise<boolean> {
+    const target = replicated.receiveSnapshot(firstIndex);
+    const copy = stream && new StreamSnapshot(stream, entriesOf(local.logged));
     return new Promise((resolve) => {
       this.#deps.accountDeps.longWork.add(() => {
         const piece = copy?.next() ?? null;
@@ -471,25 +471,25 @@ export class LocalReplicas implements ReplicaHost {
   separate(id: ReplicaId, onReady: () => void): void {
     const replica = this.#get(id);
     const state = replica?.state;
-    const isOnDisk = state?.kind === "replicated" && state.hosted.access.config.storage === "file";
-    if (replica !== null && isOnDisk && this.#deps.marks.canBeSole(id)) {
+    const isOnDisk = state?.kind === "replicated" && state.local.access.config.storage === "file";
+    if (replica !== null && isOnDisk && this.#deps.markers.canBeUnreplicated(id)) {
       void this.#demote(replica, state, onReady);
     }
   }
 
   async #demote(
     replica: Replica,
-    { hosted, replicated }: Replicated,
+    { local, replicated }: Replicated,
     onReady: () => void,
   ): Promise<void> {
-    const state = { kind: "demoting", hosted, replicated } as const;
+    const state = { kind: "demoting", local, replicated } as const;
     replica.state = state;
-    hosted.stream?.stop();
-    await hosted.hosted.stop("leadership");
+    local.stream?.stop();
+    await local.local.stop("leadership");
     await replicated.settle();
     if (replica.state === state) {
       replica.state = { kind: "opening" };
-      await replica.account.host.close(hosted, "leadership");
+      await replica.account.host.close(local, "leadership");
       onReady();
       this.#settle(replica, null);
     }
@@ -500,7 +500,7 @@ export class LocalReplicas implements ReplicaHost {
     const { id, place } = replica;
     const {
       accountDeps: { stores },
-      marks,
+      markers,
     } = this.#deps;
     const progress = this.#progressFile(id, () => new Uint8Array(0)).read();
     const failure =
@@ -509,7 +509,7 @@ export class LocalReplicas implements ReplicaHost {
         : ((await writeConsumers(stores, place, readProgress(progress).entries)) ??
           // Updates of a replicated stream are not written to its directory, whose older limits would remove messages.
           (await completion((done) => stores.describeStream(place, description, done))) ??
-          (await completion((done) => marks.write(place, { id, isShared: false }, done))));
+          (await completion((done) => markers.write(place, { id, isShared: false }, done))));
     failure === null ? this.#reopenStandalone(replica) : this.#fail(replica, failure);
   }
 
@@ -519,9 +519,9 @@ export class LocalReplicas implements ReplicaHost {
     const found = accountDeps.stores
       .find(account.name)
       .find((one) => one.place.stream === place.stream);
-    const hosted = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
-    hosted?.start();
-    this.#settle(replica, hosted && { kind: "standalone", hosted, description: null });
+    const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
+    local?.start();
+    this.#settle(replica, local && { kind: "standalone", local, description: null });
   }
 
   // --- halting and erasing
@@ -551,7 +551,7 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  #halt(replica: Replica, { replicated: { group } }: HostedReplica): void {
+  #halt(replica: Replica, { replicated: { group } }: LocalReplica): void {
     if (group === null) {
       this.#remove(replica);
     } else {
@@ -572,22 +572,22 @@ export class LocalReplicas implements ReplicaHost {
   }
 
   erase(id: ReplicaId, onDone: () => void): void {
-    const { storage, folder, accountDeps, marks } = this.#deps;
+    const { storage, directory, accountDeps, markers } = this.#deps;
     const replica = this.#get(id);
     const state = replica?.state;
-    if (replica !== null && state?.kind !== "halted" && !("hosted" in replica.state)) {
+    if (replica !== null && state?.kind !== "halted" && !("local" in replica.state)) {
       replica.onSettled = (): void => this.erase(id, onDone);
       return;
     }
     const isUnreplicated =
-      replica !== null && "hosted" in replica.state && !("replicated" in replica.state);
-    const files = isUnreplicated ? replica.place : (marks.placeOf(id) ?? filesOf(id));
+      replica !== null && "local" in replica.state && !("replicated" in replica.state);
+    const files = isUnreplicated ? replica.place : (markers.placeOf(id) ?? filesOf(id));
     const onRemoved: OnDone = (kept) => {
-      const path = `${folder}/${replicasFolder}/${id}`;
+      const path = `${directory}/${replicasDirectory}/${id}`;
       const reason =
         kept ?? failureOf(() => storage.disk.exists(path) && storage.disk.remove(path))?.message;
       if (reason === undefined) {
-        marks.gone(files);
+        markers.gone(files);
         onDone();
       } else {
         storage.log.error(`JetStream: files of a replica cannot be removed: ${reason}`);
@@ -597,8 +597,8 @@ export class LocalReplicas implements ReplicaHost {
     if (replica !== null) {
       replica.state = { kind: "erasing" };
     }
-    if (replica !== null && state !== undefined && "hosted" in state) {
-      replica.account.host.erase(state.hosted, onRemoved, files);
+    if (replica !== null && state !== undefined && "local" in state) {
+      replica.account.host.erase(state.local, onRemoved, files);
     } else {
       accountDeps.stores.removeStream(files, onRemoved);
     }
@@ -607,21 +607,21 @@ export class LocalReplicas implements ReplicaHost {
   // --- unreplicated streams that were recovered or restored here
 
   /** Takes over a stream that is open. One that the cluster has never known starts at once. */
-  adopt(account: AccountAssets, hosted: AccountStream): void {
+  adopt(account: AccountAssets, local: AccountStream): void {
     const { replicator } = this.#deps.service();
-    const id = this.#deps.marks.at({ account: account.name, stream: hosted.name })?.id as
+    const id = this.#deps.markers.at({ account: account.name, stream: local.name })?.id as
       | ReplicaId
       | undefined;
     this.#hasUnassigned = true;
     if (id !== undefined && peerOf(id) === replicator.peer) {
-      this.#add(id, account, hosted.name, { kind: "recovered", hosted });
+      this.#add(id, account, local.name, { kind: "recovered", local });
     } else {
-      this.#add(replicator.newReplica(), account, hosted.name, {
+      this.#add(replicator.newReplica(), account, local.name, {
         kind: "standalone",
-        hosted,
+        local,
         description: null,
       });
-      hosted.start();
+      local.start();
     }
   }
 
@@ -667,31 +667,39 @@ export class LocalReplicas implements ReplicaHost {
     if (state.kind === "standalone" || !mayStart) {
       return state;
     }
-    const started: Standalone = { kind: "standalone", hosted: state.hosted, description: null };
-    state.hosted.start();
+    const started: Standalone = { kind: "standalone", local: state.local, description: null };
+    state.local.start();
     this.#settle(replica, started);
     return started;
   }
 
   #report(replica: Replica, state: Standalone | Recovered): void {
     const { id } = replica;
-    const { account, name, config, createdNanos } = state.hosted.access;
+    const { account, name, config, createdNanos } = state.local.access;
     const isInMemory = config.storage === "memory";
     const description = encodeStreamDescription({ config, createdNanos });
-    if (!isInMemory && this.#deps.marks.placeOf(id) === null) {
-      this.#mark(replica, state, id);
+    if (!isInMemory && this.#deps.markers.placeOf(id) === null) {
+      this.#writeMarker(replica, state, id);
     } else if (decodeStreamDescription(description).ok) {
       const group = `S-R1${isInMemory ? "M" : "F"}-${id.slice(-groupSuffixLength)}`;
       const maxBytes = Math.max(config.maxBytes, 0);
-      const stream = { group, account, name, founders: [id], isInMemory, maxBytes, description };
-      this.#deps.service().meta.tell({ kind: "brought", stream });
+      const stream = {
+        group,
+        account,
+        name,
+        initialMembers: [id],
+        isInMemory,
+        maxBytes,
+        description,
+      };
+      this.#deps.service().meta.report({ kind: "brought", stream });
     }
   }
 
   /** Records in the stream's directory that it is this replica. */
-  #mark(replica: Replica, state: Standalone | Recovered, id: ReplicaId): void {
+  #writeMarker(replica: Replica, state: Standalone | Recovered, id: ReplicaId): void {
     this.#update(replica, state, (done) =>
-      this.#deps.marks.write(replica.place, { id, isShared: false }, (failure) => {
+      this.#deps.markers.write(replica.place, { id, isShared: false }, (failure) => {
         if (failure !== null) {
           // The next periodic pass tries again.
           replica.state = replica.state.kind === "updating" ? state : replica.state;
@@ -714,41 +722,41 @@ export class LocalReplicas implements ReplicaHost {
     { stream, replicas }: PlacedStream,
   ): void {
     const { replicator } = this.#deps.service();
-    const isSame = descriptionOf(stream)?.createdNanos === state.hosted.access.createdNanos;
+    const isSame = descriptionOf(stream)?.createdNanos === state.local.access.createdNanos;
     const [first = replica.id] = replicas;
     if (isSame && replicas.length === 1 && peerOf(first) === replicator.peer) {
-      this.#mark(replica, state, first);
+      this.#writeMarker(replica, state, first);
     } else if (
-      (!isSame || replicator.isHeard(peerOf(first))) &&
+      (!isSame || replicator.isActive(peerOf(first))) &&
       ++replica.nameClashes >= maxNameClashes
     ) {
-      void this.#setAside(replica, state.hosted);
+      void this.#setAside(replica, state.local);
     }
   }
 
   /** Stops serving the stream, and keeps its files where a standalone server can open them. */
-  async #setAside(replica: Replica, hosted: AccountStream): Promise<void> {
+  async #setAside(replica: Replica, local: AccountStream): Promise<void> {
     const {
       accountDeps: { log, stores },
-      marks,
+      markers,
     } = this.#deps;
     const { id, account, place } = replica;
-    const folder = `${this.#deps.folder}/aside/${id}`;
+    const directory = `${this.#deps.directory}/aside/${id}`;
     replica.state = { kind: "erasing" };
-    await account.host.close(hosted, "shutdown");
+    await account.host.close(local, "shutdown");
     let reason = "the cluster has a different stream with the same name";
-    if (hosted.access.config.storage === "memory") {
+    if (local.access.config.storage === "memory") {
       reason += ", and the local stream was in memory";
     } else {
       const failure = await completion((done) =>
-        stores.setAside(place, `${folder}/jetstream`, done),
+        stores.setAside(place, `${directory}/jetstream`, done),
       );
       if (failure === null) {
-        marks.gone(place);
+        markers.gone(place);
       }
       reason +=
         failure === null
-          ? `; the local data was moved to ${folder}, which a standalone server can open with --store_dir`
+          ? `; the local data was moved to ${directory}, which a standalone server can open with --store_dir`
           : `; its files could not be moved: ${failure}`;
     }
     log.error(`JetStream stream '${place.account} > ${place.stream}' is not served: ${reason}`);
@@ -758,7 +766,7 @@ export class LocalReplicas implements ReplicaHost {
 }
 
 /** Where a replica's files go if its stream's own directory is taken. */
-function filesOf(replica: ReplicaId): StreamPlace {
+function filesOf(replica: ReplicaId): StreamLocation {
   return { account: replicaFiles, stream: replica };
 }
 

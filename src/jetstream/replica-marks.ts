@@ -7,22 +7,22 @@ import type { MetaStream } from "./cluster/meta/meta-entry.ts";
 import {
   type FoundStream,
   type OnDone,
-  type ReplicaMark,
+  type ReplicaMarker,
   replicaFiles,
   type Stores,
-  type StreamPlace,
+  type StreamLocation,
 } from "./store/stores.ts";
 
 interface Marked {
-  readonly place: StreamPlace;
-  readonly mark: ReplicaMark;
+  readonly place: StreamLocation;
+  readonly mark: ReplicaMarker;
 }
 
-export class ReplicaMarks {
+export class ReplicaMarkers {
   readonly #stores: Stores;
   /** By account and name. */
   readonly #all: Map<string, Marked> = new Map();
-  readonly #places: Map<string, StreamPlace> = new Map();
+  readonly #places: Map<string, StreamLocation> = new Map();
   /** As they were described when the server started. */
   readonly #described: Map<string, Uint8Array> = new Map();
 
@@ -34,54 +34,54 @@ export class ReplicaMarks {
   found(found: readonly FoundStream[]): readonly FoundStream[] {
     return found.filter(({ place, replica, description }) => {
       const isElsewhere = place.account === replicaFiles;
-      const mark = isElsewhere ? { id: place.stream, isShared: true } : replica;
-      if (mark !== null) {
-        this.#set(place, mark);
+      const marker = isElsewhere ? { id: place.stream, isShared: true } : replica;
+      if (marker !== null) {
+        this.#set(place, marker);
       }
-      if (mark?.isShared === true && description !== null) {
+      if (marker?.isShared === true && description !== null) {
         this.#described.set(keyOf(place), description);
       }
-      return mark?.isShared !== true;
+      return marker?.isShared !== true;
     });
   }
 
-  at(place: StreamPlace): ReplicaMark | null {
+  at(place: StreamLocation): ReplicaMarker | null {
     return this.#all.get(keyOf(place))?.mark ?? null;
   }
 
   /** It counts when `onDone` is called with null. */
-  write(place: StreamPlace, mark: ReplicaMark, onDone: OnDone): void {
-    this.#stores.markReplica(place, mark, (failure) => {
+  write(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void {
+    this.#stores.markReplica(place, marker, (failure) => {
       if (failure === null) {
-        this.#set(place, mark);
+        this.#set(place, marker);
       }
       onDone(failure);
     });
   }
 
   /** The same for a new one, whose description is written next: it counts at once. */
-  begin(place: StreamPlace, mark: ReplicaMark): void {
-    this.#set(place, mark);
-    this.#stores.markReplica(place, mark, () => undefined);
+  begin(place: StreamLocation, marker: ReplicaMarker): void {
+    this.#set(place, marker);
+    this.#stores.markReplica(place, marker, () => undefined);
   }
 
   /** Nothing of it is left there. */
-  gone(place: StreamPlace): void {
+  gone(place: StreamLocation): void {
     const key = keyOf(place);
     this.#places.delete(this.#all.get(key)?.mark.id ?? "");
     this.#all.delete(key);
     this.#described.delete(key);
   }
 
-  #set(place: StreamPlace, mark: ReplicaMark): void {
+  #set(place: StreamLocation, marker: ReplicaMarker): void {
     const key = keyOf(place);
     this.#places.delete(this.#all.get(key)?.mark.id ?? "");
-    this.#all.set(key, { place, mark });
-    this.#places.set(mark.id, place);
+    this.#all.set(key, { place, mark: marker });
+    this.#places.set(marker.id, place);
   }
 
   /** Whether that is what stands there since the server started. It is asked once. */
-  isDescribed(place: StreamPlace, description: Uint8Array): boolean {
+  isDescribed(place: StreamLocation, description: Uint8Array): boolean {
     const key = keyOf(place);
     const known = this.#described.get(key);
     this.#described.delete(key);
@@ -89,12 +89,12 @@ export class ReplicaMarks {
   }
 
   /** Where the files of a replica are. */
-  placeOf(id: ReplicaId): StreamPlace | null {
+  placeOf(id: ReplicaId): StreamLocation | null {
     return this.#places.get(id) ?? null;
   }
 
   /** Where the files of one with a log are, or are to be, if the stream's own folder is free. */
-  claim(id: ReplicaId, { account, name }: MetaStream): StreamPlace | null {
+  claim(id: ReplicaId, { account, name }: MetaStream): StreamLocation | null {
     const place = { account, stream: name };
     const known = this.placeOf(id);
     if (known !== null || this.at(place) !== null) {
@@ -105,12 +105,12 @@ export class ReplicaMarks {
   }
 
   /** Whether one with a log could do without: it is where a server alone would look for it. */
-  canBeSole(id: ReplicaId): boolean {
+  canBeUnreplicated(id: ReplicaId): boolean {
     const place = this.placeOf(id);
     return place !== null && place.account !== replicaFiles;
   }
 }
 
-export function keyOf({ account, stream }: StreamPlace): string {
+export function keyOf({ account, stream }: StreamLocation): string {
   return `${account} ${stream}`;
 }

@@ -14,30 +14,30 @@
 import type { ReplicaId } from "../replication/replica-id.ts";
 import type { AccountAssets } from "./account/account-assets.ts";
 import type { AccountStream } from "./account/account-stream.ts";
-import type { HostedReplica } from "./account/hosted-replica.ts";
-import type { StreamPlace } from "./store/stores.ts";
+import type { LocalReplica } from "./account/hosted-replica.ts";
+import type { StreamLocation } from "./store/stores.ts";
 
 /** `description` is the assignment that it last applied. */
 export type Standalone = {
   kind: "standalone";
-  hosted: AccountStream;
+  local: AccountStream;
   description: Uint8Array | null;
 };
 /** It may have been deleted while this server was down, so it takes no messages yet. */
-export type Recovered = { kind: "recovered"; hosted: AccountStream };
+export type Recovered = { kind: "recovered"; local: AccountStream };
 /** `followed` is the assignment that it last applied as leader. What it proposed in an earlier term may be lost. */
 export type Replicated = {
   kind: "replicated";
   followed: { description: Uint8Array; term: number } | null;
-} & HostedReplica;
+} & LocalReplica;
 
 export type ReplicaState =
   | Standalone
   | Recovered
   | Replicated
   /** Its configuration or its marker file is being written. */
-  | { kind: "updating"; hosted: AccountStream; from: Standalone | Recovered }
-  | ({ kind: "demoting" } & HostedReplica)
+  | { kind: "updating"; local: AccountStream; from: Standalone | Recovered }
+  | ({ kind: "demoting" } & LocalReplica)
   /** With a `group` it resumes when its account is enabled again; otherwise after a restart. */
   | { kind: "halted"; group: string | null }
   | { kind: "opening" | "promoting" | "erasing" };
@@ -45,8 +45,8 @@ export type ReplicaState =
 export interface Replica {
   id: ReplicaId;
   readonly account: AccountAssets;
-  /** The stream's own directory. A replicated stream's files may be elsewhere, see ReplicaMarks. */
-  readonly place: StreamPlace;
+  /** The stream's own directory. A replicated stream's files may be elsewhere, see ReplicaMarkers. */
+  readonly place: StreamLocation;
   state: ReplicaState;
   nameClashes: number;
   /** Erases it, when the transition in progress has ended. */
@@ -58,5 +58,5 @@ export function isIdle(state: ReplicaState): state is Standalone | Recovered {
 }
 
 export function isClosed({ account, state }: Replica): boolean {
-  return "hosted" in state && account.stream(state.hosted.name) !== state.hosted;
+  return "local" in state && account.stream(state.local.name) !== state.local;
 }

@@ -9,7 +9,7 @@ import type { MetaGroup } from "./cluster/meta/meta-group.ts";
 import type { PlacedStream } from "./cluster/meta/meta-state.ts";
 
 /** After this many ticks without a leader, and without a quorum to elect one, requests fail without waiting. */
-const hopelessTicks = 40;
+const giveUpTicks = 40;
 
 export type Destination =
   /** `epoch` identifies the leadership under which the request runs. */
@@ -99,7 +99,7 @@ export class RequestRouting {
       return { kind: "here", epoch: "" };
     }
     // A replica that is halted, or has not been added to the group yet, does not learn who leads.
-    const isInformed = group?.fault === null && group.members.voters.includes(group.id);
+    const isInformed = group?.error === null && group.members.voters.includes(group.id);
     if (destination !== null && (destination.kind !== "wait" || isInformed)) {
       return destination;
     }
@@ -123,7 +123,7 @@ export class RequestRouting {
       return { kind: "peers", peers: [peerOf(group.leader)], isProbe: false };
     }
     const isHopeless =
-      group !== null && group.leaderlessTicks > hopelessTicks && !this.#hasQuorum(group);
+      group !== null && group.leaderlessTicks > giveUpTicks && !this.#hasQuorum(group);
     return { kind: isHopeless || isLate ? "unavailable" : "wait" };
   }
 

@@ -18,10 +18,10 @@ const apiRoots = /^\$JS\.(?:[^.]+\.)?API(?:\.|$)/;
 
 /** For deliveries, copies and backups. */
 export function isReservedDestination(subject: string): boolean {
-  return isReservedBesideApi(subject) || apiRoots.test(subject);
+  return isReservedExceptApi(subject) || apiRoots.test(subject);
 }
 
 /** For mirrors and sources, whose requests are meant for an API. */
-export function isReservedBesideApi(subject: string): boolean {
+export function isReservedExceptApi(subject: string): boolean {
   return ownRoots.test(subject) || replyPrefixes.some((prefix) => subject.startsWith(prefix));
 }

@@ -22,7 +22,7 @@ export interface PlacementRules {
   /** No two replicas of a stream are on servers that share a tag which begins so; "" is any. */
   readonly uniqueTag: string;
   /** A server has no more replicated streams than that; 0 is no limit. */
-  readonly replicatedMost: number;
+  readonly maxReplicatedStreams: number;
 }
 
 export interface StreamPlacementDeps {
@@ -42,7 +42,7 @@ export interface Relocation {
   /** Beside those of the configuration, for this once. */
   readonly tags?: readonly string[];
   /** With fewer than the configuration says it is content, when there are no more servers. Left out: with none fewer. */
-  readonly least?: number;
+  readonly min?: number;
 }
 
 /** Clusters where a new stream may be that does not say in which one; the nearest to who wants it is the first. */
@@ -115,9 +115,9 @@ export class StreamPlacement {
     const kind = `R${config.replicas}${isInMemory ? "M" : "F"}`;
     const group = `S-${kind}-${newToken(storage.random, idLength)}`;
     const clusters = isGathering ? near.slice(0, 1) : near;
-    const founders = this.#choose(group, config, { staying: [], excluded: [] }, clusters);
-    if (!founders.ok) {
-      return apiErrors.clusterNoPeers(founders.refusal);
+    const initialMembers = this.#choose(group, config, { staying: [], excluded: [] }, clusters);
+    if (!initialMembers.ok) {
+      return apiErrors.clusterNoPeers(initialMembers.refusal);
     }
     const createdNanos = storage.clock.wallNanos();
     const description = encodeStreamDescription({ config, createdNanos });
@@ -126,12 +126,12 @@ export class StreamPlacement {
       group,
       account,
       name: config.name,
-      founders: founders.value,
+      initialMembers: initialMembers.value,
       description,
       isInMemory,
       maxBytes,
     };
-    return this.#propose(stream, config, founders.value);
+    return this.#propose(stream, config, initialMembers.value);
   }
 
   /** The same for one that is there; with another number of replicas, or another placement, some come or go. */
@@ -157,11 +157,11 @@ export class StreamPlacement {
     if (growth <= 0 || state === null) {
       return true;
     }
-    const burdens = burdensIn(state, this.proposed, isInMemory);
+    const loads = loadsIn(state, this.proposed, isInMemory);
     return peers.every((peer) => {
       const server = state.servers.get(peer);
       const capacity = (isInMemory ? server?.memoryBytes : server?.fileBytes) ?? Infinity;
-      return (burdens.get(peer)?.reservedBytes ?? 0) + growth <= capacity;
+      return (loads.get(peer)?.reservedBytes ?? 0) + growth <= capacity;
     });
   }
 
@@ -174,15 +174,17 @@ export class StreamPlacement {
   }
 
   /** Null: the replicas will be there. */
-  relocate({ placed, config }: KnownStream, wish: Relocation): ApiError | null {
+  relocate({ placed, config }: KnownStream, request: Relocation): ApiError | null {
     const { meta } = this.#deps;
     const { group } = placed.stream;
-    const least = Math.max(wish.least ?? config.replicas, 1);
+    const min = Math.max(request.min ?? config.replicas, 1);
     let refusal = "";
-    for (let replicas = config.replicas; replicas >= least; replicas--) {
-      const chosen = this.#choose(group, { ...config, replicas }, wish, [this.#clusterOf(placed)]);
+    for (let replicas = config.replicas; replicas >= min; replicas--) {
+      const chosen = this.#choose(group, { ...config, replicas }, request, [
+        this.#clusterOf(placed),
+      ]);
       if (chosen.ok) {
-        const avoided = replicas < config.replicas ? wish.excluded : [];
+        const avoided = replicas < config.replicas ? request.excluded : [];
         const entry = { kind: "replicas", group, replicas: chosen.value, avoided } as const;
         return meta.propose(entry) ? null : apiErrors.clusterNotAvail;
       }
@@ -234,10 +236,10 @@ export class StreamPlacement {
     if (state === null) {
       return refused("no servers are known");
     }
-    const burdens = burdensIn(state, this.proposed, kind === "memory");
+    const loads = loadsIn(state, this.proposed, kind === "memory");
     const candidates = [...state.servers.values()].map((server) => {
       const { peer, cluster, tags: ownTags, fileBytes, memoryBytes } = server;
-      const { reservedBytes, streams, replicated } = burdens.get(peer) ?? noBurden;
+      const { reservedBytes, streams, replicated } = loads.get(peer) ?? noLoad;
       const availableBytes = (kind === "memory" ? memoryBytes : fileBytes) - reservedBytes;
       const isOnline = !replicator.silenceOf(peer).isSilent;
       return { peer, cluster, tags: ownTags, isOnline, availableBytes, streams, replicated };
@@ -259,22 +261,22 @@ export class StreamPlacement {
   }
 }
 
-interface Burden {
+interface ServerLoad {
   streams: number;
   /** Those of them that have others elsewhere. */
   replicated: number;
   reservedBytes: number;
 }
 
-const noBurden: Burden = { streams: 0, replicated: 0, reservedBytes: 0 };
+const noLoad: ServerLoad = { streams: 0, replicated: 0, reservedBytes: 0 };
 
 /** What each server has already; reserved of one kind of storage. */
-function burdensIn(
+function loadsIn(
   { streams }: MetaState,
   proposed: readonly ProposedStream[],
   isInMemory: boolean,
-): ReadonlyMap<PeerId, Burden> {
-  const burdens = new Map<PeerId, Burden>();
+): ReadonlyMap<PeerId, ServerLoad> {
+  const loads = new Map<PeerId, ServerLoad>();
   const all = new Map<string, Pick<PlacedStream, "stream" | "replicas">>(streams);
   for (const one of proposed.toReversed()) {
     all.set(one.stream.group, one);
@@ -282,14 +284,14 @@ function burdensIn(
   for (const { stream, replicas } of all.values()) {
     for (const replica of replicas) {
       const peer = peerOf(replica);
-      const burden = burdens.get(peer) ?? { ...noBurden };
-      burdens.set(peer, burden);
-      burden.streams++;
-      burden.replicated += replicas.length > 1 ? 1 : 0;
-      burden.reservedBytes += stream.isInMemory === isInMemory ? stream.maxBytes : 0;
+      const load = loads.get(peer) ?? { ...noLoad };
+      loads.set(peer, load);
+      load.streams++;
+      load.replicated += replicas.length > 1 ? 1 : 0;
+      load.reservedBytes += stream.isInMemory === isInMemory ? stream.maxBytes : 0;
     }
   }
-  return burdens;
+  return loads;
 }
 
 /** One that is not known is silent, and keeps what it has. */

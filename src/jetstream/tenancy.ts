@@ -147,8 +147,8 @@ export class StreamBudget implements StorageBudget, Disposable {
     const account = this.#account;
     const { server } = account;
     // What is in line makes the stream no larger than its `max_bytes`: older messages go for it.
-    const mostGrowth = this.#reserved > 0 ? Math.max(this.#reserved - this.#bytes, 0) : bytesInLine;
-    const growth = Math.min(bytesInLine, mostGrowth);
+    const maxGrowth = this.#reserved > 0 ? Math.max(this.#reserved - this.#bytes, 0) : bytesInLine;
+    const growth = Math.min(bytesInLine, maxGrowth);
     if (server.used[storage] + growth > server.max[storage]) {
       server.alert(storage);
       return apiErrors.insufficientResources;

@@ -3,7 +3,7 @@
 import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/link-options.ts";
 import { hostAndPort } from "../config/link-url.ts";
-import { tlsFault } from "./dial-security.ts";
+import { tlsError } from "./dial-security.ts";
 
 const words: Readonly<Record<string, string>> = {
   ECONNREFUSED: "connect: connection refused",
@@ -14,8 +14,8 @@ const words: Readonly<Record<string, string>> = {
   ETIMEDOUT: "i/o timeout",
 };
 
-export function dialFault(to: LinkUrl, { code, message }: NetworkError): string {
-  if (code === tlsFault) {
+export function dialError(to: LinkUrl, { code, message }: NetworkError): string {
+  if (code === tlsError) {
     return message;
   }
   return `dial tcp ${hostAndPort(to)}: ${words[code] ?? message}`;

@@ -6,7 +6,7 @@ import type { LinkUrl } from "../config/link-options.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Tls, TlsSession, TlsSettings } from "../ports/tls.ts";
 
-export interface DialTerms {
+export interface DialTlsSettings {
   readonly settings: TlsSettings;
   /** SHA-256 of public keys, in hex: if there are any, the other server has one of them. */
   readonly pinnedKeys: readonly string[];
@@ -14,12 +14,12 @@ export interface DialTerms {
 }
 
 /** The code of errors that say all themselves: a connection was there. */
-export const tlsFault = "ETLS";
+export const tlsError = "ETLS";
 
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
 type Fail = (error: NetworkError) => void;
 
-const deaf: SocketHandlers = {
+const ignoringHandlers: SocketHandlers = {
   data: (): void => undefined,
   drain: (): void => undefined,
   close: (): void => undefined,
@@ -43,7 +43,7 @@ export function onlyPinned(pinnedKeys: () => readonly string[], open: Open, fail
     }
     secured.end();
     fail(new NetworkError("EACCES", "certificate not pinned"));
-    return deaf;
+    return ignoringHandlers;
   };
 }
 
@@ -54,12 +54,12 @@ export function isAddress(host: string): boolean {
 
 export class DialSecurity {
   readonly #tls: Tls;
-  readonly #terms: () => DialTerms;
+  readonly #terms: () => DialTlsSettings;
   /** Servers tell each other's addresses without names: they are expected to have that of one that was configured. */
   #commonName: string | null;
 
   /** `terms` are asked for at each handshake: certificates are renewed. */
-  constructor(tls: Tls, terms: () => DialTerms, configured: readonly LinkUrl[]) {
+  constructor(tls: Tls, terms: () => DialTlsSettings, configured: readonly LinkUrl[]) {
     this.#tls = tls;
     this.#terms = terms;
     this.#commonName = configured.find(({ host }) => !isAddress(host))?.host ?? null;
@@ -99,9 +99,9 @@ export function securedDialling(
         address,
         (socket) => {
           current = security.secure(socket, address.host, open, ({ message, cause }) =>
-            fail(new NetworkError(tlsFault, `TLS ${kind} handshake error: ${message}`, cause)),
+            fail(new NetworkError(tlsError, `TLS ${kind} handshake error: ${message}`, cause)),
           );
-          return deaf;
+          return ignoringHandlers;
         },
         fail,
       );

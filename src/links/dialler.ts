@@ -83,18 +83,18 @@ export class Dialler implements Disposable {
   }
 
   /** Dials again after a disconnect, with back-off unless the connection was stable. */
-  redial(atLeastMillis = 0): void {
+  redial(minMillis = 0): void {
     const now = this.#deps.clock.monotonicMillis();
     if (now - (this.#openedMillis ?? now) >= stableMillis) {
       this.#rounds = 0;
       this.#backOff = 0;
     }
     this.#openedMillis = null;
-    this.dial(Math.max(this.#nextWaitMillis(), atLeastMillis));
+    this.dial(Math.max(this.#nextWaitMillis(), minMillis));
   }
 
   /** The peer is known to be up: ends the current wait and restarts the back-off. */
-  hurry(): void {
+  dialNow(): void {
     if (this.isActive) {
       this.#backOff = 0;
     }

@@ -167,9 +167,9 @@ export function readLinkInfo(json: Uint8Array): Result<LinkInfo, string> {
 }
 
 /** The fields of INFO that describe JetStream on the sending server. */
-export type StoresTold = Pick<LinkInfo, "jetstream" | "hasReplicas" | "peer" | "streamGroup">;
+export type JetStreamInfo = Pick<LinkInfo, "jetstream" | "hasReplicas" | "peer" | "streamGroup">;
 
 /** As permissions of routes are written, also to other servers. */
-export function listsShown({ allow, deny }: SubjectLists): JsonObject {
+export function subjectListsJson({ allow, deny }: SubjectLists): JsonObject {
   return { ...(allow && { allow }), ...(deny.length > 0 && { deny }) };
 }

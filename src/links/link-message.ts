@@ -11,7 +11,7 @@ export interface NamedOrigin {
   readonly cluster: string;
 }
 
-const blanks = /[ \t]+/;
+const whitespace = /[ \t]+/;
 
 /** What stands before the subject. Byte text. */
 export function originOf(op: PendingOp, namesAccount: boolean): NamedOrigin {
@@ -42,6 +42,6 @@ export function messageOf(
 
 function wordsAt({ bytes }: PendingOp, start: number, length: number): string[] {
   return byteTextAt(bytes, start, length)
-    .split(blanks)
+    .split(whitespace)
     .filter((word) => word !== "");
 }

@@ -10,7 +10,7 @@ import { type ConnectionRecord, recordOf } from "../broker/connection/connection
 import { linkSlotOptions } from "../broker/connection/slot-options.ts";
 import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
 import type { Requester } from "../broker/imports/request-info.ts";
-import { type Link, type Verdict, verdict } from "../broker/session/session.ts";
+import { type Link, type OpResult, opResult } from "../broker/session/session.ts";
 import type { TraceLimits } from "../broker/trace/message-trace.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
@@ -110,7 +110,7 @@ export abstract class LinkSession implements Link {
   }
 
   record(): ConnectionRecord {
-    const facts = {
+    const details = {
       name: this.remoteName,
       language: "",
       version: "",
@@ -118,7 +118,7 @@ export abstract class LinkSession implements Link {
       account: this.account?.name ?? "",
     };
     const { connection, deps } = this;
-    return recordOf(connection, facts, deps.broker.fabric.slotCounters(connection.slot));
+    return recordOf(connection, details, deps.broker.fabric.slotCounters(connection.slot));
   }
 
   /** What is sent before anything was read. */
@@ -135,7 +135,7 @@ export abstract class LinkSession implements Link {
   }
 
   /** With no more of who asks than the other side is believed. */
-  protected believed(message: LinkMessage, _account: Account): LinkMessage {
+  protected sanitized(message: LinkMessage, _account: Account): LinkMessage {
     return message;
   }
 
@@ -184,34 +184,34 @@ export abstract class LinkSession implements Link {
 
   // --- what the other side says
 
-  decide(op: PendingOp): Verdict {
+  decide(op: PendingOp): OpResult {
     switch (op.kind) {
       case opKind.linkLine:
         this.#take(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
         // Somebody may have to be asked first.
-        return this.connection.isHeld ? verdict.stop : verdict.resume;
+        return this.connection.isHeld ? opResult.stop : opResult.resume;
       case opKind.publishDenied: {
         const { subjectStart, subjectLength } = op;
         this.onDenied(
           decoder.decode(op.bytes.subarray(subjectStart, subjectStart + subjectLength)),
         );
-        return verdict.resume;
+        return opResult.resume;
       }
       case opKind.mapped:
         this.#pass(op, false);
-        return verdict.resume;
+        return opResult.resume;
       case opKind.traced:
         this.#pass(op, true);
-        return verdict.resume;
+        return opResult.resume;
       case opKind.early:
         this.onEarly();
-        return verdict.stop;
+        return opResult.stop;
       case opKind.error:
         this.#endByError(op);
-        return verdict.stop;
+        return opResult.stop;
       default:
         this.end(violation.unknownOperation);
-        return verdict.stop;
+        return opResult.stop;
     }
   }
 
@@ -222,8 +222,8 @@ export abstract class LinkSession implements Link {
     if (account === null) {
       return;
     }
-    const told = messageOf(op, this.connection.slot, account.index, named.cluster);
-    const message = this.believed(told, account);
+    const advertised = messageOf(op, this.connection.slot, account.index, named.cluster);
+    const message = this.sanitized(advertised, account);
     const mapped = this.mapped(message, account);
     if (isTraced) {
       broker.traces.passOn(this, { account, message, mapped }, this.#traceLimits);
@@ -240,9 +240,9 @@ export abstract class LinkSession implements Link {
   };
 
   #take(line: Uint8Array): void {
-    const blank = line.findIndex((byte) => byte === space || byte === tab);
-    const verb = decoder.decode(blank < 0 ? line : line.subarray(0, blank)).toUpperCase();
-    const rest = blank < 0 ? nothing : line.subarray(blank);
+    const spaceAt = line.findIndex((byte) => byte === space || byte === tab);
+    const verb = decoder.decode(spaceAt < 0 ? line : line.subarray(0, spaceAt)).toUpperCase();
+    const rest = spaceAt < 0 ? nothing : line.subarray(spaceAt);
     switch (verb) {
       case "":
       case "+OK":
@@ -254,10 +254,10 @@ export abstract class LinkSession implements Link {
         this.#onPong();
         return;
       case "INFO":
-        this.#hear(readLinkInfo(rest), verb, (info) => this.onInfo(info));
+        this.#dispatch(readLinkInfo(rest), verb, (info) => this.onInfo(info));
         return;
       case "CONNECT":
-        this.#hear(readLinkConnect(rest), verb, (said) => this.onConnect(said));
+        this.#dispatch(readLinkConnect(rest), verb, (said) => this.onConnect(said));
         return;
       case "-ERR":
         this.onError(decoder.decode(rest).trim().replace(/^'|'$/g, ""));
@@ -270,9 +270,9 @@ export abstract class LinkSession implements Link {
     }
   }
 
-  #hear<T>(read: Result<T, string>, what: string, hear: (value: T) => void): void {
+  #dispatch<T>(read: Result<T, string>, what: string, handle: (value: T) => void): void {
     if (read.ok) {
-      hear(read.value);
+      handle(read.value);
       return;
     }
     this.log("error", `Error reading ${what}: ${read.refusal}`);
@@ -315,12 +315,12 @@ export abstract class LinkSession implements Link {
    * Asked with the first INFO. Then lines are compressed, this server's own INFO was written by `tell`, and another one comes in
    * the place of the first; or the link has ended, since the other side says something unknown.
    */
-  protected turnsToCompression({ compression: told }: LinkInfo, tell: () => void): boolean {
+  protected turnsToCompression({ compression: advertised }: LinkInfo, tell: () => void): boolean {
     const { compression } = this;
     if (compression === null || compression.agreed !== null) {
       return false;
     }
-    const agreed = compression.agree(told, this.isDialled, tell);
+    const agreed = compression.agree(advertised, this.isDialled, tell);
     if (!agreed.ok) {
       this.log("error", agreed.refusal);
       this.endWith(agreed.refusal, closedReason.protocolViolation);
@@ -402,8 +402,8 @@ export abstract class LinkSession implements Link {
   // --- the end
 
   /** Tells why, and closes. */
-  end(told: ClosingViolation): void {
-    this.connection.tell(told);
+  end(advertised: ClosingViolation): void {
+    this.connection.sendViolation(advertised);
   }
 
   /** The same with words of its own. */

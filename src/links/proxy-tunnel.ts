@@ -14,7 +14,7 @@ export interface ProxyAddress {
   readonly timeoutMillis: number;
 }
 
-const headBytesMax = 64 * 1024;
+const maxHeadBytes = 64 * 1024;
 const headEnd = "\r\n\r\n";
 const decoder: TextDecoder = new TextDecoder("latin1");
 const encoder: TextEncoder = new TextEncoder();
@@ -85,7 +85,7 @@ class Tunnel implements SocketHandlers {
     this.#text += decoder.decode(chunk);
     const end = this.#text.indexOf(headEnd);
     if (end < 0) {
-      if (this.#text.length > headBytesMax) {
+      if (this.#text.length > maxHeadBytes) {
         this.#giveUp("failed to read proxy response: too long");
       }
       return;

@@ -15,7 +15,7 @@ export function bothStore(other: string): string {
 }
 
 /** Why a gateway to this server cannot be; null is that it can. */
-export function regionConflict(other: LinkInfo, own: LinkInfo): string | null {
+export function gatewayStoreConflict(other: LinkInfo, own: LinkInfo): string | null {
   if (haveOwnStores(other, own)) {
     return bothStore(other.serverName);
   }

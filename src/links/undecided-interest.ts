@@ -9,13 +9,13 @@ import type { Connection } from "../broker/connection/connection.ts";
 import { type Fabric, noSlot, type SlotIndex } from "../wasm/fabric.ts";
 
 /** Of accounts not known here; texts are byte text. A server that tells of more is asked again when such an account comes. */
-const keptMost = 1_000_000;
+const maxBufferedEntries = 1_000_000;
 
 /** A connection by which another server tells what it wants. */
-export interface InterestTeller {
+export interface InterestSender {
   readonly connection: Connection;
   /** With the account that it is for alone; else its lines name accounts. */
-  readonly place: { readonly account: Account | null } | null;
+  readonly poolIndex: { readonly account: Account | null } | null;
   log(level: "debug", text: string): void;
 }
 
@@ -26,7 +26,7 @@ export interface UndecidedInterestDeps {
   readonly permissions: () => Permissions | null;
 }
 
-interface Told {
+interface RemoteInterest {
   readonly isWanted: boolean;
   readonly account: string;
   /** Cluster, subject and queue group, each "" where there is none, with blanks between. */
@@ -39,9 +39,9 @@ type Kept = Map<string, number>;
 
 export class UndecidedInterest {
   readonly #deps: UndecidedInterestDeps;
-  readonly #kept: Map<string, Map<InterestTeller, Kept>> = new Map();
+  readonly #kept: Map<string, Map<InterestSender, Kept>> = new Map();
   /** Those that told more than could be kept. */
-  readonly #cutShort: Set<InterestTeller> = new Set();
+  readonly #cutShort: Set<InterestSender> = new Set();
   #count = 0;
 
   constructor(deps: UndecidedInterestDeps) {
@@ -49,25 +49,25 @@ export class UndecidedInterest {
   }
 
   /** A line in byte text. False: it does not tell of interest. */
-  take(route: InterestTeller, line: string): boolean {
-    const own = route.place?.account ?? null;
-    const told = readInterest(line, own === null);
-    if (told === null) {
+  take(route: InterestSender, line: string): boolean {
+    const own = route.poolIndex?.account ?? null;
+    const advertised = readInterest(line, own === null);
+    if (advertised === null) {
       return false;
     }
-    const account = own ?? this.#deps.accounts.find(readableText(told.account));
+    const account = own ?? this.#deps.accounts.find(readableText(advertised.account));
     if (account?.isOpen) {
-      this.#apply(route, account, told);
+      this.#apply(route, account, advertised);
     } else {
-      this.#keep(route, told);
+      this.#keep(route, advertised);
     }
     return true;
   }
 
   #apply(
-    route: InterestTeller,
+    route: InterestSender,
     account: Account,
-    { isWanted, key, weight }: Omit<Told, "account">,
+    { isWanted, key, weight }: Omit<RemoteInterest, "account">,
   ): void {
     const { fabric, permissions } = this.#deps;
     const [cluster = "", subject = "", queue = ""] = key.split(" ");
@@ -90,15 +90,15 @@ export class UndecidedInterest {
 
   // --- accounts to come
 
-  #keep(route: InterestTeller, { isWanted, account, key, weight }: Told): void {
-    const ofAccount = this.#kept.get(account) ?? new Map<InterestTeller, Kept>();
+  #keep(route: InterestSender, { isWanted, account, key, weight }: RemoteInterest): void {
+    const ofAccount = this.#kept.get(account) ?? new Map<InterestSender, Kept>();
     const kept = ofAccount.get(route) ?? new Map<string, number>();
     if (!isWanted) {
       this.#count -= kept.delete(key) ? 1 : 0;
       return;
     }
     if (!kept.has(key)) {
-      if (this.#count >= keptMost) {
+      if (this.#count >= maxBufferedEntries) {
         this.#cutShort.add(route);
         return;
       }
@@ -110,8 +110,8 @@ export class UndecidedInterest {
   }
 
   /** The account is there now. Gives the routes that must tell all again. */
-  opened(account: Account, name: string): readonly InterestTeller[] {
-    const ofAccount = this.#kept.get(name) ?? new Map<InterestTeller, Kept>();
+  opened(account: Account, name: string): readonly InterestSender[] {
+    const ofAccount = this.#kept.get(name) ?? new Map<InterestSender, Kept>();
     this.#kept.delete(name);
     for (const [route, kept] of ofAccount) {
       this.#count -= kept.size;
@@ -126,7 +126,7 @@ export class UndecidedInterest {
   closing(
     account: Account,
     name: string,
-    routeAt: (slot: SlotIndex) => InterestTeller | null,
+    routeAt: (slot: SlotIndex) => InterestSender | null,
   ): void {
     const { fabric } = this.#deps;
     const subscriptions = [...fabric.subscriptionsIn(account.index, Infinity)];
@@ -141,7 +141,7 @@ export class UndecidedInterest {
   }
 
   /** What it told counts no more. */
-  forget(route: InterestTeller): void {
+  forget(route: InterestSender): void {
     this.#cutShort.delete(route);
     for (const [name, ofAccount] of this.#kept) {
       this.#count -= ofAccount.get(route)?.size ?? 0;
@@ -154,7 +154,7 @@ export class UndecidedInterest {
 }
 
 /** RS+, RS-, LS+ or LS-, as the fabric reads them; their count of words it has looked at. */
-function readInterest(line: string, namesAccount: boolean): Told | null {
+function readInterest(line: string, namesAccount: boolean): RemoteInterest | null {
   const [verb = "", ...words] = line.split(/[ \t]+/).filter((word) => word !== "");
   const found = /^([rl])s([+-])$/i.exec(verb);
   if (found === null) {

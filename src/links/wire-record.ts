@@ -23,14 +23,14 @@ export function writeRecord<R extends object>(
   record: R,
   always: ReadonlySet<keyof R>,
 ): string {
-  const told: Record<string, unknown> = {};
+  const advertised: Record<string, unknown> = {};
   for (const [name, [json]] of Object.entries<readonly [string, unknown]>(table)) {
     const value = record[name as keyof R];
     if (always.has(name as keyof R) || !isEmpty(value as WireValue)) {
-      told[json] = value;
+      advertised[json] = value;
     }
   }
-  return JSON.stringify(told);
+  return JSON.stringify(advertised);
 }
 
 function isEmpty(value: WireValue): boolean {

@@ -4,7 +4,7 @@ import { Histogram } from "../base/histogram.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 
-const beatMillis = 100;
+const tickMillis = 100;
 const boundsMillis: readonly number[] = [1, 5, 10, 25, 50, 100, 250, 500, 1000, 5000];
 
 export class LoopDelay implements Disposable {
@@ -14,9 +14,9 @@ export class LoopDelay implements Disposable {
 
   constructor(clock: Pick<Clock, "monotonicMillis">, timers: Pick<Timers, "every">) {
     let before = clock.monotonicMillis();
-    this.#timer = timers.every(beatMillis, () => {
+    this.#timer = timers.every(tickMillis, () => {
       const now = clock.monotonicMillis();
-      this.delays.add(Math.max(0, now - before - beatMillis));
+      this.delays.add(Math.max(0, now - before - tickMillis));
       before = now;
     });
   }

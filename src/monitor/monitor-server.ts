@@ -4,7 +4,7 @@
 import { goJson } from "../base/go-json.ts";
 import { isGradual, jsonPieces } from "../base/gradual-json.ts";
 import type { HistogramView } from "../base/histogram.ts";
-import type { HttpQuestion, HttpResponse } from "../ports/http.ts";
+import type { HttpRequestHead, HttpResponse } from "../ports/http.ts";
 import type { Log } from "../ports/log.ts";
 import { metricsOptions } from "./metrics/scrape.ts";
 import { namesIf } from "./page-source.ts";
@@ -44,7 +44,7 @@ const callbackName = /^[A-Za-z_$][\w$]*(?:\.[A-Za-z_$][\w$]*)*$/;
 /** At once, or piece by piece. */
 type PageText = string | Iterable<string>;
 
-type Answer = (query: Query, request: HttpQuestion) => HttpResponse;
+type Answer = (query: Query, request: HttpRequestHead) => HttpResponse;
 
 interface Route {
   readonly answer: Answer;
@@ -78,7 +78,7 @@ export class MonitorServer {
     return Object.fromEntries(this.#counts);
   }
 
-  answer(request: HttpQuestion): HttpResponse {
+  answer(request: HttpRequestHead): HttpResponse {
     const path = cleanPath(request.path);
     if (path !== request.path) {
       return moved(path, request.query);
@@ -329,6 +329,6 @@ function cleanPath(path: string): string {
       names.push(name);
     }
   }
-  const isFolder = path.endsWith("/") && names.length > 0;
-  return `/${names.join("/")}${isFolder ? "/" : ""}`;
+  const isDirectory = path.endsWith("/") && names.length > 0;
+  return `/${names.join("/")}${isDirectory ? "/" : ""}`;
 }

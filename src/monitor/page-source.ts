@@ -11,7 +11,7 @@ import {
   type ConnectionState,
   type ConnzOptions,
   connz,
-  type SubscriptionsShown,
+  type SubscriptionListing,
 } from "./pages/connz.ts";
 import { expvars } from "./pages/expvarz.ts";
 import { gatewayz } from "./pages/gatewayz.ts";
@@ -103,7 +103,7 @@ function connzOptions(options: OptionReader, account: string | null): ConnzOptio
   };
 }
 
-function subscriptionsWanted(options: OptionReader): SubscriptionsShown {
+function subscriptionsWanted(options: OptionReader): SubscriptionListing {
   const hasNames = options.flag("subscriptions");
   return options.flag("subscriptions_detail") ? "detail" : namesIf(hasNames);
 }

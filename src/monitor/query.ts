@@ -1,12 +1,12 @@
 // Reads the parameters of a page's query, with the refusals of Go's number readers. It does not know what they mean.
 
-const truths: ReadonlyMap<string, boolean> = new Map([
+const trueValues: ReadonlyMap<string, boolean> = new Map([
   ...["1", "t", "T", "true", "TRUE", "True"].map((text) => [text, true] as const),
   ...["0", "f", "F", "false", "FALSE", "False"].map((text) => [text, false] as const),
 ]);
 const signedNumber = /^[+-]?[0-9]+$/;
 const plainNumber = /^[0-9]+$/;
-const leastInt = -(2n ** 63n);
+const minInt = -(2n ** 63n);
 const greatestInt = 2n ** 63n - 1n;
 const greatestUint = 2n ** 64n - 1n;
 
@@ -30,7 +30,7 @@ export class Query {
 
   flag(name: string): boolean {
     const text = this.text(name);
-    const truth = text === "" ? false : truths.get(text);
+    const truth = text === "" ? false : trueValues.get(text);
     return truth ?? this.#refuse(name, "boolean", "ParseBool", text, "invalid syntax", false);
   }
 
@@ -43,7 +43,7 @@ export class Query {
       return this.#refuse(name, "int", "Atoi", text, "invalid syntax", 0);
     }
     const value = BigInt(text.replace("+", ""));
-    return value < leastInt || value > greatestInt
+    return value < minInt || value > greatestInt
       ? this.#refuse(name, "int", "Atoi", text, "value out of range", 0)
       : Number(value);
   }

@@ -21,7 +21,7 @@ import type { MissingLink } from "../links/missing-links.ts";
 import type { AccountTraffic } from "../system/server-facts.ts";
 import type { SystemView } from "../system/system-view.ts";
 
-export interface SoftwareFacts {
+export interface BuildInfo {
   readonly gitCommit: string;
   /** The runtime and its version. */
   readonly runtime: string;
@@ -30,7 +30,7 @@ export interface SoftwareFacts {
 }
 
 /** Of the interest graph. */
-export interface InterestFigures {
+export interface SublistStats {
   readonly subscriptions: number;
   readonly cachedSubjects: number;
   readonly inserts: number;
@@ -123,7 +123,7 @@ export interface ServerView extends SystemView {
   /** Null: it is off. */
   jetStream(): JetStreamView | null;
   options(): Options;
-  readonly software: SoftwareFacts;
+  readonly software: BuildInfo;
   nowNanos(): bigint;
   configLoadNanos(): bigint;
   isAuthRequired(): boolean;
@@ -160,5 +160,5 @@ export interface ServerView extends SystemView {
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;
-  interest(): InterestFigures;
+  interest(): SublistStats;
 }

@@ -1,18 +1,18 @@
 // JetStream's figures as the pages show them: its folder under the name that was configured, not where that led.
 
-import type { JetStreamFigures } from "../system/jetstream-figures.ts";
+import type { JetStreamStats } from "../system/jetstream-figures.ts";
 import type { ServerView } from "./server-view.ts";
 
 /** Null: JetStream is off. */
-export function shownFigures(view: ServerView): JetStreamFigures | null {
-  const figures = view.jetStreamFigures();
+export function formatStats(view: ServerView): JetStreamStats | null {
+  const stats = view.jetStreamStats();
   const { storeDir } = view.options().jetStream;
-  if (figures === null || figures.storeFolder === "" || storeDir === null) {
-    return figures;
+  if (stats === null || stats.storeDirectory === "" || storeDir === null) {
+    return stats;
   }
   return storeDir.startsWith("/")
-    ? figures
-    : { ...figures, storeFolder: shortest(`${storeDir}/jetstream`) };
+    ? stats
+    : { ...stats, storeDirectory: shortest(`${storeDir}/jetstream`) };
 }
 
 /** Without steps that lead nowhere. */

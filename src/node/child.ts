@@ -11,11 +11,11 @@ function answer(value: object): void {
 /** Answers with what the work gives, or with why it was refused; null then. */
 async function answered<T extends object>(
   work: () => T | Promise<T>,
-  tell: (value: T) => object,
+  describe: (value: T) => object,
 ): Promise<T | null> {
   try {
     const value = await work();
-    answer(tell(value));
+    answer(describe(value));
     return value;
   } catch (failure) {
     if (!(failure instanceof ServerError)) {

@@ -7,7 +7,7 @@ export interface Disk {
   /** False: what a sync says to be done may be in a cache of the drive, and go with the power. */
   readonly syncsReachDisk: boolean;
   /** Files and sockets together that the process may have open. */
-  readonly openMost: number;
+  readonly maxOpenFiles: number;
   /**
    * `giveUp` closes a file that can be opened again, and says whether there was one: it is asked when the system gives no
    * more. `kept` places are for files, however many sockets there are. Until disposed.

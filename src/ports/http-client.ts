@@ -2,7 +2,7 @@
 
 import type { TlsSettings } from "./tls.ts";
 
-export interface HttpAnswer {
+export interface HttpClientResponse {
   readonly status: number;
   readonly body: string;
 }
@@ -11,12 +11,12 @@ export interface HttpRequestOptions {
   /** For everything, the last byte included. */
   readonly timeoutMillis: number;
   /** Of the body; a longer one rejects. */
-  readonly bytesMax: number;
+  readonly maxBytes: number;
   /** Of https: addresses; null is what the host does for everybody. */
   readonly tls: TlsSettings | null;
 }
 
 export interface HttpClient {
   /** Follows redirections. Rejects, with a reason that names no secret, when there is no whole answer in time. */
-  get(url: string, options: HttpRequestOptions): Promise<HttpAnswer>;
+  get(url: string, options: HttpRequestOptions): Promise<HttpClientResponse>;
 }

@@ -12,11 +12,11 @@ export interface HttpRequest {
   /** By its name in small letters; "" when it was not sent. Good only until the request is answered. */
   header(name: string): string;
   /** What came with it; null when that is more than so many bytes. */
-  body(bytesMost: number): Promise<Uint8Array | null>;
+  body(maxBytes: number): Promise<Uint8Array | null>;
 }
 
 /** What an answer that only reads needs to know. */
-export type HttpQuestion = Omit<HttpRequest, "body">;
+export type HttpRequestHead = Omit<HttpRequest, "body">;
 
 export interface HttpResponse {
   readonly status: number;

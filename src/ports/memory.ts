@@ -12,5 +12,5 @@ export interface Memory {
   /** Frees what nobody refers to any more, now: nothing else is done meanwhile. */
   collect(): void;
   /** The same soon, while the program goes on. */
-  collectBeside(): void;
+  collectInBackground(): void;
 }

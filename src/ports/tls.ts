@@ -21,7 +21,7 @@ export interface TlsSettings {
 }
 
 /** What a certificate says of itself. */
-export interface CertificateFacts {
+export interface CertificateInfo {
   readonly expiresAtMillis: number;
   isFor(hostName: string): boolean;
 }
@@ -70,7 +70,7 @@ export interface Tls {
    * Whether connections can be secured with them, and the facts of the certificate if there is one. A refusal says what is
    * wrong, and shows nothing of a key.
    */
-  examine(settings: TlsSettings): Result<CertificateFacts | null, string>;
+  examine(settings: TlsSettings): Result<CertificateInfo | null, string>;
   /**
    * The connection of `socket` goes on encrypted, as another socket; the old one takes and tells nothing more. It must not be
    * paused, and everything written to it must have been taken. Once, and not before this returns, either `open` is called

@@ -17,7 +17,7 @@ export interface UpgradeRequest {
   header(name: string): string | null;
 }
 
-export type UpgradeAnswer =
+export type UpgradeResponse =
   | {
       readonly kind: "refused";
       readonly status: number;
@@ -120,6 +120,6 @@ export interface Websockets {
   /** Throws NetworkError when the address cannot be had. */
   serve(
     serving: WebsocketServing,
-    judge: (request: UpgradeRequest) => UpgradeAnswer,
+    validate: (request: UpgradeRequest) => UpgradeResponse,
   ): WebsocketListener;
 }

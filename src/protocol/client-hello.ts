@@ -9,7 +9,7 @@ const serverNameExtension = 0;
 /** Behind the header of the handshake: version and random. */
 const fixedPart = 34;
 /** A longer hello names nobody. */
-export const helloBytesMax: number = 16 * 1024;
+export const maxHelloBytes: number = 16 * 1024;
 
 const decoder: TextDecoder = new TextDecoder("latin1");
 
@@ -32,7 +32,7 @@ function helloIn(bytes: Uint8Array): Uint8Array | null | undefined {
       body.push(byte);
     }
     const length = handshakeHeader + numberAt(Uint8Array.from(body.slice(0, 4)), 1, 3);
-    if (body.length >= handshakeHeader && (body[0] !== clientHello || length > helloBytesMax)) {
+    if (body.length >= handshakeHeader && (body[0] !== clientHello || length > maxHelloBytes)) {
       return null;
     }
     if (body.length >= handshakeHeader && body.length >= length) {

@@ -80,7 +80,7 @@ export function decodeConnect(
 }
 
 /** What makes a CONNECT unacceptable even to an authenticated client; null when nothing does. In the order of checks. */
-export function connectFault(
+export function connectError(
   options: ConnectOptions,
   serverHasHeaders: boolean,
 ): ClosingViolation | null {

@@ -11,7 +11,7 @@ const versionLine = "NATS/1.0";
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const colon = 0x3a;
-const blank = 0x20;
+const space = 0x20;
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -188,7 +188,7 @@ function isLineOf(block: Uint8Array, line: Line, key: Uint8Array): boolean {
 
 function valueIn(block: Uint8Array, line: Line, keyLength: number): string {
   let start = line.start + keyLength + 1;
-  while (start < line.end && block[start] === blank) {
+  while (start < line.end && block[start] === space) {
     start++;
   }
   return decoder.decode(block.subarray(start, line.end));

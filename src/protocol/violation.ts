@@ -134,8 +134,8 @@ export function tooManyTokensViolation(subject: Text): OpenViolation {
 const encoder: TextEncoder = new TextEncoder();
 
 /** The line for the client: -ERR 'text'. */
-export function errorLine(told: Violation): Uint8Array {
-  return encoder.encode(`-ERR '${told.text}'\r\n`);
+export function errorLine(sent: Violation): Uint8Array {
+  return encoder.encode(`-ERR '${sent.text}'\r\n`);
 }
 
 function quoted(text: Text): string {

@@ -1,11 +1,11 @@
 // What a member wants to have done, in this order. Nothing else leaves it.
 
-import type { Entry, Marker } from "./entry.ts";
+import type { Entry, SnapshotPoint } from "./entry.ts";
 import type { Changes } from "./member-store.ts";
 import type { MemberId } from "./members.ts";
 import type { Message } from "./message.ts";
 
-export type Duty =
+export type Action =
   /** To be written and synced; `stored` is called then. */
   | { readonly kind: "store"; readonly changes: Changes }
   /** Leaves when all changes up to `after` are durable; 0 is at once. */
@@ -24,6 +24,6 @@ export type Duty =
   /** Reads may be answered from what is applied by now. */
   | { readonly kind: "read"; readonly tickets: readonly number[] }
   /** The log begins behind what is here: `copied` is called with the state at this marker or a later one. */
-  | { readonly kind: "copy"; readonly from: MemberId; readonly marker: Marker }
+  | { readonly kind: "copy"; readonly from: MemberId; readonly marker: SnapshotPoint }
   /** Something happened that must never happen. The member takes no part any more. */
   | { readonly kind: "halt"; readonly reason: string };

@@ -1,8 +1,8 @@
 // How a member becomes a leader: it asks whether it would be elected, and only then makes a new term. And whom it votes for.
 
 import type { MemberStore } from "./member-store.ts";
-import { isQuorum, type MemberId, nobody } from "./members.ts";
-import type { AskPreVote, AskVote } from "./message.ts";
+import { isQuorum, type MemberId, noMember } from "./members.ts";
+import type { PreVoteRequest, VoteRequest } from "./message.ts";
 import type { Outbox } from "./outbox.ts";
 
 const turnTicks = 2;
@@ -14,7 +14,7 @@ interface Candidacy {
   readonly change: number;
 }
 
-type LogEnd = Pick<AskVote, "lastIndex" | "lastTerm">;
+type LogEnd = Pick<VoteRequest, "lastIndex" | "lastTerm">;
 
 export class Election {
   /**
@@ -30,7 +30,7 @@ export class Election {
   readonly #outbox: Outbox;
   #candidacy: Candidacy | null = null;
   /** Who asked last while there was a leader, since that was followed. */
-  #early: { readonly from: MemberId; readonly message: AskPreVote } | null = null;
+  #early: { readonly from: MemberId; readonly message: PreVoteRequest } | null = null;
 
   constructor(self: MemberId, store: MemberStore, outbox: Outbox) {
     this.#self = self;
@@ -39,7 +39,7 @@ export class Election {
   }
 
   /** It belongs to those who decide, and nothing that it confirmed is missing. */
-  get mayStand(): boolean {
+  get mayCampaign(): boolean {
     return this.#mayElect(this.#logEnd) && this.#store.isNeeded(this.#self);
   }
 
@@ -69,7 +69,7 @@ export class Election {
    */
   leaderLost(silent: ReadonlySet<MemberId>): number {
     if (this.#early !== null) {
-      this.judgePreVote(this.#early.from, this.#early.message, false);
+      this.handlePreVote(this.#early.from, this.#early.message, false);
     }
     const there = this.#store.log.members.voters.filter((id) => !silent.has(id));
     return 1 + Math.max(there.indexOf(this.#self), 0) * turnTicks;
@@ -88,7 +88,7 @@ export class Election {
   }
 
   /** `isWanted`: by the leader, who hands over. */
-  stand(isWanted: boolean): void {
+  startElection(isWanted: boolean): void {
     const term = this.#store.state.term + 1;
     this.#store.save({ term, vote: this.#self });
     this.#candidacy = { isPre: false, agreeing: new Set(), change: this.#store.wantedChange };
@@ -116,13 +116,13 @@ export class Election {
       return false;
     }
     if (isPre) {
-      this.stand(false);
+      this.startElection(false);
     }
     return !isPre;
   }
 
   /** `hasLeader`: it follows somebody who is alive, or leads. */
-  judgePreVote(from: MemberId, message: AskPreVote, hasLeader: boolean): void {
+  handlePreVote(from: MemberId, message: PreVoteRequest, hasLeader: boolean): void {
     const { term } = this.#store.state;
     this.noteLogEnd(from, message.term, message);
     const isGranted = message.term > term && !hasLeader && this.#mayElect(message);
@@ -138,14 +138,14 @@ export class Election {
    * Who asks counts this member as a voter, which by its own log it is not, and has less. Nobody may be electable without its vote:
    * so it leads itself until the others have its entries, and then hands over, as a leader that was removed does.
    */
-  mustStandIn(message: AskPreVote): boolean {
+  mustCampaignIn(message: PreVoteRequest): boolean {
     return this.#store.isWhole && !this.#store.isNeeded(this.#self) && this.#isAheadOf(message);
   }
 
   /** One vote a term, for ever. True: it was given now. */
-  judgeVote(from: MemberId, message: AskVote, hasLeader: boolean): boolean {
+  handleVote(from: MemberId, message: VoteRequest, hasLeader: boolean): boolean {
     const { term, vote } = this.#store.state;
-    const isFree = vote === from || (vote === nobody && !hasLeader);
+    const isFree = vote === from || (vote === noMember && !hasLeader);
     const isGranted = isFree && this.#mayElect(message);
     if (isGranted && vote !== from) {
       this.#store.save({ vote: from });
@@ -175,7 +175,7 @@ export class Election {
     return { lastIndex, lastTerm };
   }
 
-  #askVoters(message: AskPreVote | AskVote): void {
+  #askVoters(message: PreVoteRequest | VoteRequest): void {
     const { voters, leaving } = this.#store.log.members;
     for (const id of new Set([...voters, ...leaving])) {
       if (id !== this.#self) {

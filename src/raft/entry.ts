@@ -2,7 +2,7 @@
 
 import { VarintReader } from "../base/varint-reader.ts";
 import { VarintWriter } from "../base/varint-writer.ts";
-import { type MemberId, type Members, nobody } from "./members.ts";
+import { type MemberId, type Members, noMember } from "./members.ts";
 
 export const entryKind = {
   /** Was here and cannot be read: it may be what a majority relies on. Index and term are known. */
@@ -22,7 +22,7 @@ export interface Entry {
 }
 
 /** All up to this entry, and with it, is in the state and no longer in the log. */
-export interface Marker {
+export interface SnapshotPoint {
   readonly index: number;
   readonly term: number;
   readonly members: Members;
@@ -31,7 +31,7 @@ export interface Marker {
 export const noBytes: Uint8Array = new Uint8Array(0);
 
 /** More members than that are no members. */
-export const membersMost = 256;
+export const maxMembers = 256;
 
 export function writeMembers(writer: VarintWriter, members: Members): void {
   for (const ids of [members.voters, members.leaving, members.learners]) {
@@ -45,11 +45,11 @@ export function writeMembers(writer: VarintWriter, members: Members): void {
 export function readMembers(reader: VarintReader): Members {
   const lists = [0, 1, 2].map(() => {
     const count = reader.number();
-    reader.isBroken ||= count > membersMost;
+    reader.isBroken ||= count > maxMembers;
     const ids: MemberId[] = [];
     while (!reader.isBroken && ids.length < count) {
       const id = reader.text() as MemberId;
-      reader.isBroken ||= id === nobody || ids.includes(id);
+      reader.isBroken ||= id === noMember || ids.includes(id);
       ids.push(id);
     }
     return ids;

@@ -1,7 +1,7 @@
 // What a leader does and knows: it sends its log to the others, counts who has it, and commits. It is made at the election and
 // dropped with the leadership, so that nothing of it can outlive the term.
 
-import { type Entry, encodeMembers, entryKind, membersMost, noBytes } from "./entry.ts";
+import { type Entry, encodeMembers, entryKind, maxMembers, noBytes } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
 import {
   allOf,
@@ -9,7 +9,7 @@ import {
   isQuorum,
   type MemberId,
   type Members,
-  nobody,
+  noMember,
   noMembers,
   quorumIndex,
 } from "./members.ts";
@@ -19,18 +19,18 @@ import { Progress } from "./progress.ts";
 import { Reads } from "./reads.ts";
 
 /** Bytes of entries in one message, but for a single entry that has more. */
-const messageBytesMost = 256 * 1024;
+const maxMessageBytes = 256 * 1024;
 /** Proposals that are not applied yet: more are refused. */
-const proposedBytesMost = 64 * 1024 * 1024;
+const maxProposedBytes = 64 * 1024 * 1024;
 /** So many entries a learner may be behind and become a voter. */
-const lagMost = 1000;
+const maxLag = 1000;
 /** So long proposals are refused for a member that should take over. */
-const handOverTicksMost = 10;
+const maxTransferTicks = 10;
 
 export type ProposalRefusal = "notLeading" | "handingOver" | "full";
 export type MembersRefusal = "notLeading" | "inFlight" | "notCaughtUp" | "noVoters" | "tooMany";
 
-export interface LeaderParts {
+export interface LeaderDeps {
   readonly self: MemberId;
   readonly store: MemberStore;
   readonly outbox: Outbox;
@@ -57,11 +57,11 @@ export class Leadership {
   /** Uncommitted ranges of entries that commit in one step, in log order. */
   readonly #groups: { readonly first: number; last: number }[] = [];
   /** Who should take over; nobody most of the time. */
-  #heir: MemberId = nobody;
-  #heirTicks = 0;
-  #hasAskedHeir = false;
+  #transferee: MemberId = noMember;
+  #transferTicks = 0;
+  #hasAskedTransferee = false;
 
-  constructor({ self, store, outbox, silent }: LeaderParts) {
+  constructor({ self, store, outbox, silent }: LeaderDeps) {
     this.#self = self;
     this.#store = store;
     this.#outbox = outbox;
@@ -86,7 +86,7 @@ export class Leadership {
 
   /** Somebody has yet to answer, who can. */
   get isBusy(): boolean {
-    if (this.#heir !== nobody || this.#reads.areWaiting) {
+    if (this.#transferee !== noMember || this.#reads.areWaiting) {
       return true;
     }
     for (const [id, progress] of this.#progress) {
@@ -104,9 +104,9 @@ export class Leadership {
         progress.tick();
       }
     }
-    this.#heirTicks++;
-    if (this.#heirTicks >= handOverTicksMost) {
-      this.#heir = nobody;
+    this.#transferTicks++;
+    if (this.#transferTicks >= maxTransferTicks) {
+      this.#transferee = noMember;
     }
   }
 
@@ -122,10 +122,10 @@ export class Leadership {
     if (!this.isServing) {
       return "notLeading";
     }
-    if (this.#heir !== nobody) {
+    if (this.#transferee !== noMember) {
       return "handingOver";
     }
-    return this.#proposedBytes > proposedBytesMost ? "full" : null;
+    return this.#proposedBytes > maxProposedBytes ? "full" : null;
   }
 
   propose(bytes: Uint8Array): number {
@@ -135,7 +135,7 @@ export class Leadership {
 
   changeMembers(voters: readonly MemberId[], learners: readonly MemberId[]): MembersRefusal | null {
     const { log, committed } = this.#store;
-    if (!this.isServing || this.#heir !== nobody) {
+    if (!this.isServing || this.#transferee !== noMember) {
       return "notLeading";
     }
     if (log.membersIndex > committed || log.members.leaving.length > 0) {
@@ -144,13 +144,13 @@ export class Leadership {
     if (voters.length === 0) {
       return "noVoters";
     }
-    if (voters.length + learners.length > membersMost) {
+    if (voters.length + learners.length > maxMembers) {
       return "tooMany";
     }
     const old = log.members.voters;
     const added = voters.filter((id) => !old.includes(id));
     const isNear = (id: MemberId): boolean =>
-      !this.#silent.has(id) && this.matchOf(id) >= Math.max(1, log.lastIndex - lagMost);
+      !this.#silent.has(id) && this.matchOf(id) >= Math.max(1, log.lastIndex - maxLag);
     const counted = countedMembers({ ...noMembers, voters }, log.deadMembers);
     if (!added.every(isNear) || !isQuorum(counted, isNear)) {
       return "notCaughtUp";
@@ -162,21 +162,22 @@ export class Leadership {
   }
 
   /** Who would lead if this one does not want to: `to`, or without one the best. Nobody: that one cannot. */
-  heirOf(to: MemberId): MemberId {
-    const heir = to === nobody ? this.#bestHeir() : to;
-    const isAble = this.#store.log.members.voters.includes(heir) && !this.#silent.has(heir);
-    return isAble && heir !== this.#self ? heir : nobody;
+  transfereeOf(to: MemberId): MemberId {
+    const transferee = to === noMember ? this.#bestTransferee() : to;
+    const isAble =
+      this.#store.log.members.voters.includes(transferee) && !this.#silent.has(transferee);
+    return isAble && transferee !== this.#self ? transferee : noMember;
   }
 
   /** False: that one cannot lead. */
-  handOver(to: MemberId): boolean {
-    const heir = this.heirOf(to);
-    if (heir !== nobody) {
-      this.#heir = heir;
-      this.#heirTicks = 0;
-      this.#hasAskedHeir = false;
+  transferLeadership(to: MemberId): boolean {
+    const transferee = this.transfereeOf(to);
+    if (transferee !== noMember) {
+      this.#transferee = transferee;
+      this.#transferTicks = 0;
+      this.#hasAskedTransferee = false;
     }
-    return heir !== nobody;
+    return transferee !== noMember;
   }
 
   read(): number | null {
@@ -186,26 +187,26 @@ export class Leadership {
   // --- what goes out
 
   /**
-   * Entries up to `sentMost` leave before they are durable here: others write them at the same time. What is committed is told with
+   * Entries up to `maxSendableIndex` leave before they are durable here: others write them at the same time. What is committed is told with
    * the next ones; at once only when there are no more.
    */
-  replicate(sentMost: number): void {
+  replicate(maxSendableIndex: number): void {
     const { log, committed } = this.#store;
     this.#reads.beginRound();
     const { round } = this.#reads;
-    const last = Math.min(log.lastIndex, sentMost);
-    const told = committed === log.lastIndex ? committed : this.#tickCommitted;
+    const last = Math.min(log.lastIndex, maxSendableIndex);
+    const sent = committed === log.lastIndex ? committed : this.#tickCommitted;
     for (const [id, progress] of this.#progress) {
-      while (!this.#silent.has(id) && progress.isDue(last, told, round)) {
+      while (!this.#silent.has(id) && progress.isDue(last, sent, round)) {
         this.#sendNext(id, progress, round);
       }
     }
     // What was proposed before is committed, so that whoever proposed it hears that from this leader.
-    const isHeirReady =
-      committed === log.lastIndex && this.#progress.get(this.#heir)?.match === committed;
-    if (isHeirReady && !this.#hasAskedHeir) {
-      this.#hasAskedHeir = true;
-      this.#outbox.sendStored(this.#heir, { kind: "takeOver", term: this.term });
+    const isTransfereeReady =
+      committed === log.lastIndex && this.#progress.get(this.#transferee)?.match === committed;
+    if (isTransfereeReady && !this.#hasAskedTransferee) {
+      this.#hasAskedTransferee = true;
+      this.#outbox.sendStored(this.#transferee, { kind: "takeOver", term: this.term });
     }
   }
 
@@ -216,10 +217,10 @@ export class Leadership {
     const previousTerm = log.termAt(previousIndex);
     if (previousTerm < 0) {
       this.#outbox.send(to, { kind: "takeCopy", term, marker: log.marker });
-      progress.copySent();
+      progress.snapshotSent();
       return;
     }
-    const entries = progress.hasRoom ? log.from(progress.next, messageBytesMost) : [];
+    const entries = progress.hasRoom ? log.from(progress.next, maxMessageBytes) : [];
     const place = { previousIndex, previousTerm };
     this.#outbox.send(to, { kind: "append", term, ...place, committed, round, entries });
     const bytes = entries.reduce((sum, entry) => sum + entry.bytes.length, 0);
@@ -267,7 +268,7 @@ export class Leadership {
     if (leaving.length > 0) {
       this.#appendMembers({ voters, leaving: [], learners });
     } else if (!voters.includes(this.#self)) {
-      this.#outbox.sendStored(this.#bestHeir(), { kind: "takeOver", term: this.term });
+      this.#outbox.sendStored(this.#bestTransferee(), { kind: "takeOver", term: this.term });
       this.isOver = true;
     }
   }
@@ -339,11 +340,11 @@ export class Leadership {
   }
 
   /** Of several that have the same the next one in the list, so that everybody has a turn. */
-  #bestHeir(): MemberId {
+  #bestTransferee(): MemberId {
     const { voters } = this.#store.log.members;
     const at = voters.indexOf(this.#self) + 1;
     const others = [...voters.slice(at), ...voters.slice(0, at)];
-    const heirs = others.filter((id) => id !== this.#self && !this.#silent.has(id));
-    return heirs.sort((one, other) => this.matchOf(other) - this.matchOf(one))[0] ?? nobody;
+    const transferees = others.filter((id) => id !== this.#self && !this.#silent.has(id));
+    return transferees.sort((one, other) => this.matchOf(other) - this.matchOf(one))[0] ?? noMember;
   }
 }

@@ -2,7 +2,7 @@
 // index; what is committed it does not know.
 
 import { assert } from "../base/assert.ts";
-import { decodeMembers, type Entry, entryKind, type Marker } from "./entry.ts";
+import { decodeMembers, type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { countedMembers, type MemberId, type Members, noMembers } from "./members.ts";
 
 /** What an entry takes beside its bytes, more or less. */
@@ -13,10 +13,10 @@ interface Membership {
   readonly members: Members;
 }
 
-export const noMarker: Marker = { index: 0, term: 0, members: noMembers };
+export const noMarker: SnapshotPoint = { index: 0, term: 0, members: noMembers };
 
 export class RaftLog {
-  #marker: Marker;
+  #marker: SnapshotPoint;
   readonly #entries: Entry[] = [];
   /** The marker's, and those of the entries that change them. */
   #memberships: Membership[];
@@ -28,12 +28,12 @@ export class RaftLog {
   /** Members whose server is known to have lost their data. It is not stored. */
   deadMembers: readonly MemberId[] = [];
 
-  constructor(marker: Marker = noMarker) {
+  constructor(marker: SnapshotPoint = noMarker) {
     this.#marker = marker;
     this.#memberships = [marker];
   }
 
-  get marker(): Marker {
+  get marker(): SnapshotPoint {
     return this.#marker;
   }
 
@@ -79,11 +79,11 @@ export class RaftLog {
   }
 
   /** Entries from this index on, as many as have so many bytes together; one at least. */
-  from(index: number, bytesMost: number): readonly Entry[] {
+  from(index: number, maxBytes: number): readonly Entry[] {
     const first = index - this.#marker.index - 1;
     let end = first;
     let bytes = 0;
-    while (end < this.#entries.length && (end === first || bytes < bytesMost)) {
+    while (end < this.#entries.length && (end === first || bytes < maxBytes)) {
       bytes += this.#entries[end]?.bytes.length ?? 0;
       end++;
     }
@@ -103,9 +103,9 @@ export class RaftLog {
   }
 
   /** Of all that are damaged, the first few. */
-  damagedEntries(most: number): readonly Entry[] {
+  damagedEntries(max: number): readonly Entry[] {
     const found: Entry[] = [];
-    for (let at = 0; found.length < Math.min(most, this.#damaged); at++) {
+    for (let at = 0; found.length < Math.min(max, this.#damaged); at++) {
       const entry = this.#entries[at];
       if (entry?.kind === entryKind.damaged) {
         found.push(entry);
@@ -154,7 +154,7 @@ export class RaftLog {
   }
 
   /** The state has all up to the marker. What follows stays if it followed that; otherwise it was never committed. */
-  mark(marker: Marker): void {
+  compactTo(marker: SnapshotPoint): void {
     assert(marker.index >= this.#marker.index, "the snapshot index cannot decrease");
     const isKnown = this.termAt(marker.index) === marker.term;
     const gone = isKnown ? marker.index - this.#marker.index : this.#entries.length;

@@ -1,9 +1,9 @@
 // What a member must not forget: its term, its vote and its log. Changes are made here at once and given away to be written;
 // it knows which of them are durable.
 
-import { type Entry, entryKind, type Marker } from "./entry.ts";
+import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { RaftLog } from "./log.ts";
-import { isVoter, type MemberId, nobody } from "./members.ts";
+import { isVoter, type MemberId, noMember } from "./members.ts";
 
 export interface SavedState {
   readonly term: number;
@@ -16,7 +16,7 @@ export interface SavedState {
   readonly lostTerm: number;
 }
 
-export const noState: SavedState = { term: 0, vote: nobody, lostTerm: 0 };
+export const noState: SavedState = { term: 0, vote: noMember, lostTerm: 0 };
 
 /** Done in order, they give the log again. */
 export type Write =
@@ -28,7 +28,7 @@ export type Write =
     }
   | { readonly kind: "cut"; readonly from: number }
   | { readonly kind: "repair"; readonly entry: Entry }
-  | { readonly kind: "mark"; readonly marker: Marker };
+  | { readonly kind: "mark"; readonly marker: SnapshotPoint };
 
 export interface Changes {
   /** They are durable when all changes up to this one are. */
@@ -138,8 +138,8 @@ export class MemberStore {
     this.#write({ kind: "repair", entry });
   }
 
-  mark(marker: Marker): void {
-    this.log.mark(marker);
+  compactTo(marker: SnapshotPoint): void {
+    this.log.compactTo(marker);
     this.#write({ kind: "mark", marker });
     this.#storedIndex = Math.max(marker.index, Math.min(this.#storedIndex, this.log.lastIndex));
     for (const unstored of this.#unstored) {
@@ -194,7 +194,7 @@ export function redo(log: RaftLog, write: Write): void {
       }
       break;
     case "mark":
-      log.mark(write.marker);
+      log.compactTo(write.marker);
       break;
     default:
   }

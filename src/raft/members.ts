@@ -6,7 +6,7 @@ import type { Brand } from "../base/brand.ts";
 /** A replica of one group on one server: drawn when it is created, and never given again. Here it is only compared. */
 export type MemberId = Brand<string, "MemberId">;
 
-export const nobody: MemberId = "" as MemberId;
+export const noMember: MemberId = "" as MemberId;
 
 export interface Members {
   readonly voters: readonly MemberId[];

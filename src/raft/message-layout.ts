@@ -8,8 +8,8 @@ import {
   decodeMembers,
   type Entry,
   entryKind,
-  type Marker,
   readMembers,
+  type SnapshotPoint,
   writeMembers,
 } from "./entry.ts";
 import type { Message, Place } from "./message.ts";
@@ -28,7 +28,7 @@ const kinds: Readonly<Record<Message["kind"], number>> = {
 };
 
 /** A term a microsecond gets there in thirty years: a later one is no term, and would be the last. */
-const termMost = 2 ** 50;
+const maxTerm = 2 ** 50;
 
 export function writeMessage(writer: VarintWriter, message: Message): void {
   writer.byte(kinds[message.kind]);
@@ -94,7 +94,7 @@ export function readMessage(bytes: Uint8Array): Message | null {
 
 /** What is appended follows what is there, and no entry is younger than the leader. */
 function isSound(message: Message): boolean {
-  if (message.term > termMost) {
+  if (message.term > maxTerm) {
     return false;
   }
   if (message.kind === "fetch") {
@@ -173,13 +173,13 @@ function readFlag(reader: VarintReader): boolean {
   return value === 1;
 }
 
-function writeMarker(writer: VarintWriter, { index, term, members }: Marker): void {
+function writeMarker(writer: VarintWriter, { index, term, members }: SnapshotPoint): void {
   writer.number(index);
   writer.number(term);
   writeMembers(writer, members);
 }
 
-function readMarker(reader: VarintReader): Marker {
+function readMarker(reader: VarintReader): SnapshotPoint {
   return { index: reader.number(), term: reader.number(), members: readMembers(reader) };
 }
 

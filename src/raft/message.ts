@@ -1,23 +1,23 @@
 // What members of a group tell each other. Messages are values: nobody changes one that was sent.
 
-import type { Entry, Marker } from "./entry.ts";
+import type { Entry, SnapshotPoint } from "./entry.ts";
 
 /** "Would you vote for me, in this term?" Nothing is changed by asking. */
-export interface AskPreVote {
+export interface PreVoteRequest {
   readonly kind: "askPreVote";
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
 }
 
-export interface PreVote {
+export interface PreVoteResponse {
   readonly kind: "preVote";
   /** The one that was asked for; of a refusal, that of who refuses. */
   readonly term: number;
   readonly isGranted: boolean;
 }
 
-export interface AskVote {
+export interface VoteRequest {
   readonly kind: "askVote";
   readonly term: number;
   readonly lastIndex: number;
@@ -59,14 +59,14 @@ export interface Appended {
 }
 
 /** The log does not reach back to what the follower lacks: it needs a copy of the state, at this marker or later. */
-export interface TakeCopy {
+export interface InstallSnapshot {
   readonly kind: "takeCopy";
   readonly term: number;
-  readonly marker: Marker;
+  readonly marker: SnapshotPoint;
 }
 
 /** "Be elected now": the leader hands over. */
-export interface TakeOver {
+export interface TimeoutNow {
   readonly kind: "takeOver";
   readonly term: number;
 }
@@ -90,17 +90,17 @@ export interface Fetched {
   /** Never had, and never to be taken from the leader of their term any more. Damaged ones are not among them. */
   readonly absent: readonly Place[];
   /** Some are in the state already: there they can be had as a copy. */
-  readonly marker: Marker | null;
+  readonly marker: SnapshotPoint | null;
 }
 
 export type Message =
-  | AskPreVote
-  | PreVote
-  | AskVote
+  | PreVoteRequest
+  | PreVoteResponse
+  | VoteRequest
   | Vote
   | Append
   | Appended
-  | TakeCopy
-  | TakeOver
+  | InstallSnapshot
+  | TimeoutNow
   | Fetch
   | Fetched;

@@ -1,7 +1,7 @@
 // What a member has to say, with what must be durable before it may.
 
-import type { Duty } from "./duty.ts";
-import type { Marker } from "./entry.ts";
+import type { Action } from "./duty.ts";
+import type { SnapshotPoint } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
 import type { MemberId } from "./members.ts";
 import type { Appended, Message, Place } from "./message.ts";
@@ -15,7 +15,7 @@ interface Answer {
 
 export class Outbox {
   readonly #store: MemberStore;
-  #duties: Duty[] = [];
+  #actions: Action[] = [];
 
   constructor(store: MemberStore) {
     this.#store = store;
@@ -23,12 +23,12 @@ export class Outbox {
 
   /** Relies on nothing that is not durable yet. */
   send(to: MemberId, message: Message): void {
-    this.#duties.push({ kind: "send", to, message, after: 0 });
+    this.#actions.push({ kind: "send", to, message, after: 0 });
   }
 
   /** Whatever it says, it may rely on all that was changed until now. */
   sendStored(to: MemberId, message: Message): void {
-    this.#duties.push({ kind: "send", to, message, after: this.#store.wantedChange });
+    this.#actions.push({ kind: "send", to, message, after: this.#store.wantedChange });
   }
 
   /** To a leader, about what it sent. */
@@ -47,13 +47,13 @@ export class Outbox {
     this.sendStored(to, message);
   }
 
-  wantCopy(from: MemberId, marker: Marker): void {
-    this.#duties.push({ kind: "copy", from, marker });
+  requestSnapshot(from: MemberId, marker: SnapshotPoint): void {
+    this.#actions.push({ kind: "copy", from, marker });
   }
 
-  take(): readonly Duty[] {
-    const duties = this.#duties;
-    this.#duties = [];
-    return duties;
+  take(): readonly Action[] {
+    const actions = this.#actions;
+    this.#actions = [];
+    return actions;
   }
 }

@@ -4,10 +4,10 @@
 import type { Appended } from "./message.ts";
 
 /** Entries on their way to one follower. */
-const windowBytesMost = 4 * 1024 * 1024;
-const windowMessagesMost = 128;
+const maxWindowBytes = 4 * 1024 * 1024;
+const maxWindowMessages = 128;
 /** Without an answer for so long, what was sent counts as lost. */
-const answerTicksMost = 5;
+const responseTimeoutTicks = 5;
 
 interface Sent {
   readonly index: number;
@@ -41,7 +41,7 @@ export class Progress {
 
   /** More entries may be on their way. */
   get hasRoom(): boolean {
-    return this.#sentBytes < windowBytesMost && this.#sent.length < windowMessagesMost;
+    return this.#sentBytes < maxWindowBytes && this.#sent.length < maxWindowMessages;
   }
 
   /** Something is to be sent, and may be: entries up to `last`, or that so much is committed. */
@@ -69,7 +69,7 @@ export class Progress {
     }
   }
 
-  copySent(): void {
+  snapshotSent(): void {
     this.mode = "copying";
     this.#isAwaited = true;
     this.#forget(Number.POSITIVE_INFINITY);
@@ -124,7 +124,7 @@ export class Progress {
   /** Called while it is not done. */
   tick(): void {
     this.#ticks++;
-    if (this.#ticks >= answerTicksMost) {
+    if (this.#ticks >= responseTimeoutTicks) {
       this.probe();
     }
   }

@@ -4,20 +4,28 @@
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { acceptEntries } from "./accept-entries.ts";
-import type { Duty } from "./duty.ts";
+import type { Action } from "./duty.ts";
 import { Election } from "./election.ts";
-import { type Entry, entryKind, type Marker } from "./entry.ts";
+import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";
 import type { RaftLog } from "./log.ts";
 import { MemberStore, type SavedMember } from "./member-store.ts";
-import { allOf, isQuorum, type MemberId, nobody } from "./members.ts";
-import type { Append, Fetch, Fetched, Message, PreVote, TakeCopy, Vote } from "./message.ts";
+import { allOf, isQuorum, type MemberId, noMember } from "./members.ts";
+import type {
+  Append,
+  Fetch,
+  Fetched,
+  InstallSnapshot,
+  Message,
+  PreVoteResponse,
+  Vote,
+} from "./message.ts";
 import { Outbox } from "./outbox.ts";
 import { answerFetch, Repair } from "./repair.ts";
 
 /** Ticks without a leader before somebody wants to lead, and how much longer it may take, by chance. */
-const patienceTicks = 5;
-const patienceSpread = 10;
+const minElectionTicks = 5;
+const electionJitterTicks = 10;
 
 export class RaftNode {
   readonly id: MemberId;
@@ -27,16 +35,16 @@ export class RaftNode {
   readonly #repair: Repair;
   readonly #draw: IntegerSource;
   readonly #silent: Set<MemberId> = new Set();
-  #leader: MemberId = nobody;
+  #leader: MemberId = noMember;
   #leadership: Leadership | null = null;
-  #patience: number;
+  #electionTimeout: number;
   #applied: number;
   /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
   #catchUpIndex: number | null = null;
   /** The term in which it was said to lead; 0 is not. */
-  #toldTerm = 0;
-  #fault: string | null = null;
-  #isFaultTold = false;
+  #announcedTerm = 0;
+  #error: string | null = null;
+  #isErrorReported = false;
 
   /** The state is there up to `stateIndex`; applying some entries again does it no harm. */
   constructor(
@@ -53,11 +61,11 @@ export class RaftNode {
     this.#draw = draw;
     this.#applied = stateIndex > saved.log.lastIndex ? saved.log.marker.index : stateIndex;
     this.#store.committed = Math.max(this.committed, this.#applied);
-    this.#patience = this.#drawPatience(patienceTicks);
+    this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
     const { term, lostTerm } = saved.state;
     if (!this.isWhole && lostTerm === term) {
       // It may have confirmed what it lost: a leader that counts on that must not go on.
-      this.#store.save({ term: term + 1, vote: nobody });
+      this.#store.save({ term: term + 1, vote: noMember });
     }
   }
 
@@ -91,8 +99,8 @@ export class RaftNode {
   }
 
   /** Why it takes no part any more. */
-  get fault(): string | null {
-    return this.#fault;
+  get error(): string | null {
+    return this.#error;
   }
 
   /** Nothing that it confirmed is missing. */
@@ -131,7 +139,7 @@ export class RaftNode {
   /** What a leader knows of the others; null: it does not lead. */
   get followers(): Pick<
     Leadership,
-    "matchOf" | "isAppliedByAll" | "heirOf" | "commitTogether"
+    "matchOf" | "isAppliedByAll" | "transfereeOf" | "commitTogether"
   > | null {
     return this.#leadership;
   }
@@ -139,24 +147,24 @@ export class RaftNode {
   /** While this is false, `tick` need not be called. */
   get wantsTicks(): boolean {
     const wantsLeader =
-      this.#leader === nobody && (this.#store.isNeeded(this.id) || this.isRecovering);
+      this.#leader === noMember && (this.#store.isNeeded(this.id) || this.isRecovering);
     const isWaiting = this.#leadership?.isBusy ?? wantsLeader;
-    return this.#fault === null && (isWaiting || this.log.damaged > 0 || this.lacksState);
+    return this.#error === null && (isWaiting || this.log.damaged > 0 || this.lacksState);
   }
 
   // --- what happened
 
   tick(): void {
-    if (this.#fault !== null) {
+    if (this.#error !== null) {
       return;
     }
     if (this.log.damaged > 0 || this.lacksState) {
       this.#fetch();
     }
     this.#leadership?.tick();
-    if (this.#leader === nobody) {
-      this.#patience--;
-      if (this.#patience <= 0) {
+    if (this.#leader === noMember) {
+      this.#electionTimeout--;
+      if (this.#electionTimeout <= 0) {
         this.campaign();
       }
     }
@@ -168,12 +176,12 @@ export class RaftNode {
     if (this.#leader === id) {
       this.#loseLeader();
     }
-    if (this.#leadership !== null && !this.#hearsQuorum) {
-      this.#follow(nobody);
+    if (this.#leadership !== null && !this.#hasActiveQuorum) {
+      this.#follow(noMember);
     }
   }
 
-  heard(id: MemberId): void {
+  onPeerActive(id: MemberId): void {
     this.#silent.delete(id);
     this.#leadership?.probe(id);
   }
@@ -195,17 +203,17 @@ export class RaftNode {
   }
 
   /** The state is here up to this marker, durable. */
-  copied(marker: Marker): void {
-    if (this.#fault !== null || marker.index <= this.#applied) {
+  copied(marker: SnapshotPoint): void {
+    if (this.#error !== null || marker.index <= this.#applied) {
       return;
     }
-    this.#store.mark(marker);
+    this.#store.compactTo(marker);
     this.#store.committed = Math.max(this.committed, marker.index);
     this.#applied = marker.index;
     if (this.#leadership !== null) {
       // It was asked for before the election. The leadership waits for entries that will not be applied here now.
-      this.#follow(nobody);
-    } else if (this.#leader !== nobody) {
+      this.#follow(noMember);
+    } else if (this.#leader !== noMember) {
       this.#outbox.answer(this.#leader, { isAccepted: true, index: marker.index });
     }
   }
@@ -214,19 +222,19 @@ export class RaftNode {
   compact(index: number): void {
     const { log } = this;
     const isKnown = index > log.marker.index && index <= this.#applied && log.damaged === 0;
-    if (isKnown && this.#fault === null) {
-      this.#store.mark({ index, term: log.termAt(index), members: log.membersAt(index) });
+    if (isKnown && this.#error === null) {
+      this.#store.compactTo({ index, term: log.termAt(index), members: log.membersAt(index) });
     }
   }
 
   /** It takes no part any more: its disk failed, or what it has cannot be true. */
   halt(reason: string): void {
-    this.#fault ??= reason;
-    this.#follow(nobody);
+    this.#error ??= reason;
+    this.#follow(noMember);
   }
 
   receive(from: MemberId, message: Message): void {
-    if (this.#fault !== null) {
+    if (this.#error !== null) {
       return;
     }
     if (message.kind === "fetch") {
@@ -234,7 +242,7 @@ export class RaftNode {
     } else if (message.kind === "fetched") {
       this.#repair.take(message, from);
       if (message.marker !== null && this.log.damaged > 0) {
-        this.#wantCopy(from, message.marker);
+        this.#requestSnapshot(from, message.marker);
       }
     } else if (this.#isOfThisTerm(from, message)) {
       this.#handle(from, message);
@@ -269,8 +277,8 @@ export class RaftNode {
   }
 
   /** Somebody else leads soon, this one if it can. False: nobody can. */
-  handOver(to: MemberId = nobody): boolean {
-    return this.#leadership?.handOver(to) ?? false;
+  transferLeadership(to: MemberId = noMember): boolean {
+    return this.#leadership?.transferLeadership(to) ?? false;
   }
 
   /** A ticket: the read duty with it says that the state may be read. Null: somebody else leads, or nobody. */
@@ -280,54 +288,54 @@ export class RaftNode {
 
   /** Asks whether it would be elected, and if so, to be elected. */
   campaign(): void {
-    this.#patience = this.#drawPatience(patienceTicks);
-    if (this.isRecovering && this.#leader === nobody) {
+    this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
+    if (this.isRecovering && this.#leader === noMember) {
       this.#election.poll();
     }
-    if (this.#mayStand && this.#hearsQuorum) {
-      this.#leader = nobody;
+    if (this.#mayCampaign && this.#hasActiveQuorum) {
+      this.#leader = noMember;
       this.#election.ask();
     }
   }
 
   // --- what is to be done
 
-  /** New entries up to `sentMost` leave now; the others wait for more. */
-  takeDuties(sentMost: number = Number.POSITIVE_INFINITY): readonly Duty[] {
-    this.#leadership?.replicate(sentMost);
+  /** New entries up to `maxSendableIndex` leave now; the others wait for more. */
+  takeActions(maxSendableIndex: number = Number.POSITIVE_INFINITY): readonly Action[] {
+    this.#leadership?.replicate(maxSendableIndex);
     if (this.#leadership?.isOver) {
-      this.#follow(nobody);
+      this.#follow(noMember);
     }
-    const duties: Duty[] = [];
+    const actions: Action[] = [];
     const changes = this.#store.take();
-    if (changes !== null && this.#fault === null) {
-      duties.push({ kind: "store", changes });
+    if (changes !== null && this.#error === null) {
+      actions.push({ kind: "store", changes });
     }
     const said = this.#outbox.take();
-    if (this.#fault === null) {
-      duties.push(...said);
+    if (this.#error === null) {
+      actions.push(...said);
     }
-    if (this.#toldTerm !== 0 && this.#leadership?.term !== this.#toldTerm) {
-      duties.push({ kind: "stopLeading", term: this.#toldTerm });
-      this.#toldTerm = 0;
+    if (this.#announcedTerm !== 0 && this.#leadership?.term !== this.#announcedTerm) {
+      actions.push({ kind: "stopLeading", term: this.#announcedTerm });
+      this.#announcedTerm = 0;
     }
-    if (this.#fault === null) {
-      this.#apply(duties);
-      this.#serve(duties);
-    } else if (!this.#isFaultTold) {
-      this.#isFaultTold = true;
-      duties.push({ kind: "halt", reason: this.#fault });
+    if (this.#error === null) {
+      this.#apply(actions);
+      this.#serve(actions);
+    } else if (!this.#isErrorReported) {
+      this.#isErrorReported = true;
+      actions.push({ kind: "halt", reason: this.#error });
     }
-    return duties;
+    return actions;
   }
 
   // --- inside
 
-  get #mayStand(): boolean {
-    return this.#leadership === null && !this.lacksState && this.#election.mayStand;
+  get #mayCampaign(): boolean {
+    return this.#leadership === null && !this.lacksState && this.#election.mayCampaign;
   }
 
-  get #hearsQuorum(): boolean {
+  get #hasActiveQuorum(): boolean {
     const { quorumMembers, loweredQuorum } = this.log;
     return isQuorum(quorumMembers, (id) => !this.#silent.has(id), loweredQuorum);
   }
@@ -345,11 +353,11 @@ export class RaftNode {
       const isHeeded =
         message.kind !== "askVote" ||
         message.isWanted ||
-        this.#leader === nobody ||
+        this.#leader === noMember ||
         this.#leader === from;
       if (isHeeded) {
-        this.#store.save({ term: message.term, vote: nobody });
-        this.#follow(nobody);
+        this.#store.save({ term: message.term, vote: noMember });
+        this.#follow(noMember);
       }
       return isHeeded;
     }
@@ -367,19 +375,19 @@ export class RaftNode {
       // Who wants to lead does not.
       this.#loseLeader();
     }
-    const hasLeader = this.#leader !== nobody;
+    const hasLeader = this.#leader !== noMember;
     switch (message.kind) {
       case "askPreVote":
         // Who asks does not know its leader.
         this.#leadership?.probe(from);
-        this.#election.judgePreVote(from, message, hasLeader);
-        if (!hasLeader && !this.lacksState && this.#election.mustStandIn(message)) {
+        this.#election.handlePreVote(from, message, hasLeader);
+        if (!hasLeader && !this.lacksState && this.#election.mustCampaignIn(message)) {
           this.#election.ask();
         }
         break;
       case "askVote":
-        if (this.#election.judgeVote(from, message, hasLeader)) {
-          this.#patience = this.#drawPatience(patienceTicks);
+        if (this.#election.handleVote(from, message, hasLeader)) {
+          this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
         }
         break;
       case "preVote":
@@ -396,9 +404,9 @@ export class RaftNode {
         this.#leadership?.answered(from, message);
         break;
       case "takeOver":
-        if (this.#mayStand) {
-          this.#leader = nobody;
-          this.#election.stand(true);
+        if (this.#mayCampaign) {
+          this.#leader = noMember;
+          this.#election.startElection(true);
         }
         break;
       default:
@@ -406,7 +414,7 @@ export class RaftNode {
     }
   }
 
-  #countVote(from: MemberId, { kind, term }: PreVote | Vote): void {
+  #countVote(from: MemberId, { kind, term }: PreVoteResponse | Vote): void {
     if (kind === "preVote") {
       this.#election.noteLogEnd(from, term);
     }
@@ -431,20 +439,20 @@ export class RaftNode {
     this.#leadership = null;
     this.#election.end();
     this.#leader = leader;
-    this.#patience = this.#drawPatience(patienceTicks);
+    this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
   }
 
   #loseLeader(): void {
-    this.#leader = nobody;
-    this.#patience = this.#election.leaderLost(this.#silent);
+    this.#leader = noMember;
+    this.#electionTimeout = this.#election.leaderLost(this.#silent);
   }
 
-  #drawPatience(least: number): number {
-    return least + this.#draw.below(patienceSpread);
+  #randomElectionTimeout(min: number): number {
+    return min + this.#draw.below(electionJitterTicks);
   }
 
-  #takeFromLeader(from: MemberId, message: Append | TakeCopy): void {
-    if (this.#leader !== nobody && this.#leader !== from) {
+  #takeFromLeader(from: MemberId, message: Append | InstallSnapshot): void {
+    if (this.#leader !== noMember && this.#leader !== from) {
       this.halt(`members ${this.#leader} and ${from} both lead in term ${this.term}`);
       return;
     }
@@ -454,7 +462,7 @@ export class RaftNode {
     if (message.kind === "takeCopy") {
       this.#store.leaderCommitted = message.marker.index;
       this.#catchUpIndex = Math.max(this.#catchUpIndex ?? 0, message.marker.index);
-      this.#wantCopy(from, message.marker);
+      this.#requestSnapshot(from, message.marker);
       return;
     }
     const acceptance = acceptEntries(this.#store, message);
@@ -468,9 +476,9 @@ export class RaftNode {
     this.#outbox.answer(from, { ...acceptance, round: message.round });
   }
 
-  #wantCopy(from: MemberId, marker: Marker): void {
+  #requestSnapshot(from: MemberId, marker: SnapshotPoint): void {
     if (marker.index > this.#applied) {
-      this.#outbox.wantCopy(from, marker);
+      this.#outbox.requestSnapshot(from, marker);
     } else {
       this.#outbox.answer(from, { isAccepted: true, index: this.committed });
     }
@@ -480,18 +488,18 @@ export class RaftNode {
   #fetch(): void {
     const known = new Set([...allOf(this.log.members), this.#leader]);
     const peers = [...known].filter(
-      (id) => id !== this.id && id !== nobody && !this.#silent.has(id),
+      (id) => id !== this.id && id !== noMember && !this.#silent.has(id),
     );
     const peer = this.#repair.tick(peers);
     if (peer !== null && this.lacksState) {
-      this.#outbox.wantCopy(peer, this.log.marker);
+      this.#outbox.requestSnapshot(peer, this.log.marker);
     } else if (peer !== null) {
       this.#outbox.sendStored(peer, this.#repair.question());
     }
   }
 
   /** What is not durable here is not applied, even when others have it: a restart begins with no more than the log has. */
-  #apply(duties: Duty[]): void {
+  #apply(actions: Action[]): void {
     const upTo = Math.min(this.committed, this.#store.storedIndex);
     const entries: Entry[] = [];
     while (this.#applied < upTo) {
@@ -503,23 +511,23 @@ export class RaftNode {
       this.#applied++;
     }
     if (entries.length > 0) {
-      duties.push({ kind: "apply", entries });
+      actions.push({ kind: "apply", entries });
       this.#leadership?.applied(entries, this.#applied);
     }
   }
 
-  #serve(duties: Duty[]): void {
+  #serve(actions: Action[]): void {
     const leadership = this.#leadership;
     if (!leadership?.isServing) {
       return;
     }
-    if (this.#toldTerm === 0) {
-      this.#toldTerm = leadership.term;
-      duties.push({ kind: "lead", term: leadership.term });
+    if (this.#announcedTerm === 0) {
+      this.#announcedTerm = leadership.term;
+      actions.push({ kind: "lead", term: leadership.term });
     }
     const tickets = leadership.takeReadable(this.#applied);
     if (tickets.length > 0) {
-      duties.push({ kind: "read", tickets });
+      actions.push({ kind: "read", tickets });
     }
   }
 }

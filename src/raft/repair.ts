@@ -7,8 +7,8 @@ import { isQuorum, type MemberId } from "./members.ts";
 import type { Fetch, Fetched, Place } from "./message.ts";
 
 const askedTicks = 3;
-const wantedMost = 64;
-const fetchedBytesMost = 1024 * 1024;
+const maxRequestedEntries = 64;
+const maxFetchedBytes = 1024 * 1024;
 
 export class Repair {
   readonly #store: MemberStore;
@@ -33,7 +33,9 @@ export class Repair {
 
   question(): Fetch {
     const { log, state } = this.#store;
-    const wanted = log.damagedEntries(wantedMost).map(({ index, term }) => ({ index, term }));
+    const wanted = log
+      .damagedEntries(maxRequestedEntries)
+      .map(({ index, term }) => ({ index, term }));
     return { kind: "fetch", term: state.term, wanted };
   }
 
@@ -75,7 +77,7 @@ export function answerFetch({ log, state, isWhole }: MemberStore, { wanted }: Fe
   for (const place of wanted) {
     const known = log.at(place.index);
     if (known?.term === place.term && known.kind !== entryKind.damaged) {
-      if (bytes < fetchedBytesMost) {
+      if (bytes < maxFetchedBytes) {
         bytes += known.bytes.length;
         entries.push(known);
       }

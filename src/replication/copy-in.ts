@@ -1,32 +1,32 @@
 // The state of another replica as it comes in, piece by piece, each asked for when the one before is here.
 
-import type { Marker } from "../raft/entry.ts";
-import type { Address, AskPiece, Piece } from "./frame.ts";
-import type { CopyTarget, ReplicatedState } from "./replicated-state.ts";
+import type { SnapshotPoint } from "../raft/entry.ts";
+import type { Address, ChunkRequest, Piece } from "./frame.ts";
+import type { ReplicatedState, SnapshotTarget } from "./replicated-state.ts";
 
 /** A piece that did not come by then is asked for again, and after some more the copy is given up. */
 const askAgainTicks = 10;
-const patienceTicks = 50;
+const timeoutTicks = 50;
 
-export class CopyIn {
+export class IncomingSnapshot {
   readonly #address: Address;
-  readonly #copy: number;
+  readonly #snapshot: number;
   readonly #state: ReplicatedState;
-  readonly #send: (ask: AskPiece) => void;
-  #target: CopyTarget | null = null;
-  #marker: Marker | null = null;
+  readonly #send: (ask: ChunkRequest) => void;
+  #target: SnapshotTarget | null = null;
+  #marker: SnapshotPoint | null = null;
   #piece = 0;
   #ticks = 0;
   isOver = false;
 
   constructor(
     address: Address,
-    copy: number,
+    snapshot: number,
     state: ReplicatedState,
-    send: (ask: AskPiece) => void,
+    send: (ask: ChunkRequest) => void,
   ) {
     this.#address = address;
-    this.#copy = copy;
+    this.#snapshot = snapshot;
     this.#state = state;
     this.#send = send;
     this.#ask();
@@ -34,7 +34,7 @@ export class CopyIn {
 
   tick(): void {
     this.#ticks++;
-    if (this.#ticks >= patienceTicks) {
+    if (this.#ticks >= timeoutTicks) {
       this.abandon();
     } else if (this.#ticks % askAgainTicks === 0) {
       this.#ask();
@@ -42,8 +42,8 @@ export class CopyIn {
   }
 
   /** Gives what it is a copy of, once all of it is here. `isOld`: the state went on meanwhile and is further. */
-  take(piece: Piece, isOld: (marker: Marker) => boolean): CopyTarget | null {
-    const isNext = piece.copy === this.#copy && piece.piece === this.#piece;
+  take(piece: Piece, isOld: (marker: SnapshotPoint) => boolean): SnapshotTarget | null {
+    const isNext = piece.snapshotId === this.#snapshot && piece.piece === this.#piece;
     if (this.isOver || !isNext) {
       return null;
     }
@@ -52,7 +52,7 @@ export class CopyIn {
       return null;
     }
     this.#marker = piece.marker;
-    this.#target ??= this.#state.receiveCopy(piece.marker.index);
+    this.#target ??= this.#state.receiveSnapshot(piece.marker.index);
     if (piece.bytes.length > 0) {
       this.#target.add(piece.bytes.slice());
     }
@@ -74,6 +74,11 @@ export class CopyIn {
   }
 
   #ask(): void {
-    this.#send({ kind: "askPiece", ...this.#address, copy: this.#copy, piece: this.#piece });
+    this.#send({
+      kind: "askPiece",
+      ...this.#address,
+      snapshotId: this.#snapshot,
+      piece: this.#piece,
+    });
   }
 }

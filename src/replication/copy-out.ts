@@ -1,30 +1,30 @@
 // The state of this replica as another one takes it. The piece that was sent last is kept, as it may be asked for again.
 
-import type { Marker } from "../raft/entry.ts";
-import type { AskPiece, Piece } from "./frame.ts";
-import type { CopySource } from "./replicated-state.ts";
+import type { SnapshotPoint } from "../raft/entry.ts";
+import type { ChunkRequest, Piece } from "./frame.ts";
+import type { SnapshotSource } from "./replicated-state.ts";
 
-const patienceTicks = 100;
+const timeoutTicks = 100;
 /** The last piece may have been lost. */
 const sentTicks = 15;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-export class CopyOut {
-  readonly copy: number;
-  readonly #marker: Marker;
-  readonly #source: CopySource;
+export class OutgoingSnapshot {
+  readonly snapshotId: number;
+  readonly #marker: SnapshotPoint;
+  readonly #source: SnapshotSource;
   #piece = -1;
   #bytes: Uint8Array | null = null;
   #ticks = 0;
   isOver = false;
 
-  constructor(copy: number, marker: Marker, source: CopySource) {
-    this.copy = copy;
+  constructor(snapshot: number, marker: SnapshotPoint, source: SnapshotSource) {
+    this.snapshotId = snapshot;
     this.#marker = marker;
     this.#source = source;
   }
 
-  answer({ group, from, to, piece }: AskPiece): Piece | null {
+  answer({ group, from, to, piece }: ChunkRequest): Piece | null {
     this.#ticks = 0;
     if (piece === this.#piece + 1) {
       this.#piece = piece;
@@ -41,7 +41,7 @@ export class CopyOut {
           group,
           from: to,
           to: from,
-          copy: this.copy,
+          snapshotId: this.snapshotId,
           piece,
           isLast: this.#bytes === null,
           marker: this.#marker,
@@ -52,7 +52,7 @@ export class CopyOut {
   tick(): void {
     this.#ticks++;
     const isSent = this.#bytes === null && this.#piece >= 0;
-    if (this.#ticks >= (isSent ? sentTicks : patienceTicks)) {
+    if (this.#ticks >= (isSent ? sentTicks : timeoutTicks)) {
       this.close();
     }
   }

@@ -3,7 +3,7 @@
 
 import { VarintReader } from "../base/varint-reader.ts";
 import { VarintWriter } from "../base/varint-writer.ts";
-import { type Marker, readMembers, writeMembers } from "../raft/entry.ts";
+import { readMembers, type SnapshotPoint, writeMembers } from "../raft/entry.ts";
 import type { MemberId } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import { readMessage, writeMessage } from "../raft/message-layout.ts";
@@ -42,7 +42,7 @@ export interface NotLeading {
 }
 
 /** The server is there. Another incarnation is another process. */
-export interface Beat {
+export interface Heartbeat {
   readonly kind: "beat";
   readonly incarnation: number;
   readonly level: number;
@@ -56,20 +56,20 @@ export interface RaftItem extends Address {
 }
 
 /** The next piece of a state, or the same again. */
-export interface AskPiece extends Address {
+export interface ChunkRequest extends Address {
   readonly kind: "askPiece";
   /** Drawn by who asks. */
-  readonly copy: number;
+  readonly snapshotId: number;
   readonly piece: number;
 }
 
 export interface Piece extends Address {
   readonly kind: "piece";
-  readonly copy: number;
+  readonly snapshotId: number;
   readonly piece: number;
   readonly isLast: boolean;
   /** What the copy is. */
-  readonly marker: Marker;
+  readonly marker: SnapshotPoint;
   /** Where they lie in the frame. */
   readonly bytes: Uint8Array;
 }
@@ -87,7 +87,7 @@ interface Answer extends Address {
   readonly bytes: Uint8Array;
 }
 
-export type Talk = Question | Answer;
+export type ReplicaMessage = Question | Answer;
 
 /** A follower's request for a read index, or the leader's response. */
 export interface ReadIndexItem extends Address {
@@ -100,7 +100,13 @@ export interface ReadIndexItem extends Address {
   readonly index: number;
 }
 
-export type FrameItem = Beat | RaftItem | AskPiece | Piece | Talk | ReadIndexItem;
+export type FrameItem =
+  | Heartbeat
+  | RaftItem
+  | ChunkRequest
+  | Piece
+  | ReplicaMessage
+  | ReadIndexItem;
 
 export class FrameWriter {
   readonly #writer: VarintWriter = new VarintWriter();
@@ -120,9 +126,9 @@ export class FrameWriter {
   }
 
   /** Keeps no more memory than `most`. */
-  clear(most: number): void {
-    this.#writer.trim(most);
-    this.#message.trim(most);
+  clear(max: number): void {
+    this.#writer.trim(max);
+    this.#message.trim(max);
   }
 
   add(item: FrameItem): void {
@@ -132,7 +138,7 @@ export class FrameWriter {
     }
     writer.byte(itemKind[item.kind]);
     if (item.kind === "beat") {
-      this.#beat(item);
+      this.#heartbeat(item);
       return;
     }
     writer.text(item.group);
@@ -154,7 +160,7 @@ export class FrameWriter {
       writer.number(item.index);
       return;
     }
-    writer.number(item.copy);
+    writer.number(item.snapshotId);
     writer.number(item.piece);
     if (item.kind === "piece") {
       const { marker, bytes } = item;
@@ -166,7 +172,7 @@ export class FrameWriter {
     }
   }
 
-  #beat({ incarnation, level, notLeading }: Beat): void {
+  #heartbeat({ incarnation, level, notLeading }: Heartbeat): void {
     const writer = this.#writer;
     writer.number(incarnation);
     writer.number(notLeading.length + 1);
@@ -196,7 +202,7 @@ export function* readFrame(bytes: Uint8Array): IterableIterator<FrameItem> {
 function readItem(reader: VarintReader): FrameItem | null {
   const kind = reader.byte();
   if (kind === itemKind.beat) {
-    return readBeat(reader);
+    return readHeartbeat(reader);
   }
   const group = reader.text();
   const address = { group, from: reader.text() as MemberId, to: reader.text() as MemberId };
@@ -206,12 +212,12 @@ function readItem(reader: VarintReader): FrameItem | null {
       return message === null ? null : { kind: "message", ...address, message };
     }
     case itemKind.askPiece:
-      return { kind: "askPiece", ...address, copy: reader.number(), piece: reader.number() };
+      return { kind: "askPiece", ...address, snapshotId: reader.number(), piece: reader.number() };
     case itemKind.piece:
       return {
         kind: "piece",
         ...address,
-        copy: reader.number(),
+        snapshotId: reader.number(),
         piece: reader.number(),
         isLast: reader.byte() === 1,
         marker: { index: reader.number(), term: reader.number(), members: readMembers(reader) },
@@ -235,7 +241,7 @@ function readItem(reader: VarintReader): FrameItem | null {
   }
 }
 
-function readBeat(reader: VarintReader): Beat {
+function readHeartbeat(reader: VarintReader): Heartbeat {
   const incarnation = reader.number();
   const notLeading: NotLeading[] = [];
   for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {

@@ -4,9 +4,9 @@ import type { NotLeading } from "./frame.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
 
 /** Groups without a leader that are told of in one beat. */
-const notLeadingMost = 500;
+const maxLeaderlessGroups = 500;
 
-export class GroupNeeds {
+export class GroupDemand {
   /** They wait for something, or for a leader. */
   readonly ticking: Set<ReplicaGroup> = new Set();
   /** Their logs have something that the state has too, or will have. */
@@ -26,19 +26,19 @@ export class GroupNeeds {
 
   /** Of those that a peer has, too. When there are very many, some in this beat and others in the next. */
   notLeadingAmong(groups: ReadonlySet<ReplicaGroup> | undefined): readonly NotLeading[] {
-    const told: NotLeading[] = [];
+    const reported: NotLeading[] = [];
     for (const group of [...this.missed]) {
-      if (told.length >= notLeadingMost) {
+      if (reported.length >= maxLeaderlessGroups) {
         break;
       }
       if (groups?.has(group)) {
-        told.push({ group: group.name, from: group.id, term: group.term });
+        reported.push({ group: group.name, from: group.id, term: group.term });
         // Behind those that were not told yet.
         this.missed.delete(group);
         this.missed.add(group);
       }
     }
-    return told;
+    return reported;
   }
 
   forget(group: ReplicaGroup): void {

@@ -1,15 +1,21 @@
 // Who of the other servers is alive. It is found out once for each server, by beats, and not by each of its groups.
 
-import { type Beat, type FrameItem, FrameWriter, type NotLeading, protocolLevel } from "./frame.ts";
+import {
+  type FrameItem,
+  FrameWriter,
+  type Heartbeat,
+  type NotLeading,
+  protocolLevel,
+} from "./frame.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import type { PeerId } from "./replica-id.ts";
 
 /** A frame is sent when it has so much; what is in one item is not divided. */
-const frameBytesMost = 1024 * 1024;
+const maxFrameBytes = 1024 * 1024;
 /** Of a frame's memory that is kept from one beat to the next: fresh pages cost more than what is copied into them. */
-const busyBytesMost = 16 * 1024 * 1024;
+const maxBusyBytes = 16 * 1024 * 1024;
 /** Between two beats. */
-export const beatTicks = 4;
+export const heartbeatTicks = 4;
 /** Not heard of for so long, a server counts as gone. */
 const silentMillis = 1500;
 /** Ticks come every 100 ms; when they come so late, this process slept, and heard nobody for that reason. */
@@ -19,7 +25,7 @@ interface Peer {
   readonly frame: FrameWriter;
   incarnation: number;
   level: number | null;
-  heardMillis: number;
+  lastSeenMillis: number;
   isSilent: boolean;
 }
 
@@ -33,7 +39,7 @@ export interface PeersOwner {
   /** Groups that this server led and whose leader it does not know, of those that the peer has too. */
   notLeadingAt(peer: PeerId): readonly NotLeading[];
   silent(peer: PeerId): void;
-  heard(peer: PeerId): void;
+  onPeerActive(peer: PeerId): void;
 }
 
 export class Peers {
@@ -54,9 +60,9 @@ export class Peers {
   /** Groups have replicas there. Until it was silent for long it counts as alive. */
   know(id: PeerId): void {
     if (!this.#peers.has(id)) {
-      const heardMillis = this.#tickMillis;
+      const lastSeenMillis = this.#tickMillis;
       const frame = new FrameWriter();
-      this.#peers.set(id, { frame, incarnation: 0, level: null, heardMillis, isSilent: false });
+      this.#peers.set(id, { frame, incarnation: 0, level: null, lastSeenMillis, isSilent: false });
     }
   }
 
@@ -65,25 +71,25 @@ export class Peers {
   }
 
   /** Unlike `!isSilent`, this is false for a server that was never heard from. */
-  isHeard(id: PeerId): boolean {
+  isActive(id: PeerId): boolean {
     const peer = this.#peers.get(id);
     return peer !== undefined && peer.incarnation !== 0 && !peer.isSilent;
   }
 
   /** For how long nothing came from there. */
   silenceOf(id: PeerId): Silence {
-    const { heardMillis, isSilent } = this.#peers.get(id) ?? {
-      heardMillis: this.#tickMillis,
+    const { lastSeenMillis, isSilent } = this.#peers.get(id) ?? {
+      lastSeenMillis: this.#tickMillis,
       isSilent: false,
     };
-    return { millis: this.#tickMillis - heardMillis, isSilent };
+    return { millis: this.#tickMillis - lastSeenMillis, isSilent };
   }
 
   post(to: PeerId, item: FrameItem): void {
     const peer = this.#peers.get(to);
     if (peer !== undefined) {
       peer.frame.add(item);
-      if (peer.frame.length >= frameBytesMost) {
+      if (peer.frame.length >= maxFrameBytes) {
         this.#send(to, peer);
       }
     }
@@ -114,14 +120,14 @@ export class Peers {
     this.#ticks++;
     for (const [id, peer] of this.#peers) {
       if (hasSlept) {
-        peer.heardMillis = nowMillis;
+        peer.lastSeenMillis = nowMillis;
       }
-      if (nowMillis - peer.heardMillis > silentMillis) {
+      if (nowMillis - peer.lastSeenMillis > silentMillis) {
         this.lose(id);
       }
-      if (this.#ticks % beatTicks === 0) {
+      if (this.#ticks % heartbeatTicks === 0) {
         if (peer.frame.isEmpty) {
-          peer.frame.clear(frameBytesMost);
+          peer.frame.clear(maxFrameBytes);
         }
         const notLeading = this.#owner.notLeadingAt(id);
         peer.frame.add({
@@ -135,14 +141,14 @@ export class Peers {
   }
 
   /** Something came from it. Who sends beats wants some: it may have groups here that do not know it yet. */
-  hear(id: PeerId): void {
+  markActive(id: PeerId): void {
     this.know(id);
     const peer = this.#peers.get(id);
     if (peer !== undefined) {
-      peer.heardMillis = this.#tickMillis;
+      peer.lastSeenMillis = this.#tickMillis;
       if (peer.isSilent) {
         peer.isSilent = false;
-        this.#owner.heard(id);
+        this.#owner.onPeerActive(id);
       }
     }
   }
@@ -153,7 +159,7 @@ export class Peers {
   }
 
   /** A new incarnation means that the peer has restarted, possibly with another version. */
-  takeBeat(id: PeerId, { incarnation, level }: Beat): void {
+  takeHeartbeat(id: PeerId, { incarnation, level }: Heartbeat): void {
     const peer = this.#peers.get(id);
     if (peer === undefined || peer.incarnation === incarnation) {
       return;
@@ -163,7 +169,7 @@ export class Peers {
     }
     peer.incarnation = incarnation;
     peer.level = level;
-    this.#owner.heard(id);
+    this.#owner.onPeerActive(id);
   }
 
   lose(id: PeerId): void {
@@ -176,6 +182,6 @@ export class Peers {
 
   #send(id: PeerId, { frame }: Peer): void {
     this.#transport.send(id, frame.bytes);
-    frame.clear(busyBytesMost);
+    frame.clear(maxBusyBytes);
   }
 }

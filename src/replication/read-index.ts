@@ -1,7 +1,7 @@
 // Raft's ReadIndex for any replica: finds an index that covers every entry committed before the request. A replica that has applied
 // that index can serve a read that misses no acknowledged write.
 
-import { isQuorum, type MemberId, nobody } from "../raft/members.ts";
+import { isQuorum, type MemberId, noMember } from "../raft/members.ts";
 import { type ReadIndexItem, readIndexLevel } from "./frame.ts";
 import type { GroupOwner, ReplicaGroup } from "./replica-group.ts";
 
@@ -34,7 +34,7 @@ export class ReadIndex {
     const group = this.#group;
     const { leader } = group;
     const id = this.#request?.id;
-    if (id === undefined || leader === nobody) {
+    if (id === undefined || leader === noMember) {
       return;
     }
     if (group.isLeading) {

@@ -2,27 +2,27 @@
 
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
-import type { Duty } from "../raft/duty.ts";
-import { type Entry, entryKind, type Marker } from "../raft/entry.ts";
+import type { Action } from "../raft/duty.ts";
+import { type Entry, entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";
 import type { Changes, SavedMember } from "../raft/member-store.ts";
-import { allOf, type MemberId, type Members, nobody } from "../raft/members.ts";
+import { allOf, type MemberId, type Members, noMember } from "../raft/members.ts";
 import type { Message } from "../raft/message.ts";
 import { RaftNode } from "../raft/raft-node.ts";
-import type { FrameItem, Talk } from "./frame.ts";
+import type { FrameItem, ReplicaMessage } from "./frame.ts";
 import { ReadIndex } from "./read-index.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
 /** Entries that are kept for members which are a little behind, when the state has them. */
-const keptBytesMost = 1024 * 1024;
+const maxRetainedBytes = 1024 * 1024;
 /** Between two members that ask to be elected when they meet. */
 const turnTicks = 2;
 /** Committed entries that a replica may lack and still counts as up to date. */
-const behindMost = 1000;
+const maxLagEntries = 1000;
 /** A group without anything new for so long keeps none, if it has more than these: a few are not worth what it costs to sync a state. */
 const idleTicks = 100;
-const idleBytesMost = 16 * 1024;
+const maxIdleBytes = 16 * 1024;
 
 /** How long a leader keeps entries that are due for purging, so that a slow follower need not take a snapshot. */
 const maxPurgeDelayTicks = 50;
@@ -34,7 +34,7 @@ export interface GroupOwner {
   touch(group: ReplicaGroup): void;
   change(group: ReplicaGroup, changes: Changes): void;
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
-  copy(group: ReplicaGroup, from: MemberId): void;
+  snapshotId(group: ReplicaGroup, from: MemberId): void;
   post(to: MemberId, item: FrameItem): void;
   /** The protocol level of this member's server, or null before its first heartbeat. */
   levelOf(id: MemberId): number | null;
@@ -52,13 +52,13 @@ export class ReplicaGroup {
   readonly state: ReplicatedState;
   readonly readIndex: ReadIndex;
   /** When its present leadership began; null: it does not lead. */
-  ledSinceNanos: bigint | null = null;
+  leaderSinceNanos: bigint | null = null;
   readonly #owner: GroupOwner;
   #node: RaftNode;
   #held: Held[] = [];
   #storedChange = 0;
   /** Entries behind that wait for the disk, and then leave together. */
-  #sentMost = 0;
+  #maxSendableIndex = 0;
   /** The state has all up to here. */
   #stateIndex: number;
   #idleTicks = 0;
@@ -69,9 +69,9 @@ export class ReplicaGroup {
   /** Until it asks to be elected, if nobody leads. */
   #turnTicks = 0;
   /** Who served last since this process began; nobody at first. */
-  lastLeader: MemberId = nobody;
+  lastLeader: MemberId = noMember;
   /** It led since this process began: others may still believe that it does. */
-  #hasLed = false;
+  #hasBeenLeader = false;
   /** The entries up to this index hold data that must not stay on disk; 0 if there are none. */
   #purgeIndex = 0;
   #purgeTicks = 0;
@@ -141,13 +141,13 @@ export class ReplicaGroup {
 
   /** It has, more or less, all that its leader says to be committed. */
   get isUpToDate(): boolean {
-    return this.#node.behind <= behindMost && !this.#node.lacksState;
+    return this.#node.behind <= maxLagEntries && !this.#node.lacksState;
   }
 
   /** Somebody else leads, or this member has applied all that was decided before it was elected. */
   get isServed(): boolean {
     const { leader } = this.#node;
-    return leader === this.id ? this.ledSinceNanos !== null : leader !== nobody;
+    return leader === this.id ? this.leaderSinceNanos !== null : leader !== noMember;
   }
 
   /** For how many ticks it has waited for a leader that serves. */
@@ -182,8 +182,8 @@ export class ReplicaGroup {
   }
 
   /** Why it takes no part. */
-  get fault(): string | null {
-    return this.#node.fault;
+  get error(): string | null {
+    return this.#node.error;
   }
 
   /** Why nothing new should be proposed now; null: it may be. */
@@ -223,14 +223,14 @@ export class ReplicaGroup {
     }
   }
 
-  canHandOver(to: MemberId = nobody): boolean {
-    return (this.#node.followers?.heirOf(to) ?? nobody) !== nobody;
+  canHandOver(to: MemberId = noMember): boolean {
+    return (this.#node.followers?.transfereeOf(to) ?? noMember) !== noMember;
   }
 
   /** Somebody else leads soon. False: this one does not lead, or nobody else can. */
-  handOver(to: MemberId = nobody): boolean {
+  transferLeadership(to: MemberId = noMember): boolean {
     this.#owner.touch(this);
-    return this.#node.handOver(to);
+    return this.#node.transferLeadership(to);
   }
 
   /** New voters were learners before. Null: it has begun, and ends by itself. */
@@ -257,7 +257,7 @@ export class ReplicaGroup {
       this.#owner.touch(this);
     }
     if (ids.includes(this.leader)) {
-      this.tell((node) => node.notLeading(node.leader, node.term));
+      this.withNode((node) => node.notLeading(node.leader, node.term));
     }
   }
 
@@ -268,14 +268,14 @@ export class ReplicaGroup {
   }
 
   /** A question is dropped while the state is halted or waits for a snapshot, because its answer could be wrong. */
-  hear(talk: Talk): void {
-    if (talk.kind === "answer" || (this.fault === null && !this.#node.lacksState)) {
-      this.state.hear?.(talk);
+  receive(talk: ReplicaMessage): void {
+    if (talk.kind === "answer" || (this.error === null && !this.#node.lacksState)) {
+      this.state.receive?.(talk);
     }
   }
 
   /** Sends bytes to the state of another replica, outside the log. They may never arrive. */
-  talk(kind: Talk["kind"], to: MemberId, bytes: Uint8Array): void {
+  talk(kind: ReplicaMessage["kind"], to: MemberId, bytes: Uint8Array): void {
     this.#owner.post(to, { kind, group: this.name, from: this.id, to, bytes });
   }
 
@@ -297,7 +297,7 @@ export class ReplicaGroup {
 
   /** Others may take it for the leader, and it is not. */
   get isMissed(): boolean {
-    return this.#hasLed && (this.#node.leader === nobody || this.#node.fault !== null);
+    return this.#hasBeenLeader && (this.#node.leader === noMember || this.#node.error !== null);
   }
 
   /** All whom it may have to talk to: the same list as long as the members are the same. */
@@ -327,27 +327,27 @@ export class ReplicaGroup {
   tick(): void {
     this.#leaderlessTicks++;
     this.#turnTicks--;
-    this.tell((node) => node.tick());
-    if (this.#turnTicks === 0 && this.leader === nobody) {
-      this.tell((node) => node.campaign());
+    this.withNode((node) => node.tick());
+    if (this.#turnTicks === 0 && this.leader === noMember) {
+      this.withNode((node) => node.campaign());
     }
   }
 
   /** This member can be reached, and with it there may be enough to elect somebody: that is tried soon, by one after the other. */
   connected(id: MemberId): void {
-    this.tell((node) => node.heard(id));
+    this.withNode((node) => node.onPeerActive(id));
     this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * turnTicks;
   }
 
   /** Something happens to its member. */
-  tell(event: (node: RaftNode) => void): void {
+  withNode(event: (node: RaftNode) => void): void {
     event(this.#node);
     this.#owner.touch(this);
   }
 
   stored(change: number): void {
     this.#storedChange = change;
-    this.tell((node) => node.stored(change));
+    this.withNode((node) => node.stored(change));
     const free = this.#held.filter(({ after }) => after <= change);
     this.#held = this.#held.filter(({ after }) => after > change);
     for (const { to, message } of free) {
@@ -358,7 +358,7 @@ export class ReplicaGroup {
   /** By order: what was to be stored is, and the state hears of it before this returns. */
   halt(reason: string): void {
     this.work(false);
-    this.tell((node) => node.halt(reason));
+    this.withNode((node) => node.halt(reason));
     this.work(false);
   }
 
@@ -367,9 +367,9 @@ export class ReplicaGroup {
     if (!isWriting) {
       this.release();
     }
-    this.#hasLed ||= this.#node.isLeading;
-    for (const duty of this.#node.takeDuties(this.#sentMost)) {
-      this.#do(duty);
+    this.#hasBeenLeader ||= this.#node.isLeading;
+    for (const action of this.#node.takeActions(this.#maxSendableIndex)) {
+      this.#do(action);
     }
     if (this.isServed) {
       this.#leaderlessTicks = 0;
@@ -379,12 +379,12 @@ export class ReplicaGroup {
 
   /** What the log has by now may leave. */
   release(): void {
-    this.#sentMost = this.#node.log.lastIndex;
+    this.#maxSendableIndex = this.#node.log.lastIndex;
   }
 
   /** Entries wait for the disk. */
   get isHeld(): boolean {
-    return this.#node.isLeading && this.#sentMost < this.#node.log.lastIndex;
+    return this.#node.isLeading && this.#maxSendableIndex < this.#node.log.lastIndex;
   }
 
   /** The log gives away what the state has for good. False: nothing is left to give away. */
@@ -392,16 +392,16 @@ export class ReplicaGroup {
     this.#idleTicks += ticks;
     const { log, applied } = this.#node;
     const isIdle = this.#idleTicks >= idleTicks && this.#areAllDone;
-    const isLong = log.bytes > (isIdle ? idleBytesMost : keptBytesMost);
+    const isLong = log.bytes > (isIdle ? maxIdleBytes : maxRetainedBytes);
     if (this.state.durableIndex < applied && isLong) {
       this.state.makeDurable();
     }
     const index = Math.min(
       this.state.durableIndex,
-      isIdle ? log.lastIndex : log.indexBefore(keptBytesMost),
+      isIdle ? log.lastIndex : log.indexBefore(maxRetainedBytes),
     );
     if (index > log.marker.index) {
-      this.tell((node) => node.compact(index));
+      this.withNode((node) => node.compact(index));
     }
     return this.needsTrimming;
   }
@@ -412,7 +412,7 @@ export class ReplicaGroup {
 
   /** Takes the next step of `purge`. Returns true if entries were compacted that must now be removed from the journal's files. */
   continuePurge(ticks: number): boolean {
-    if (this.#purgeIndex === 0 || this.fault !== null) {
+    if (this.#purgeIndex === 0 || this.error !== null) {
       return false;
     }
     const { log, applied, isLeading } = this.#node;
@@ -426,7 +426,7 @@ export class ReplicaGroup {
       return false;
     }
     const before = log.marker.index;
-    this.tell((node) => node.compact(index));
+    this.withNode((node) => node.compact(index));
     const isDone = log.marker.index >= this.#purgeIndex;
     this.#purgeTicks = log.marker.index > before ? 0 : this.#purgeTicks;
     this.#purgeIndex = isDone ? 0 : this.#purgeIndex;
@@ -434,7 +434,7 @@ export class ReplicaGroup {
   }
 
   /** A copy of this state, as it is now. */
-  markerNow(): Marker | null {
+  markerNow(): SnapshotPoint | null {
     const { log, applied, lacksState } = this.#node;
     return lacksState || this.#stateIndex !== applied
       ? null
@@ -442,16 +442,16 @@ export class ReplicaGroup {
   }
 
   /** The state became a copy, and survives a restart. */
-  copied(marker: Marker, isDurable: boolean): void {
+  copied(marker: SnapshotPoint, isDurable: boolean): void {
     if (isDurable) {
-      this.tell((node) => node.copied(marker));
+      this.withNode((node) => node.copied(marker));
     } else {
-      this.tell((node) => node.halt("a snapshot could not be stored"));
+      this.withNode((node) => node.halt("a snapshot could not be stored"));
     }
   }
 
   /** The state becomes a copy now. */
-  replaced(marker: Marker): void {
+  replaced(marker: SnapshotPoint): void {
     this.#stateIndex = marker.index;
   }
 
@@ -460,42 +460,42 @@ export class ReplicaGroup {
     return !this.#node.isLeading || this.peers.every((id) => this.matchOf(id) === lastIndex);
   }
 
-  #do(duty: Duty): void {
-    switch (duty.kind) {
+  #do(action: Action): void {
+    switch (action.kind) {
       case "store":
-        this.#owner.change(this, duty.changes);
+        this.#owner.change(this, action.changes);
         break;
       case "send":
-        if (duty.after <= this.#storedChange) {
-          this.#owner.send(this, duty.to, duty.message);
+        if (action.after <= this.#storedChange) {
+          this.#owner.send(this, action.to, action.message);
         } else {
-          this.#held.push(duty);
+          this.#held.push(action);
         }
         break;
       case "stopLeading":
-        this.ledSinceNanos = null;
+        this.leaderSinceNanos = null;
         this.state.stopLeading();
         this.#answerReaders([...this.#readers.keys()], false);
         break;
       case "apply":
-        this.#apply(duty.entries);
+        this.#apply(action.entries);
         break;
       case "lead":
-        this.ledSinceNanos = this.#owner.wallNanos;
-        this.state.lead(duty.term);
+        this.leaderSinceNanos = this.#owner.wallNanos;
+        this.state.lead(action.term);
         break;
       case "read":
-        this.#answerReaders(duty.tickets, true);
+        this.#answerReaders(action.tickets, true);
         break;
       case "copy":
-        this.#owner.copy(this, duty.from);
+        this.#owner.snapshotId(this, action.from);
         break;
       case "halt":
         this.#held = [];
-        this.state.halted(duty.reason);
+        this.state.halted(action.reason);
         break;
       default:
-        unreachable(duty);
+        unreachable(action);
     }
   }
 
@@ -508,7 +508,9 @@ export class ReplicaGroup {
       const fresh = entries.filter(isFresh);
       this.#stateIndex = index;
       if (!this.state.apply(fresh, index)) {
-        this.tell((node) => node.halt(this.state.failure ?? "a committed entry cannot be decoded"));
+        this.withNode((node) =>
+          node.halt(this.state.failure ?? "a committed entry cannot be decoded"),
+        );
       }
     }
   }

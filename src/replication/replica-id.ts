@@ -8,15 +8,15 @@ import type { MemberId } from "../raft/members.ts";
 /** A server, as long as it has its journal. */
 export type PeerId = Brand<string, "PeerId">;
 
-const mark = "-";
+const separator = "-";
 const drawnLength = 8;
 
 export function newReplicaId(peer: PeerId, source: IntegerSource): MemberId {
-  return `${peer}${mark}${newToken(source, drawnLength)}` as MemberId;
+  return `${peer}${separator}${newToken(source, drawnLength)}` as MemberId;
 }
 
 export function peerOf(replica: MemberId): PeerId {
-  return replica.slice(0, replica.indexOf(mark)) as PeerId;
+  return replica.slice(0, replica.indexOf(separator)) as PeerId;
 }
 
 /** What others than this module call a member of a group. */

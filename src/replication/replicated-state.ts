@@ -1,6 +1,6 @@
 // What a group needs of the state that it replicates. Entries are opaque bytes: what they mean, only the state knows.
 
-import type { Talk } from "./frame.ts";
+import type { ReplicaMessage } from "./frame.ts";
 
 export interface CommittedEntry {
   readonly index: number;
@@ -9,7 +9,7 @@ export interface CommittedEntry {
 }
 
 /** A state at one index, given away in pieces while the state itself goes on. */
-export interface CopySource {
+export interface SnapshotSource {
   /** Null: that was all. */
   next(): Uint8Array | null;
   /** Something could not be read: what was given is no copy, and must not be finished. */
@@ -18,7 +18,7 @@ export interface CopySource {
 }
 
 /** A state as it comes in, beside the one that is there. */
-export interface CopyTarget {
+export interface SnapshotTarget {
   add(piece: Uint8Array): void;
   /** All pieces came: the state is that one now. `onDone` is told whether it survives a restart, when this has returned. */
   finish(onDone: (isDurable: boolean) => void): void;
@@ -51,11 +51,11 @@ export interface ReplicatedState {
   /** Somebody else leads, or nobody. What was proposed and not applied by now may come, or not. */
   stopLeading(): void;
   /** As it is now. Null: it cannot be copied at the moment. */
-  openCopy(): CopySource | null;
+  openSnapshot(): SnapshotSource | null;
   /** A copy of another replica's state at this index begins to come. */
-  receiveCopy(index: number): CopyTarget;
+  receiveSnapshot(index: number): SnapshotTarget;
   /** The state of another replica sent this with `ReplicaGroup.talk`. The bytes are valid only during the call. */
-  hear?(talk: Talk): void;
+  receive?(talk: ReplicaMessage): void;
   /** The replica takes no part any more, until the server was started again or its disk is well. */
   halted(reason: string): void;
 }

@@ -11,18 +11,18 @@ import type { Message } from "../raft/message.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { type FrameItem, type NotLeading, readFrame } from "./frame.ts";
-import { GroupNeeds } from "./group-needs.ts";
+import { GroupDemand } from "./group-needs.ts";
 import { Journal } from "./journal/journal.ts";
 import type { PeerTransport } from "./peer-transport.ts";
-import { beatTicks, Peers, type Silence } from "./peers.ts";
+import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { ReplicaGroup } from "./replica-group.ts";
 import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
-import { StateCopies } from "./state-copies.ts";
+import { SnapshotTransfers } from "./state-copies.ts";
 import { Ticker } from "./ticker.ts";
 
 export interface Beginning {
-  readonly founders: readonly MemberId[];
+  readonly initialMembers: readonly MemberId[];
   /** Of the state that was there before the group. */
   readonly index: number;
   /** The highest term in which a lost predecessor with the same id may have voted; 0 if there was none. */
@@ -39,13 +39,13 @@ const rareTicks = 600;
 /** After a failure of the disk it is tried again this often. */
 const reopenTicks = 50;
 /** What groups cause in each other is done in the same turn, so many times over; the rest in the next. */
-const roundsMost = 8;
+const maxRounds = 8;
 /** Bytes of logs that one batch copies out of old segments. */
 const maxRewriteBytes = 4 * 1024 * 1024;
 
 export interface ReplicatorOptions {
   readonly storage: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   /** Of entries. */
   readonly sealer: Sealer | null;
   readonly transport: PeerTransport;
@@ -65,8 +65,8 @@ export class Replicator {
   readonly peer: PeerId;
   readonly #options: ReplicatorOptions;
   readonly #peers: Peers;
-  readonly #copies: StateCopies;
-  readonly #needs: GroupNeeds = new GroupNeeds();
+  readonly #snapshots: SnapshotTransfers;
+  readonly #needs: GroupDemand = new GroupDemand();
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
   readonly #atPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
@@ -96,14 +96,14 @@ export class Replicator {
     this.#ticker = new Ticker({
       timers: storage.timers,
       tickMillis,
-      restTicks: beatTicks,
+      restTicks: heartbeatTicks,
       isAtRest: () => this.isAtRest,
       onTick: () => this.#tick(),
     });
-    this.#copies = new StateCopies(storage.random, (item) => this.post(item.to, item));
+    this.#snapshots = new SnapshotTransfers(storage.random, (item) => this.post(item.to, item));
     transport.listen(this.peer, {
       frame: (from, bytes) => this.#frame(from, bytes),
-      connected: (peer) => this.#tellAbout(peer, (group, id) => group.connected(id)),
+      connected: (peer) => this.#notifyGroups(peer, (group, id) => group.connected(id)),
       refused: (peer) => this.#peers.lose(peer),
     });
   }
@@ -115,7 +115,7 @@ export class Replicator {
   /** What was proposed may come, or not. */
   async stop(): Promise<void> {
     this.#ticker[Symbol.dispose]();
-    this.#copies.close();
+    this.#snapshots.close();
     await this.#journal.close();
   }
 
@@ -131,7 +131,7 @@ export class Replicator {
   }
 
   /** True if a replica that the journal does not list never existed here. False after the journal lost batches, until `confirmGroups`. */
-  get isSure(): boolean {
+  get isComplete(): boolean {
     return !this.#journal.mayLackGroups;
   }
 
@@ -169,10 +169,10 @@ export class Replicator {
   begin(
     name: string,
     id: MemberId,
-    founders: readonly MemberId[],
+    initialMembers: readonly MemberId[],
     state: ReplicatedState,
   ): ReplicaGroup {
-    return this.#begin(name, id, state, { founders, index: state.durableIndex, lostTerm: 0 });
+    return this.#begin(name, id, state, { initialMembers, index: state.durableIndex, lostTerm: 0 });
   }
 
   /**
@@ -189,13 +189,13 @@ export class Replicator {
   }
 
   #begin(name: string, id: MemberId, state: ReplicatedState, beginning: Beginning): ReplicaGroup {
-    const saved = savedFounder(beginning);
+    const saved = bootstrapState(beginning);
     const group = new ReplicaGroup(name, id, state, { saved, isIntact: true }, this);
     this.#beginning.set(group, beginning);
     if (this.#journal.failure === null) {
       this.#kept(group, this.#journal.begin(name, id, saved));
     } else {
-      group.tell((node) => node.halt("the disk failed before the replica started"));
+      group.withNode((node) => node.halt("the disk failed before the replica started"));
     }
     return this.#add(group);
   }
@@ -274,7 +274,7 @@ export class Replicator {
     this.#groups.delete(group.name);
     this.#beginning.delete(group);
     this.#peersOf.delete(group);
-    this.#copies.forget(group);
+    this.#snapshots.forget(group);
     this.#touched.delete(group);
     this.#needs.forget(group);
     for (const groups of this.#atPeer.values()) {
@@ -315,10 +315,10 @@ export class Replicator {
     this.post(to, { kind: "message", group: group.name, from: group.id, to, message });
   }
 
-  copy(group: ReplicaGroup, from: MemberId): void {
+  snapshotId(group: ReplicaGroup, from: MemberId): void {
     this.#receiving.add(group.name);
     this.#journal.isReceivingSnapshot = true;
-    this.#copies.want(group, from);
+    this.#snapshots.want(group, from);
   }
 
   post(to: MemberId, item: FrameItem): void {
@@ -350,24 +350,24 @@ export class Replicator {
   }
 
   /** True if this process has received a frame from the server, and the server has not fallen silent since. */
-  isHeard(peer: PeerId): boolean {
-    return peer === this.peer || this.#peers.isHeard(peer);
+  isActive(peer: PeerId): boolean {
+    return peer === this.peer || this.#peers.isActive(peer);
   }
 
   silent(peer: PeerId): void {
-    this.#tellAbout(peer, (group, id) => group.tell((node) => node.silent(id)));
+    this.#notifyGroups(peer, (group, id) => group.withNode((node) => node.silent(id)));
   }
 
-  heard(peer: PeerId): void {
-    this.#tellAbout(peer, (group, id) => group.tell((node) => node.heard(id)));
+  onPeerActive(peer: PeerId): void {
+    this.#notifyGroups(peer, (group, id) => group.withNode((node) => node.onPeerActive(id)));
   }
 
   // --- inside
 
   #open(): Journal {
-    const { storage: deps, folder, sealer, segmentBytes } = this.#options;
+    const { storage: deps, directory, sealer, segmentBytes } = this.#options;
     const journal: Journal = new Journal(
-      { deps, folder, sealer, ...(segmentBytes === undefined ? {} : { segmentBytes }) },
+      { deps, directory, sealer, ...(segmentBytes === undefined ? {} : { segmentBytes }) },
       {
         onDurable: (ticket) => this.#onDurable(ticket),
         onFailed: (reason) => this.#onFailed(reason),
@@ -382,10 +382,10 @@ export class Replicator {
     return group;
   }
 
-  #tellAbout(peer: PeerId, tell: (group: ReplicaGroup, id: MemberId) => void): void {
+  #notifyGroups(peer: PeerId, withNode: (group: ReplicaGroup, id: MemberId) => void): void {
     for (const group of this.#atPeer.get(peer) ?? []) {
       for (const id of group.peers.filter((one) => peerOf(one) === peer)) {
-        tell(group, id);
+        withNode(group, id);
       }
     }
   }
@@ -404,12 +404,12 @@ export class Replicator {
   }
 
   #frame(from: PeerId, bytes: Uint8Array): void {
-    this.#peers.hear(from);
+    this.#peers.markActive(from);
     for (const item of this.#decode(bytes)) {
       if (item.kind === "beat") {
-        this.#peers.takeBeat(from, item);
+        this.#peers.takeHeartbeat(from, item);
         for (const { group, from: id, term } of item.notLeading) {
-          this.#groups.get(group)?.tell((node) => node.notLeading(id, term));
+          this.#groups.get(group)?.withNode((node) => node.notLeading(id, term));
         }
         continue;
       }
@@ -418,15 +418,15 @@ export class Replicator {
         continue;
       }
       if (item.kind === "message") {
-        group.tell((node) => node.receive(item.from, item.message));
+        group.withNode((node) => node.receive(item.from, item.message));
       } else if (item.kind === "askPiece") {
-        this.#copies.give(group, item);
+        this.#snapshots.give(group, item);
       } else if (item.kind === "piece") {
-        this.#copies.take(group, item);
+        this.#snapshots.take(group, item);
       } else if ("id" in item) {
         group.readIndex.receive(item);
       } else {
-        group.hear(item);
+        group.receive(item);
       }
     }
   }
@@ -437,7 +437,7 @@ export class Replicator {
     for (const group of this.#needs.ticking) {
       group.tick();
     }
-    this.#copies.tick();
+    this.#snapshots.tick();
     if (this.#ticks % trimTicks === 0) {
       this.#trim();
     }
@@ -498,7 +498,7 @@ export class Replicator {
 
   #flush(): void {
     const { isWriting } = this.#journal;
-    for (let round = 0; this.#touched.size > 0 && round < roundsMost; round++) {
+    for (let round = 0; this.#touched.size > 0 && round < maxRounds; round++) {
       const touched = this.#touched;
       this.#touched = new Set();
       for (const group of touched) {
@@ -548,7 +548,7 @@ export class Replicator {
     this.#peers.know(peer);
     // One that comes back to the group may have been silent when it left.
     if (this.#peers.isSilent(peer)) {
-      group.tell((node) => node.silent(id));
+      group.withNode((node) => node.silent(id));
     } else {
       group.connected(id);
     }
@@ -578,7 +578,7 @@ export class Replicator {
     this.#failedTicks = 0;
     this.#options.storage.log.error(`Replication: ${reason}`);
     for (const group of this.#groups.values()) {
-      group.tell((node) => node.halt(reason));
+      group.withNode((node) => node.halt(reason));
     }
   }
 
@@ -598,7 +598,7 @@ export class Replicator {
     // Tickets begin anew: whoever still waits for one of the old journal would hold up all others.
     this.#unstored = [];
     for (const group of this.#groups.values()) {
-      this.#copies.forget(group);
+      this.#snapshots.forget(group);
       const saved = this.#journal.found.get(group.name)?.saved ?? this.#beginAgain(group);
       if (saved !== null) {
         group.restart(saved);
@@ -612,7 +612,7 @@ export class Replicator {
     if (beginning === undefined) {
       return null;
     }
-    const saved = savedFounder(beginning);
+    const saved = bootstrapState(beginning);
     this.#kept(group, this.#journal.begin(group.name, group.id, saved));
     return saved;
   }
@@ -623,8 +623,8 @@ function dataEntriesOf(log: RaftLog): readonly CommittedEntry[] {
   return entries.filter(({ kind }) => kind === entryKind.data);
 }
 
-export function savedFounder({ founders, index, lostTerm }: Beginning): SavedMember {
-  const members = { voters: founders, leaving: [], learners: [] };
+export function bootstrapState({ initialMembers, index, lostTerm }: Beginning): SavedMember {
+  const members = { voters: initialMembers, leaving: [], learners: [] };
   const term = index > 0 ? 1 : 0;
   return {
     state: { ...noState, term: Math.max(term, lostTerm), lostTerm },

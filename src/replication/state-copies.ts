@@ -2,20 +2,20 @@
 
 import type { IntegerSource } from "../base/ids.ts";
 import type { MemberId } from "../raft/members.ts";
-import { CopyIn } from "./copy-in.ts";
-import { CopyOut } from "./copy-out.ts";
-import type { AskPiece, FrameItem, Piece } from "./frame.ts";
+import { IncomingSnapshot } from "./copy-in.ts";
+import { OutgoingSnapshot } from "./copy-out.ts";
+import type { ChunkRequest, FrameItem, Piece } from "./frame.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
 
 /** Who needs one beyond these asks again before long. */
-const takenMost = 2;
-const givenMost = 4;
+const maxIncoming = 2;
+const maxOutgoing = 4;
 
-export class StateCopies {
+export class SnapshotTransfers {
   readonly #draw: IntegerSource;
   readonly #send: (item: FrameItem & { readonly to: MemberId }) => void;
-  readonly #taken: Map<ReplicaGroup, CopyIn> = new Map();
-  readonly #given: Map<string, CopyOut> = new Map();
+  readonly #taken: Map<ReplicaGroup, IncomingSnapshot> = new Map();
+  readonly #given: Map<string, OutgoingSnapshot> = new Map();
 
   constructor(draw: IntegerSource, send: (item: FrameItem & { readonly to: MemberId }) => void) {
     this.#draw = draw;
@@ -23,15 +23,15 @@ export class StateCopies {
   }
 
   want(group: ReplicaGroup, from: MemberId): void {
-    if (!this.#taken.has(group) && this.#taken.size < takenMost) {
+    if (!this.#taken.has(group) && this.#taken.size < maxIncoming) {
       const address = { group: group.name, from: group.id, to: from };
-      const copy = this.#draw.below(2 ** 32);
-      this.#taken.set(group, new CopyIn(address, copy, group.state, this.#send));
+      const snapshot = this.#draw.below(2 ** 32);
+      this.#taken.set(group, new IncomingSnapshot(address, snapshot, group.state, this.#send));
     }
   }
 
-  give(group: ReplicaGroup, ask: AskPiece): void {
-    const name = `${ask.from} ${ask.copy}`;
+  give(group: ReplicaGroup, ask: ChunkRequest): void {
+    const name = `${ask.from} ${ask.snapshotId}`;
     const answer = (this.#given.get(name) ?? this.#open(group, ask, name))?.answer(ask) ?? null;
     if (answer !== null) {
       this.#send(answer);
@@ -39,9 +39,9 @@ export class StateCopies {
   }
 
   take(group: ReplicaGroup, piece: Piece): void {
-    const copy = this.#taken.get(group);
-    const target = copy?.take(piece, ({ index }) => index <= group.applied) ?? null;
-    if (copy?.isOver) {
+    const snapshot = this.#taken.get(group);
+    const target = snapshot?.take(piece, ({ index }) => index <= group.applied) ?? null;
+    if (snapshot?.isOver) {
       this.#taken.delete(group);
     }
     if (target !== null) {
@@ -57,40 +57,40 @@ export class StateCopies {
   }
 
   tick(): void {
-    for (const [group, copy] of this.#taken) {
-      copy.tick();
-      if (copy.isOver) {
+    for (const [group, snapshot] of this.#taken) {
+      snapshot.tick();
+      if (snapshot.isOver) {
         this.#taken.delete(group);
       }
     }
-    for (const [name, copy] of this.#given) {
-      copy.tick();
-      if (copy.isOver) {
+    for (const [name, snapshot] of this.#given) {
+      snapshot.tick();
+      if (snapshot.isOver) {
         this.#given.delete(name);
       }
     }
   }
 
   close(): void {
-    for (const copy of [...this.#taken.values()]) {
-      copy.abandon();
+    for (const snapshot of [...this.#taken.values()]) {
+      snapshot.abandon();
     }
-    for (const copy of [...this.#given.values()]) {
-      copy.close();
+    for (const snapshot of [...this.#given.values()]) {
+      snapshot.close();
     }
   }
 
-  #open(group: ReplicaGroup, ask: AskPiece, name: string): CopyOut | null {
+  #open(group: ReplicaGroup, ask: ChunkRequest, name: string): OutgoingSnapshot | null {
     const marker = group.markerNow();
-    if (ask.piece !== 0 || marker === null || this.#given.size >= givenMost) {
+    if (ask.piece !== 0 || marker === null || this.#given.size >= maxOutgoing) {
       return null;
     }
-    const source = group.state.openCopy();
+    const source = group.state.openSnapshot();
     if (source === null) {
       return null;
     }
-    const copy = new CopyOut(ask.copy, marker, source);
-    this.#given.set(name, copy);
-    return copy;
+    const snapshot = new OutgoingSnapshot(ask.snapshotId, marker, source);
+    this.#given.set(name, snapshot);
+    return snapshot;
   }
 }

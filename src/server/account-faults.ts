@@ -5,7 +5,7 @@ import type { Options } from "../config/options.ts";
 import type { Random } from "../ports/random.ts";
 
 /** Texts for the operator, worst first; empty when the accounts can be had. */
-export function accountFaults(options: Options, random: Random): readonly string[] {
+export function accountErrors(options: Options, random: Random): readonly string[] {
   const built = AccountRegistry.build(options, random);
   return built.ok ? [] : built.refusal;
 }

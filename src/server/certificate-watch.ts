@@ -24,8 +24,8 @@ export class CertificateWatch implements Disposable {
   readonly #log: Log;
   readonly #renewable: Renewable;
   readonly #timer: Disposable;
-  #fault: string | null = null;
-  #isFaultTold = false;
+  #error: string | null = null;
+  #isErrorReported = false;
   #warnedAtMillis = 0;
 
   constructor(
@@ -48,26 +48,26 @@ export class CertificateWatch implements Disposable {
       if (this.#renewable.renew()) {
         this.#log.notice("Renewed TLS certificates are now in use");
       }
-      this.#fault = null;
-      this.#isFaultTold = false;
+      this.#error = null;
+      this.#isErrorReported = false;
     } catch (failure) {
       if (!(failure instanceof ServerError)) {
         throw failure;
       }
-      this.#tell(failure.message);
+      this.#warn(failure.message);
     }
     this.#warnOfExpiry();
   }
 
   /** Not at once, and once: a certificate may have been written a moment before its key. */
-  #tell(fault: string): void {
-    if (fault !== this.#fault) {
-      this.#fault = fault;
-      this.#isFaultTold = false;
-    } else if (!this.#isFaultTold) {
-      this.#isFaultTold = true;
+  #warn(error: string): void {
+    if (error !== this.#error) {
+      this.#error = error;
+      this.#isErrorReported = false;
+    } else if (!this.#isErrorReported) {
+      this.#isErrorReported = true;
       this.#log.error(
-        `TLS certificates were not renewed, the previous ones remain in use: ${fault}`,
+        `TLS certificates were not renewed, the previous ones remain in use: ${error}`,
       );
     }
   }

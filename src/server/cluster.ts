@@ -11,13 +11,13 @@ import type { LinkUrl } from "../config/link-options.ts";
 import type { Options } from "../config/options.ts";
 import { sameValue } from "../config/same-value.ts";
 import { LinkCompression } from "../links/compression/link-compression.ts";
-import type { StoresTold } from "../links/link-info.ts";
+import type { JetStreamInfo } from "../links/link-info.ts";
 import {
   emptyLinkInfo,
   type LinkInfo,
   linkProtocol,
-  listsShown,
   meshVersion,
+  subjectListsJson,
 } from "../links/link-info.ts";
 import { LinkListener } from "../links/link-listener.ts";
 import { authenticateServer } from "../links/mesh-login.ts";
@@ -27,7 +27,7 @@ import { isLoopback } from "../links/route/gossip.ts";
 import { RouteDials } from "../links/route/route-dials.ts";
 import { RouteMesh } from "../links/route/route-mesh.ts";
 import { RouteSession } from "../links/route/route-session.ts";
-import type { RouteAim } from "../links/route/route-target.ts";
+import type { RouteDialTarget } from "../links/route/route-target.ts";
 import { UndecidedInterest } from "../links/undecided-interest.ts";
 import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
@@ -57,17 +57,17 @@ export interface ClusterDeps {
   readonly wantAccount: (name: string) => void;
   /** Another server is there, or gone. */
   readonly onServersChanged: () => void;
-  readonly gateways: GatewayNews;
-  readonly stores: () => StoresTold;
+  readonly gateways: GatewayGossip;
+  readonly stores: () => JetStreamInfo;
 }
 
 /** What servers of a cluster tell each other of its gateways. */
-export interface GatewayNews {
+export interface GatewayGossip {
   /** Where other clusters reach this server, or "". */
   readonly url: string;
   hashOf(serverId: string): string;
   /** False: there are no gateways here. */
-  heard(info: LinkInfo): boolean;
+  onGossip(info: LinkInfo): boolean;
   neighboursChanged(): void;
 }
 
@@ -85,7 +85,7 @@ export class Cluster {
   #permissions: PermissionSet | null = null;
   readonly #listener: LinkListener;
   /** Clients were told of other servers once. */
-  #hasToldOthers = false;
+  #hasAdvertisedPeers = false;
 
   constructor(deps: ClusterDeps) {
     const { host, broker, accounts, name } = deps;
@@ -112,7 +112,7 @@ export class Cluster {
       resolver: host.network,
       mesh: () => this.mesh,
       onProgress: () => this.#missingLog.update(),
-      open: (socket, aim) => this.#open(socket, aim, null),
+      open: (socket, dialTarget) => this.#open(socket, dialTarget, null),
     });
     this.mesh = new RouteMesh({
       accounts,
@@ -140,7 +140,7 @@ export class Cluster {
         }),
       onServersChanged: () => this.#onServersChanged(),
       hashOf: (serverId) => deps.gateways.hashOf(serverId),
-      onGateway: (info) => deps.gateways.heard(info),
+      onGateway: (info) => deps.gateways.onGossip(info),
     });
   }
 
@@ -213,7 +213,7 @@ export class Cluster {
     }
     this.#wantAccounts();
     const added = next.accounts.filter((account) => !old.accounts.includes(account));
-    if (isRenamed || hasOtherPermissions || isAgreedAnew(old, next)) {
+    if (isRenamed || hasOtherPermissions || needsRenegotiation(old, next)) {
       this.mesh.renew();
     } else if (added.length > 0) {
       this.mesh.giveOwn(added);
@@ -252,14 +252,18 @@ export class Cluster {
 
   // --- connections
 
-  #open(socket: Socket, aim: RouteAim | null, tls: TlsSession | null): SocketHandlers {
+  #open(
+    socket: Socket,
+    dialTarget: RouteDialTarget | null,
+    tls: TlsSession | null,
+  ): SocketHandlers {
     const { broker, host } = this.#deps;
     const deps = { broker, clock: host.clock, random: host.random, log: host.log };
-    const timing = this.#listener.timing(aim !== null);
+    const timing = this.#listener.timing(dialTarget !== null);
     const { compression } = this.#options;
     return broker.open(socket, {
       open: (connection: Connection) => {
-        const session = new RouteSession(deps, this.mesh, connection, aim, timing);
+        const session = new RouteSession(deps, this.mesh, connection, dialTarget, timing);
         connection.tls ??= tls;
         session.compression = new LinkCompression(host, broker.fabric, compression, connection);
         return session;
@@ -325,8 +329,8 @@ export class Cluster {
       connectUrls: urls.clients,
       websocketConnectUrls: urls.websockets,
       compression: "off",
-      import: permissions && listsShown(permissions.import),
-      export: permissions && listsShown(permissions.export),
+      import: permissions && subjectListsJson(permissions.import),
+      export: permissions && subjectListsJson(permissions.export),
       takesLeafOrigin: true,
       takesLeafOriginBack: true,
       leafnodeUrls: this.#deps.leafnodeUrls(),
@@ -352,8 +356,8 @@ export class Cluster {
     const others = [...this.mesh.servers].filter((server) => !server.isLeaving);
     const clients = others.flatMap(({ info }) => info.connectUrls);
     const websockets = others.flatMap(({ info }) => info.websocketConnectUrls);
-    this.#hasToldOthers ||= clients.length + websockets.length > 0;
-    const own = this.#hasToldOthers && !isLeaving ? this.#deps.ownUrls() : null;
+    this.#hasAdvertisedPeers ||= clients.length + websockets.length > 0;
+    const own = this.#hasAdvertisedPeers && !isLeaving ? this.#deps.ownUrls() : null;
     return {
       clients: [...new Set([...(own?.clients ?? []), ...clients])],
       websockets: [...new Set([...(own?.websockets ?? []), ...websockets])],
@@ -362,7 +366,7 @@ export class Cluster {
 }
 
 /** What servers agree on when they connect: the number of connections, whose they are, how they are compressed. */
-function isAgreedAnew(old: ClusterOptions, next: ClusterOptions): boolean {
+function needsRenegotiation(old: ClusterOptions, next: ClusterOptions): boolean {
   return (
     old.poolSize !== next.poolSize ||
     !sameValue(old.compression, next.compression) ||

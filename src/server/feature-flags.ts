@@ -9,7 +9,7 @@ const known: Readonly<Record<string, boolean>> = {
 };
 
 /** Without flags that are not known. */
-export function shownFeatureFlags(
+export function reportedFeatureFlags(
   configured: Readonly<Record<string, boolean>>,
 ): Readonly<Record<string, boolean>> {
   return Object.fromEntries(

@@ -8,9 +8,9 @@ import type { SubscriptionDetail } from "../wasm/fabric.ts";
 import type { Gateways } from "./gateways.ts";
 
 /** Subscriptions of one connection read in one go. */
-const listedAtOnce = 4096;
+const listBatchSize = 4096;
 
-export function gatewayFacts(
+export function gatewayStatus(
   gateways: Gateways,
   broker: Broker,
   accounts: () => readonly string[],
@@ -22,7 +22,9 @@ export function gatewayFacts(
     serverId: gateway.info.serverId,
     isConfigured: gateway.isDialled && mesh.clusterNamed(gateway.cluster)?.isConfigured === true,
     interest: (account) =>
-      gateway.isDialled ? interestOf(gateway, broker, account) : accountsTold(accounts(), account),
+      gateway.isDialled
+        ? interestOf(gateway, broker, account)
+        : selectAccounts(accounts(), account),
   });
   return {
     name,
@@ -34,7 +36,7 @@ export function gatewayFacts(
   };
 }
 
-function accountsTold(names: readonly string[], wanted: string): readonly AccountInterest[] {
+function selectAccounts(names: readonly string[], wanted: string): readonly AccountInterest[] {
   return names
     .filter((name) => wanted === "" || name === wanted)
     .map((name) => ({ name, subscriptions: [] }));
@@ -50,7 +52,7 @@ function interestOf(
   let listed = 0;
   let page: readonly SubscriptionDetail[];
   do {
-    page = broker.fabric.subscriptionsOf(connection.slot, { after, listed, most: listedAtOnce });
+    page = broker.fabric.subscriptionsOf(connection.slot, { after, listed, max: listBatchSize });
     for (const detail of page) {
       const name = broker.nameOf(detail.account) ?? "";
       if (wanted === "" || name === wanted) {
@@ -61,6 +63,6 @@ function interestOf(
     }
     after = page.at(-1) ?? null;
     listed += page.length;
-  } while (page.length === listedAtOnce);
+  } while (page.length === listBatchSize);
   return [...found].map(([name, subscriptions]) => ({ name, subscriptions }));
 }

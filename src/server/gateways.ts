@@ -10,9 +10,9 @@ import type { LinkUrl } from "../config/link-options.ts";
 import type { Options } from "../config/options.ts";
 import { gatewayHash } from "../links/gateway/gateway-hash.ts";
 import { dialTlsOf, GatewayMesh } from "../links/gateway/gateway-mesh.ts";
-import { type GatewayAim, GatewaySession } from "../links/gateway/gateway-session.ts";
+import { type GatewayDialTarget, GatewaySession } from "../links/gateway/gateway-session.ts";
 import type { RemoteCluster } from "../links/gateway/remote-cluster.ts";
-import type { StoresTold } from "../links/link-info.ts";
+import type { JetStreamInfo } from "../links/link-info.ts";
 import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.ts";
 import { LinkListener } from "../links/link-listener.ts";
 import { authenticateServer } from "../links/mesh-login.ts";
@@ -21,7 +21,7 @@ import type { Host } from "../ports/host.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
 import { addressOf } from "./address.ts";
-import type { Cluster, GatewayNews } from "./cluster.ts";
+import type { Cluster, GatewayGossip } from "./cluster.ts";
 import { acceptMember, diallingMembers } from "./mesh-security.ts";
 import type { ServerTls } from "./server-tls.ts";
 import { listenError } from "./start-error.ts";
@@ -37,10 +37,10 @@ export interface GatewaysDeps {
   readonly accounts: AccountRegistry;
   readonly tls: ServerTls;
   readonly cluster: Cluster;
-  jetStreamInfo(): StoresTold;
+  jetStreamInfo(): JetStreamInfo;
 }
 
-export class Gateways implements GatewayNews, Disposable {
+export class Gateways implements GatewayGossip, Disposable {
   readonly mesh: GatewayMesh;
   readonly #server: GatewaysDeps;
   readonly #listener: LinkListener;
@@ -88,7 +88,7 @@ export class Gateways implements GatewayNews, Disposable {
         permissions: () => null,
       }),
       onNearest: (clusters) => broker.applyAlternates(clusters),
-      tellCluster: (info) => this.#tellCluster(info),
+      gossipToCluster: (info) => this.#gossipToCluster(info),
     });
   }
 
@@ -144,9 +144,9 @@ export class Gateways implements GatewayNews, Disposable {
       const message = `Error listening on gateway port: ${listen.port} - ${messageOf(failure)}`;
       throw listenError(message, failure);
     }
-    const told = this.#options.advertise === null ? "Address" : "Advertise address";
+    const advertised = this.#options.advertise === null ? "Address" : "Advertise address";
     const is = this.#options.advertise === null ? "is" : "is set to";
-    log.notice(`${told} for gateway "${name}" ${is} ${this.url}`);
+    log.notice(`${advertised} for gateway "${name}" ${is} ${this.url}`);
     this.#urls = this.#allUrls();
     broker.accountListeners.add(this.mesh);
     this.mesh.start();
@@ -174,15 +174,15 @@ export class Gateways implements GatewayNews, Disposable {
   #open(
     socket: Socket,
     tls: TlsSession | null,
-    aim: GatewayAim | null,
+    dialTarget: GatewayDialTarget | null,
     onOpened: (session: GatewaySession) => void = () => undefined,
   ): SocketHandlers {
     const { broker, host } = this.#server;
     const deps = { broker, clock: host.clock, random: host.random, log: host.log };
-    const timing = this.#listener.timing(aim !== null);
+    const timing = this.#listener.timing(dialTarget !== null);
     return broker.open(socket, {
       open: (connection: Connection) => {
-        const session = new GatewaySession(deps, this.mesh, connection, aim, timing);
+        const session = new GatewaySession(deps, this.mesh, connection, dialTarget, timing);
         connection.tls ??= tls;
         onOpened(session);
         return session;
@@ -229,9 +229,9 @@ export class Gateways implements GatewayNews, Disposable {
 
   // --- this cluster
 
-  #tellCluster(info: LinkInfo): void {
+  #gossipToCluster(info: LinkInfo): void {
     for (const { routes } of this.#server.cluster.mesh.servers) {
-      routes[0]?.tell(info);
+      routes[0]?.sendInfo(info);
     }
   }
 
@@ -240,7 +240,7 @@ export class Gateways implements GatewayNews, Disposable {
   }
 
   /** A server of this cluster tells of another cluster. False: there are no gateways here. */
-  heard(info: LinkInfo): boolean {
+  onGossip(info: LinkInfo): boolean {
     if (this.#isOn) {
       this.mesh.learn(info);
     }
@@ -255,7 +255,7 @@ export class Gateways implements GatewayNews, Disposable {
     const servers = [...this.#server.cluster.mesh.servers];
     for (const { routes } of servers.filter((server) => !this.#neighbours.has(server.id))) {
       for (const info of this.mesh.knownClusters()) {
-        routes[0]?.tell(info);
+        routes[0]?.sendInfo(info);
       }
     }
     this.#neighbours = new Set(servers.map(({ id }) => id));

@@ -9,7 +9,7 @@ import type { Extension } from "../links/leafnode/stream-extension.ts";
 import { isSubset } from "../subjects/overlap.ts";
 
 /** Without `will_extend` a hub that has never answered is waited for so long: its domain may be another one anyway. */
-const hubPatienceMillis = 10_000;
+const hubTimeoutMillis = 10_000;
 
 type Accounts = Pick<AccountRegistry, "system">;
 
@@ -29,7 +29,7 @@ export function systemRemotes(options: Options, { system }: Accounts): readonly 
 }
 
 /** A server that is in no cluster takes part in that of its hub only when it is told to. */
-export function insistsOnHub(options: Options, accounts: Accounts): boolean {
+export function requiresHub(options: Options, accounts: Accounts): boolean {
   const isWanted = options.jetStream.extensionHint === "will_extend";
   return isWanted && systemRemotes(options, accounts).length > 0;
 }
@@ -41,7 +41,7 @@ export function haveSameHub(one: LeafnodeRemote, other: LeafnodeRemote): boolean
 
 /** Whether no group may be founded here because of this hub. */
 export function isWaitedFor(extension: Extension, options: Options, sinceMillis: number): boolean {
-  const isPatient =
-    options.jetStream.extensionHint === "will_extend" || sinceMillis < hubPatienceMillis;
-  return extension === "unknown" ? isPatient : extension !== "apart";
+  const keepsWaiting =
+    options.jetStream.extensionHint === "will_extend" || sinceMillis < hubTimeoutMillis;
+  return extension === "unknown" ? keepsWaiting : extension !== "apart";
 }

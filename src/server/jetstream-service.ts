@@ -18,7 +18,7 @@ import {
   messagesPrefix,
   SystemTransport,
 } from "../jetstream/cluster/system-transport.ts";
-import type { ClusterParts } from "../jetstream/cluster-parts.ts";
+import type { ClusteredEngineDeps } from "../jetstream/cluster-parts.ts";
 import { Engine } from "../jetstream/engine.ts";
 import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
 import { NullAccountClient } from "../jetstream/null-account-client.ts";
@@ -35,8 +35,8 @@ import { isSubset } from "../subjects/overlap.ts";
 import {
   accountLimitsOf,
   engineSettingsOf,
-  ownFolderOf,
-  storeFolderOf,
+  ownDirectoryOf,
+  storeDirectoryOf,
 } from "./jetstream-settings.ts";
 import { clusterSealer, openClusterStorage, openStores } from "./jetstream-stores.ts";
 import { serverVersion } from "./version.ts";
@@ -46,7 +46,7 @@ const hashLength = 8;
 /** Of the folder beside that of the streams, for what servers decide together. */
 const clusterEnding = "-cluster";
 /** With less a stream that finds no room is not the only one. */
-const leastFreeBytes = 64 * 1024 * 1024;
+const minFreeBytes = 64 * 1024 * 1024;
 const fullDisclosure = { isDetailed: true, namesServer: true, service: "" };
 const internalRequester: Requester = {
   account: "",
@@ -67,7 +67,7 @@ const encoder: TextEncoder = new TextEncoder();
 export class JetStreamError extends ServerError {}
 
 /** Other servers with streams, as far as this one is linked to them. */
-export interface BesideStores {
+export interface JetStreamPeers {
   /** As the configuration is now. */
   readonly hasReplicas: () => boolean;
   /** Servers of this cluster have a vote; those of leaf nodes have none. */
@@ -84,7 +84,7 @@ export interface BesideStores {
   readonly flushLinksTo: (serverName: string, onFlushed: () => void) => void;
 }
 
-export interface JetStreamServiceDeps extends BesideStores {
+export interface JetStreamServiceDeps extends JetStreamPeers {
   readonly host: Host;
   readonly broker: Broker;
   readonly accounts: AccountRegistry;
@@ -105,9 +105,9 @@ export class JetStreamService {
   #engine: Engine | null = null;
   /** While it stops. */
   #stopping: Promise<void> | null = null;
-  #storeFolder = "";
+  #storeDirectory = "";
   /** Made because another server has the one that is used when none is asked for; gone when JetStream stops. */
-  #ownFolder: string | null = null;
+  #ownDirectory: string | null = null;
   #startNanos = 0n;
 
   constructor(deps: JetStreamServiceDeps) {
@@ -125,8 +125,8 @@ export class JetStreamService {
   }
 
   /** "" when it is off. */
-  get storeFolder(): string {
-    return this.#engine === null ? "" : this.#storeFolder;
+  get storeDirectory(): string {
+    return this.#engine === null ? "" : this.#storeDirectory;
   }
 
   /** Resolves when everything is found again, or when it was stopped before that; null when there is nothing to wait for. Throws JetStreamError. */
@@ -175,16 +175,16 @@ export class JetStreamService {
     }
     this.#engine = null;
     this.#stopping = null;
-    this.#removeOwnFolder();
+    this.#removeOwnDirectory();
     log.notice("JetStream Shutdown");
     this.#endStart();
   }
 
-  #removeOwnFolder(): void {
+  #removeOwnDirectory(): void {
     const { disk, log } = this.#deps.host;
-    const folder = this.#ownFolder;
-    this.#ownFolder = null;
-    const failure = folder === null ? null : failureOf(() => disk.removeDirectory(folder));
+    const directory = this.#ownDirectory;
+    this.#ownDirectory = null;
+    const failure = directory === null ? null : failureOf(() => disk.removeDirectory(directory));
     if (failure !== null) {
       log.warn(`JetStream: ${failure.message}`);
     }
@@ -216,7 +216,7 @@ export class JetStreamService {
     if (engine !== null) {
       const { options, host } = this.#deps;
       const { maxMemory, maxStore } = engine.settings;
-      const next = engineSettingsOf(options(), this.#storeFolder, host);
+      const next = engineSettingsOf(options(), this.#storeDirectory, host);
       const { jetStream } = options();
       engine.applySettings({
         ...next,
@@ -286,7 +286,7 @@ export class JetStreamService {
         sha256: (bytes) => crypto.sha256(bytes),
         flushLinksTo: this.#deps.flushLinksTo,
         requester: (message, account) => this.#requester(message, account),
-        openCluster: () => this.#clusterParts(),
+        openCluster: () => this.#clusterDeps(),
         fetchAccount: this.#deps.fetchAccount,
         onOutOfStorage: () => this.#follow(this.stop()),
         isStorageFull: () => this.#isStorageFull(),
@@ -298,20 +298,20 @@ export class JetStreamService {
   }
 
   /** Null: this server's streams have no replicas. */
-  #clusterParts(): ClusterParts | null {
+  #clusterDeps(): ClusteredEngineDeps | null {
     const { host, broker, accounts, clusterName, options, others, isNear } = this.#deps;
     if (accounts.system === null || !this.hasReplicas) {
       return null;
     }
     const storage = openClusterStorage(host);
-    const folder = `${this.#storeFolder}${clusterEnding}`;
+    const directory = `${this.#storeDirectory}${clusterEnding}`;
     const client = broker.internalClient(accounts.system);
     const messages = new SystemTransport(client, messagesPrefix, host.timers, isNear);
     return {
       clusterName: () => clusterName.text,
       storage,
-      folder,
-      sealer: clusterSealer({ host, options: options().jetStream, folder }, storage),
+      directory,
+      sealer: clusterSealer({ host, options: options().jetStream, directory }, storage),
       frames: new SystemTransport(client, framesPrefix, host.timers, isNear),
       messages,
       others: () => others(messages.reached),
@@ -323,7 +323,7 @@ export class JetStreamService {
       tags: () => options().serverTags,
       placementRules: () => {
         const { uniqueTag, limits } = options().jetStream;
-        return { uniqueTag, replicatedMost: Math.max(limits.maxHaAssets, 0) };
+        return { uniqueTag, maxReplicatedStreams: Math.max(limits.maxHaAssets, 0) };
       },
       onDismissed: () => {
         host.log.error("JetStream being DISABLED, our server was removed from the cluster");
@@ -337,21 +337,22 @@ export class JetStreamService {
     const { host, options } = this.#deps;
     const { disk, log } = host;
     const all = options();
-    const folder = storeFolderOf(all.jetStream, host);
-    this.#storeFolder = all.jetStream.isInMemory ? "" : folder.path;
-    if (folder.isTemporary && !all.jetStream.isInMemory) {
+    const directory = storeDirectoryOf(all.jetStream, host);
+    this.#storeDirectory = all.jetStream.isInMemory ? "" : directory.path;
+    if (directory.isTemporary && !all.jetStream.isInMemory) {
       log.warn("Temporary storage directory used, data could be lost on system reboot");
     }
-    const problem = this.#storeFolder === "" ? null : natsServerStoreProblem(disk, folder.path);
+    const problem =
+      this.#storeDirectory === "" ? null : natsServerStoreProblem(disk, directory.path);
     if (problem !== null) {
       throw new JetStreamError("storage", problem);
     }
-    if (this.#storeFolder !== "" && !disk.exists(folder.path)) {
-      makeFolder(host, folder.path);
-    } else if (this.#storeFolder !== "" && !disk.isDirectory(folder.path)) {
+    if (this.#storeDirectory !== "" && !disk.exists(directory.path)) {
+      makeDirectory(host, directory.path);
+    } else if (this.#storeDirectory !== "" && !disk.isDirectory(directory.path)) {
       throw new JetStreamError("storage", "storage directory is not a directory");
     }
-    const settings = engineSettingsOf(all, folder.path, host);
+    const settings = engineSettingsOf(all, directory.path, host);
     this.#announce(settings, all);
     return settings;
   }
@@ -371,7 +372,7 @@ export class JetStreamService {
     if (jetStream.isInMemory) {
       log.notice("  Store Directory: none, everything is in memory");
     } else {
-      log.notice(`  Store Directory: "${this.#storeFolder}"`);
+      log.notice(`  Store Directory: "${this.#storeDirectory}"`);
       log.notice(`  Sync:            ${sync}`);
     }
     if (settings.domain !== "") {
@@ -390,26 +391,26 @@ export class JetStreamService {
     const { host, options, serverId } = this.#deps;
     const { jetStream } = options();
     try {
-      return openStores({ host, options: jetStream, folder: this.#storeFolder, wake });
+      return openStores({ host, options: jetStream, directory: this.#storeDirectory, wake });
     } catch (failure) {
       if (!isHeld(failure) || jetStream.storeDir !== null) {
         throw failure;
       }
     }
-    const shared = this.#storeFolder;
-    const own = ownFolderOf(shared, serverId);
-    this.#ownFolder = own;
-    this.#storeFolder = `${own}/jetstream`;
+    const shared = this.#storeDirectory;
+    const own = ownDirectoryOf(shared, serverId);
+    this.#ownDirectory = own;
+    this.#storeDirectory = `${own}/jetstream`;
     host.log.warn(
-      `${shared} is in use by another server: streams are stored in ${this.#storeFolder} until this server stops`,
+      `${shared} is in use by another server: streams are stored in ${this.#storeDirectory} until this server stops`,
     );
-    return openStores({ host, options: jetStream, folder: this.#storeFolder, wake });
+    return openStores({ host, options: jetStream, directory: this.#storeDirectory, wake });
   }
 
   /** Else a quota is used up, or a volume that holds only some streams. */
   #isStorageFull(): boolean {
     try {
-      return this.#deps.host.disk.space(this.#storeFolder).free < leastFreeBytes;
+      return this.#deps.host.disk.space(this.#storeDirectory).free < minFreeBytes;
     } catch {
       return true;
     }
@@ -471,15 +472,15 @@ export class JetStreamService {
 }
 
 /** What lies in it is only as safe as its name in the folder above. */
-function makeFolder({ disk, clock }: Host, path: string): void {
+function makeDirectory({ disk, clock }: Host, path: string): void {
   try {
     new Directories(disk, new SyncGate(clock, 1)).settleNow(path);
   } catch (failure) {
-    throw noFolder(failure);
+    throw noDirectory(failure);
   }
 }
 
-function noFolder(cause: unknown): JetStreamError {
+function noDirectory(cause: unknown): JetStreamError {
   return new JetStreamError(
     "storage",
     `could not create storage directory - ${messageOf(cause)}`,

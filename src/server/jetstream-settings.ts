@@ -22,31 +22,31 @@ const ownNameLength = 16;
 const shareOfMachine = 0.75;
 
 /** The folder that holds everything of JetStream, and whether it was only guessed. */
-export interface StoreFolder {
+export interface StoreDirectory {
   readonly path: string;
   readonly isTemporary: boolean;
 }
 
-export function storeFolderOf(
+export function storeDirectoryOf(
   { storeDir }: JetStreamOptions,
   { disk, process }: Host,
-): StoreFolder {
+): StoreDirectory {
   const temporary = process.environment("TMPDIR") ?? "/tmp";
   const parent = storeDir === null ? `${temporary}/nats` : disk.absolute(storeDir);
   return { path: `${trimEnd(parent, "/")}/jetstream`, isTemporary: storeDir === null };
 }
 
 /**
- * Whether streams may have replicas on other servers of this cluster, of others, or of a hub that it `insistsOnHub`. Servers talk about them in
+ * Whether streams may have replicas on other servers of this cluster, of others, or of a hub that it `requiresHub`. Servers talk about them in
  * the system account.
  */
 export function hasReplicas(
   { cluster, gateway, jetStream }: Options,
   { system }: Pick<AccountRegistry, "system">,
-  insistsOnHub: boolean,
+  requiresHub: boolean,
 ): boolean {
   const { isEnabled, isInMemory } = jetStream;
-  const isLinked = (cluster?.listen ?? gateway?.listen ?? null) !== null || insistsOnHub;
+  const isLinked = (cluster?.listen ?? gateway?.listen ?? null) !== null || requiresHub;
   return isEnabled && !isInMemory && system !== null && isLinked;
 }
 
@@ -58,19 +58,20 @@ export function maybeShared(options: Options): boolean {
 }
 
 /** Beside the one that is used when none is asked for, for one server alone. */
-export function ownFolderOf(shared: string, serverId: string): string {
+export function ownDirectoryOf(shared: string, serverId: string): string {
   return `${shared.slice(0, shared.lastIndexOf("/"))}/server-${serverId.slice(0, ownNameLength)}`;
 }
 
 /** The folder must be there, unless everything is kept in memory. */
-export function engineSettingsOf(options: Options, folder: string, host: Host): EngineSettings {
+export function engineSettingsOf(options: Options, directory: string, host: Host): EngineSettings {
   const { jetStream, maxPayload, maxPending, featureFlags } = options;
   const { limits } = jetStream;
   const requestQueueLimit = positive(jetStream.requestQueueLimit, defaultRequestQueueLimit);
   const { batches, fastBatches } = defaultStreamSettings;
   return {
     maxMemory: jetStream.maxMemory ?? Math.floor(host.process.memoryBytes * shareOfMachine),
-    maxStore: jetStream.maxStore ?? Math.floor(roomFor(jetStream, folder, host) * shareOfMachine),
+    maxStore:
+      jetStream.maxStore ?? Math.floor(roomFor(jetStream, directory, host) * shareOfMachine),
     domain: jetStream.domain ?? "",
     isStrict: jetStream.isStrict,
     requestQueueLimit,
@@ -130,8 +131,8 @@ function usageLimitsOf(options: JetStreamLimitOptions): AccountUsageLimits {
   return { ...same, maxStorage: maxStore, storageMaxStreamBytes: storeMaxStreamBytes };
 }
 
-function roomFor({ isInMemory }: JetStreamOptions, folder: string, host: Host): number {
-  return isInMemory ? host.process.memoryBytes : host.disk.space(folder).free;
+function roomFor({ isInMemory }: JetStreamOptions, directory: string, host: Host): number {
+  return isInMemory ? host.process.memoryBytes : host.disk.space(directory).free;
 }
 
 function positive(value: number, otherwise: number): number {

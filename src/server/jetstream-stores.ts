@@ -20,7 +20,7 @@ export type StorageHost = Pick<
 export interface StoresDeps {
   readonly host: StorageHost;
   readonly options: JetStreamOptions;
-  readonly folder: string;
+  readonly directory: string;
   readonly wake: () => void;
 }
 
@@ -45,17 +45,17 @@ export function openClusterStorage(host: Host): LogDeps {
  * SealError if the directory was encrypted with another key.
  */
 export function clusterSealer(
-  { host, options, folder }: Omit<StoresDeps, "wake">,
+  { host, options, directory }: Omit<StoresDeps, "wake">,
   storage: LogDeps,
 ): Sealer | null {
   return sealersOf(host, options).sealerFor({
     context: "cluster",
     compression: "none",
     acceptsPlaintext: true,
-    savedKey: readKeyFile(storage, folder),
+    savedKey: readKeyFile(storage, directory),
     saveKey: (key) => {
-      replaceFileNow(storage, folder, keyName, key);
-      writeKeyCopy(storage, folder, key);
+      replaceFileNow(storage, directory, keyName, key);
+      writeKeyCopy(storage, directory, key);
     },
   });
 }
@@ -67,7 +67,7 @@ function sealersOf({ ciphers, random }: StorageHost, options: JetStreamOptions):
 }
 
 /** Throws DiskError when the folder cannot be had. */
-export function openStores({ host, options, folder, wake }: StoresDeps): Stores {
+export function openStores({ host, options, directory, wake }: StoresDeps): Stores {
   const memory = new MemoryStores({
     wake,
     copyBytes: host.memory.copy,
@@ -86,7 +86,7 @@ export function openStores({ host, options, folder, wake }: StoresDeps): Stores 
     log,
     checksumModule,
     copyBytes: memoryOfSystem.copy,
-    folder,
+    directory,
     syncIntervalMillis,
     maxConcurrentIo,
     scrubRate,

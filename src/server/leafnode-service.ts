@@ -4,8 +4,8 @@
 import type { Account } from "../accounts/account.ts";
 import { messageOf } from "../base/server-error.ts";
 import type { Connection } from "../broker/connection/connection.ts";
-import { deafHandlers } from "../broker/connection/connection-opener.ts";
-import { openEntrance } from "../broker/connection/entrance.ts";
+import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
+import { startHandshake } from "../broker/connection/entrance.ts";
 import type { SessionFactory } from "../broker/session/session.ts";
 import {
   defaultLeafnodeOptions,
@@ -38,7 +38,7 @@ import { gitCommit, runtime, serverVersion } from "./version.ts";
 import { websocketDialling } from "./websocket-dialling.ts";
 
 /** Of messages that websockets compress: each must be whole to be read. */
-const compressedMost = 64 * 1024 * 1024;
+const maxCompressedBytes = 64 * 1024 * 1024;
 
 /** So often it is looked whether who decides about streams is known, here and at hubs, and whether streams miss a hub. */
 const tendMillis = 500;
@@ -139,10 +139,10 @@ export class LeafnodeService implements Disposable {
   #tendStreams(): void {
     if (this.#group !== this.#lastGroup) {
       this.#lastGroup = this.#group;
-      this.#tellAgain();
+      this.#resendInfo();
     }
     for (const hub of this.#hubs.values()) {
-      hub.judgeExtension();
+      hub.checkExtension();
       if (hub.isMissedByStreams) {
         const { jetStream, accounts } = this.#server;
         jetStream.engine?.unlinked(hub.remote.account ?? accounts.global.name);
@@ -155,7 +155,7 @@ export class LeafnodeService implements Disposable {
   }
 
   /** For the other servers of the cluster, whose leaf nodes may come here. */
-  get toldUrls(): readonly string[] {
+  get advertisedUrls(): readonly string[] {
     return this.#options.noAdvertise ? [] : this.#ownUrls;
   }
 
@@ -170,19 +170,19 @@ export class LeafnodeService implements Disposable {
   }
 
   /** Servers of the cluster came or went. */
-  tellUrls(): void {
+  advertiseUrls(): void {
     const urls = this.#allUrls.join();
     if (urls === this.#lastUrls) {
       return;
     }
     this.#lastUrls = urls;
-    this.#tellAgain();
+    this.#resendInfo();
   }
 
-  #tellAgain(): void {
+  #resendInfo(): void {
     for (const session of this.leafnodes.joined) {
       if (session instanceof AcceptedLeafnode) {
-        session.tellAgain();
+        session.resendInfo();
       }
     }
   }
@@ -219,7 +219,7 @@ export class LeafnodeService implements Disposable {
     if (this.#options.listen === null) {
       host.log.error("Not configured to accept leaf node connections");
       socket.end();
-      return deafHandlers;
+      return ignoringHandlers;
     }
     return broker.open(socket, this.#sessions());
   }
@@ -270,7 +270,7 @@ export class LeafnodeService implements Disposable {
     };
     const { clock, log } = host;
     const security = this.#server.tls.leafnodes;
-    const entrance = { clock, log, security, peers: "leafnode" } as const;
+    const handshake = { clock, log, security, peers: "leafnode" } as const;
     return {
       open: (connection) => {
         const session = new AcceptedLeafnode(deps, connection, this.#listener.timing(false));
@@ -280,7 +280,7 @@ export class LeafnodeService implements Disposable {
         );
         return session;
       },
-      entrance: (connection, session) => openEntrance(entrance, connection, session, false),
+      handshake: (connection, session) => startHandshake(handshake, connection, session, false),
     };
   }
 
@@ -308,10 +308,14 @@ export class LeafnodeService implements Disposable {
       readText: (path) => disk.readText(path),
       timing: () => this.#listener.timing(true),
       securityOf: (current) =>
-        new DialSecurity(host.tls, () => this.#server.tls.dialTerms(current().tls), current().urls),
-      byWebsocket: (by, of) => websocketDialling(by, host.websockets, of, () => compressedMost),
+        new DialSecurity(
+          host.tls,
+          () => this.#server.tls.dialTlsSettings(current().tls),
+          current().urls,
+        ),
+      byWebsocket: (by, of) => websocketDialling(by, host.websockets, of, () => maxCompressedBytes),
       compressionOf: (connection, of) => this.#compressionOf(connection, of),
-      extensionOf: (of, told, isBarred) => this.#extensionOf(of, told, isBarred),
+      extensionOf: (of, advertised, isBarred) => this.#extensionOf(of, advertised, isBarred),
       accountNamed: (name) => this.#accountNamed(name),
       hasJetStream: (account) =>
         this.#server.accounts.isSystem(account)

@@ -10,7 +10,7 @@ import type { Host } from "../ports/host.ts";
 import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
-import { helloBytesMax, serverNameIn } from "../protocol/client-hello.ts";
+import { maxHelloBytes, serverNameIn } from "../protocol/client-hello.ts";
 import type { Credential, TlsCredentials } from "./tls-credentials.ts";
 
 const rateWindowMillis = 1000;
@@ -54,12 +54,12 @@ export class ListenerSecurity implements TransportSecurity {
 
   /** Of the certificate shown first; null without TLS. */
   get expiresAtMillis(): number | null {
-    return this.credentials?.credentials[0]?.facts.expiresAtMillis ?? null;
+    return this.credentials?.credentials[0]?.details.expiresAtMillis ?? null;
   }
 
   isEnough(hello: Uint8Array): boolean {
     const certificates = this.#credentials?.credentials.length ?? 0;
-    return certificates <= 1 || hello.length > helloBytesMax || serverNameIn(hello) !== undefined;
+    return certificates <= 1 || hello.length > maxHelloBytes || serverNameIn(hello) !== undefined;
   }
 
   mayBegin(): boolean {
@@ -111,7 +111,7 @@ export class ListenerSecurity implements TransportSecurity {
   #credentialFor(hello: Uint8Array): Credential {
     const all = this.#credentials?.credentials ?? [];
     const name = all.length > 1 ? serverNameIn(hello) : null;
-    const chosen = (name && all.find(({ facts }) => facts.isFor(name))) || all[0];
+    const chosen = (name && all.find(({ details: facts }) => facts.isFor(name))) || all[0];
     assert(chosen !== undefined, "the listener has no certificate for TLS");
     return chosen;
   }

@@ -10,7 +10,7 @@ import type { OutboxMemory } from "../wasm/outbox-memory.ts";
 const idleMillis = 2000;
 const watchMillis = 250;
 /** As much as receivers took between two looks is kept ready, up to this. */
-export const readyBytesMax: number = 72 * 1024 * 1024;
+export const maxReadyBytes: number = 72 * 1024 * 1024;
 /** It is made ready by steps, that nobody notices. */
 const stepMillis = 4;
 const stepBlocks = 4;
@@ -51,7 +51,7 @@ export class MemoryManager implements Disposable {
   }
 
   #watchTraffic(): void {
-    const wanted = Math.min(this.#outboxMemory.takenBytes(), readyBytesMax);
+    const wanted = Math.min(this.#outboxMemory.takenBytes(), maxReadyBytes);
     this.#readyBlocks = Math.floor(wanted / this.#outboxMemory.blockBytes);
     if (!this.#prepare()) {
       this.#preparing ??= this.#host.timers.every(stepMillis, () => {
@@ -86,7 +86,7 @@ export class MemoryManager implements Disposable {
     const now = clock.monotonicMillis();
     const growth = Math.max(growthBytes, this.#smallest * growthShare);
     if (bytes - this.#smallest > growth && now >= this.#nextMillis) {
-      memory.collectBeside();
+      memory.collectInBackground();
       this.#nextMillis = now + collectingMillis;
       // What was garbage makes it smaller than this soon; growth counts from there.
       this.#smallest = bytes;

@@ -26,7 +26,7 @@ export function acceptMember(
       : new SecuredSocket({ security, timers, failed }, socket, open);
 }
 
-export interface MemberDialling {
+export interface PeerDialling {
   readonly kind: "route" | "gateway";
   /** As configured now. */
   readonly tls: () => DialTlsOptions | null;
@@ -37,9 +37,9 @@ export interface MemberDialling {
 export function diallingMembers(
   { network, tls: port }: Pick<Host, "network" | "tls">,
   serverTls: ServerTls,
-  { kind, tls, configured }: MemberDialling,
+  { kind, tls, configured }: PeerDialling,
 ): Pick<Network, "dial"> {
-  const security = new DialSecurity(port, () => serverTls.dialTerms(tls()), configured);
+  const security = new DialSecurity(port, () => serverTls.dialTlsSettings(tls()), configured);
   const secured = securedDialling(network, kind, security);
   return {
     dial: (address, open, fail) => (tls() === null ? network : secured).dial(address, open, fail),

@@ -1,12 +1,12 @@
 // Accounts that are defined by tokens: fetched when somebody needs them, checked, and put among the accounts of the server.
-// Whoever logs in is judged by TokenUsers, which asks here for the account.
+// Whoever logs in is judged by JwtUsers, which asks here for the account.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
 import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
 import { definitionAt } from "../auth/jwt/account-definition.ts";
-import type { AccountTokens } from "../auth/jwt/account-tokens.ts";
-import { decodeTokenOf, issueTimeOf, timeFault } from "../auth/jwt/token.ts";
+import type { AccountResolver } from "../auth/jwt/account-tokens.ts";
+import { decodeJwtOf, issueTimeOf, timeError } from "../auth/jwt/token.ts";
 import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/token-users.ts";
 import type { Trust } from "../auth/jwt/trust.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
@@ -20,9 +20,9 @@ import type { TlsSettings } from "../ports/tls.ts";
 import { goQuote } from "../protocol/go-quote.ts";
 import { inDefaultDomain } from "./default-domains.ts";
 import { operatorTrustOf, trustContextOf } from "./operator-trust.ts";
-import { olderTokenFault, type PushTarget } from "./pushed-tokens.ts";
-import type { TokenFolder } from "./token-folder.ts";
-import { TokenSources } from "./token-sources.ts";
+import { olderJwtError, type PushTarget } from "./pushed-tokens.ts";
+import type { JwtDirectory } from "./token-folder.ts";
+import { Resolvers } from "./token-sources.ts";
 
 /** What a changed account must reach. */
 export interface AccountTarget {
@@ -46,8 +46,8 @@ type Lookup = Result<TrustedAccount, string>;
 export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   readonly #host: Host;
   #trust: Trust;
-  #tokens: AccountTokens;
-  readonly #sources: TokenSources;
+  #jwts: AccountResolver;
+  readonly #sources: Resolvers;
   readonly #systemAccount: string;
   readonly #known: Map<string, KnownAccount> = new Map();
   readonly #names: Map<number, string> = new Map();
@@ -72,16 +72,16 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#trust = trust;
     this.#systemAccount = system;
     const url = trust.accountServerUrl;
-    this.#sources = new TokenSources(host, {
+    this.#sources = new Resolvers(host, {
       resolver: options.resolver ?? (url === null ? { kind: "memory" } : { kind: "url", url }),
       tls: resolverTls,
-      isGood: (publicKey, text) => this.faultOf(publicKey, text) === null,
+      isGood: (publicKey, text) => this.errorOf(publicKey, text) === null,
       ask: (publicKey, timeoutMillis) =>
         isPublicNkey(publicKey, "account")
           ? (this.#target?.ask(publicKey, timeoutMillis) ?? null)
           : null,
     });
-    this.#tokens = this.#sources.tokensWith(options.preload);
+    this.#jwts = this.#sources.jwtsWith(options.preload);
     this.#expiries = new Expiries({ ...host, onDue: (number) => this.#onDue(number) });
   }
 
@@ -102,8 +102,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const { trust, systemAccount } = believed.value;
     const domains = options.defaultJetStreamDomains;
     const mode = new OperatorMode(host, operatorMode, domains, trust, systemAccount, resolverTls);
-    const fault = mode.#openSystemAccount();
-    return fault === null ? accepted(mode) : refused(`error resolving system account: ${fault}`);
+    const error = mode.#openSystemAccount();
+    return error === null ? accepted(mode) : refused(`error resolving system account: ${error}`);
   }
 
   /** With the system account, which must be there from the start, as its token defines it. */
@@ -127,8 +127,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#expiries[Symbol.dispose]();
   }
 
-  get folder(): TokenFolder | null {
-    return this.#sources.folder;
+  get directory(): JwtDirectory | null {
+    return this.#sources.directory;
   }
 
   /** The token of who brings none. */
@@ -152,8 +152,8 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   /** Without `issuer`: whether all operators have run out. */
-  expiryFault(issuer: string | null = null): string | null {
-    return this.#trust.expiryFault(this.#nowSeconds, issuer);
+  expiryError(issuer: string | null = null): string | null {
+    return this.#trust.expiryError(this.#nowSeconds, issuer);
   }
 
   find(publicKey: string): Lookup | Promise<Lookup> {
@@ -179,7 +179,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
 
   /** What could not be had at once when the server was made. The refusal is for whoever starts it. Rejects with DiskError. */
   async start(): Promise<string | null> {
-    this.folder?.open();
+    this.directory?.open();
     const name = this.#systemAccount;
     const system = name === "" || this.#known.has(name) ? null : await this.#load(name);
     return system?.ok === false ? `error resolving system account: ${system.refusal}` : null;
@@ -213,26 +213,26 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   /** By a reload: who may come, and what the configuration itself says of accounts. */
   applyOptions(options: OperatorModeOptions): Promise<void> {
     this.#options = options;
-    this.#tokens = this.#sources.tokensWith(options.preload);
+    this.#jwts = this.#sources.jwtsWith(options.preload);
     return this.#refreshAll();
   }
 
   async #refreshAll(): Promise<void> {
     try {
-      this.folder?.recount();
+      this.directory?.recount();
     } catch (failure) {
       this.#host.log.error(`The account JWT directory cannot be read: ${messageOf(failure)}`);
     }
     for (const [name, known] of [...this.#known]) {
-      const fault = await this.#refresh(name, known).catch(messageOf);
-      if (fault !== null) {
-        this.#host.log.error(`Account [${name}] was not updated: ${fault}`);
+      const error = await this.#refresh(name, known).catch(messageOf);
+      if (error !== null) {
+        this.#host.log.error(`Account [${name}] was not updated: ${error}`);
       }
     }
   }
 
   async #refresh(name: string, known: KnownAccount): Promise<string | null> {
-    const text = await this.#tokens.fetch(name);
+    const text = await this.#jwts.fetch(name);
     if (text === null) {
       await this.#remove(known);
       return null;
@@ -256,7 +256,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   trusts(issuer: string): boolean {
-    return this.#trust.trusts(issuer) && this.expiryFault(issuer) === null;
+    return this.#trust.trusts(issuer) && this.expiryError(issuer) === null;
   }
 
   isKnown(publicKey: string): boolean {
@@ -264,9 +264,9 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   }
 
   /** Why a token would not do; null when it would. */
-  faultOf(publicKey: string, text: string): string | null {
+  errorOf(publicKey: string, text: string): string | null {
     const claims = this.#read(publicKey, text);
-    return claims.ok ? this.expiryFault(claims.value.issuer) : claims.refusal;
+    return claims.ok ? this.expiryError(claims.value.issuer) : claims.refusal;
   }
 
   /** Another token takes the place of the one in force, if `keep` can keep it. Gives why not, or null. */
@@ -313,7 +313,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
   async #fetch(publicKey: string): Promise<Lookup> {
     let text: string | null;
     try {
-      text = await this.#tokens.fetch(publicKey);
+      text = await this.#jwts.fetch(publicKey);
     } catch (failure) {
       const why = messageOf(failure);
       this.#host.log.warn(`Account fetch failed: ${why}`);
@@ -330,23 +330,23 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     const { crypto } = this.#host;
     const former = this.#known.get(publicKey)?.text ?? "";
     const isOlder = former !== "" && issueTimeOf(former, crypto) > issueTimeOf(text, crypto);
-    return isOlder ? refused(olderTokenFault) : await this.#install(claims.value, text);
+    return isOlder ? refused(olderJwtError) : await this.#install(claims.value, text);
   }
 
   #read(publicKey: string, text: string): Result<AccountClaims, string> {
     const { crypto } = this.#host;
-    const token = decodeTokenOf("account", text, crypto);
-    if (!token.ok) {
-      return token;
+    const jwt = decodeJwtOf("account", text, crypto);
+    if (!jwt.ok) {
+      return jwt;
     }
-    if (token.value.subject !== publicKey) {
+    if (jwt.value.subject !== publicKey) {
       return refused("the JWT belongs to a different account");
     }
-    if (!this.#trust.trusts(token.value.issuer)) {
+    if (!this.#trust.trusts(jwt.value.issuer)) {
       return refused("Account JWT not signed by trusted operator");
     }
-    const fault = timeFault(token.value, this.#nowSeconds);
-    return fault === null ? readAccountClaims(token.value, crypto) : refused(fault);
+    const error = timeError(jwt.value, this.#nowSeconds);
+    return error === null ? readAccountClaims(jwt.value, crypto) : refused(error);
   }
 
   async #install(claims: AccountClaims, text: string): Promise<Lookup> {
@@ -471,7 +471,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     if (name === "" || this.#sources.isRemote) {
       return null;
     }
-    const text = this.#tokens.fetch(name);
+    const text = this.#jwts.fetch(name);
     if (text instanceof Promise) {
       return null;
     }

@@ -1,6 +1,6 @@
 // Whom a configuration with operators lets the server believe, and which account is the system's. It knows no accounts yet.
 
-import { sentinelFault } from "../auth/jwt/sentinel.ts";
+import { sentinelError } from "../auth/jwt/sentinel.ts";
 import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { OperatorModeOptions } from "../config/operator-mode-options.ts";
@@ -31,7 +31,7 @@ export function operatorTrustOf(
     return refused("operators require an account resolver to be configured");
   }
   const { defaultSentinel: sentinel } = mode;
-  const sentinelText = sentinel === null ? null : sentinelFault(sentinel, host.crypto);
+  const sentinelText = sentinel === null ? null : sentinelError(sentinel, host.crypto);
   if (sentinelText !== null) {
     return refused(sentinelText);
   }

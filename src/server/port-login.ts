@@ -7,7 +7,7 @@ import type { Crypto } from "../ports/crypto.ts";
 import type { HttpRequest, HttpResponse } from "../ports/http.ts";
 
 /** Checks of bcrypt at the same time: each takes a processor for a while. */
-const checksMost = 4;
+const maxConcurrentChecks = 4;
 const unauthorized = 401;
 const tooManyRequests = 429;
 
@@ -41,10 +41,13 @@ export class PortLogin {
     const given = credentialsIn(request.header("authorization"));
     return given === null || !isSameText(given.user, login.user, this.#crypto)
       ? refusal
-      : this.#judge(login, given.password);
+      : this.#authenticate(login, given.password);
   }
 
-  #judge(login: HttpLogin, given: string): Promise<HttpResponse | null> | HttpResponse | null {
+  #authenticate(
+    login: HttpLogin,
+    given: string,
+  ): Promise<HttpResponse | null> | HttpResponse | null {
     if (this.#login !== login) {
       this.#login = login;
       this.#password = new Password(login.password, this.#crypto);
@@ -53,7 +56,7 @@ export class PortLogin {
     if (this.#proven?.matches(given) === true) {
       return null;
     }
-    if (this.#checks >= checksMost) {
+    if (this.#checks >= maxConcurrentChecks) {
       return { ...refusal, status: tooManyRequests, body: "too many concurrent logins\n" };
     }
     const answer = this.#password?.matches(given) ?? false;

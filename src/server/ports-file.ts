@@ -6,7 +6,7 @@ import type { Network } from "../ports/network.ts";
 import type { ProcessInfo } from "../ports/process.ts";
 
 const ownerOnly = 0o600;
-const everybodyReads = 0o644;
+const worldReadable = 0o644;
 
 /** The ports that were really given. */
 export interface OpenPorts {
@@ -36,13 +36,13 @@ export class DiscoveryFiles {
   }
 
   /** Throws DiskError when it cannot be written. */
-  writePorts(folder: string, options: Options, ports: OpenPorts): void {
+  writePorts(directory: string, options: Options, ports: OpenPorts): void {
     const { client, tls, allowsNonTls, http, https, websocket, cluster } = options;
     const pages = http ?? https;
     const clientScheme = tls !== null && !allowsNonTls ? "tls" : "nats";
     const websocketScheme = websocket?.tls ? "wss" : "ws";
     const { executableName, pid } = this.#process;
-    const path = `${folder}/${executableName}_${pid}.ports`;
+    const path = `${directory}/${executableName}_${pid}.ports`;
     const body = {
       nats: this.#urls(clientScheme, client.host, ports.client),
       ...(pages && {
@@ -56,7 +56,7 @@ export class DiscoveryFiles {
       }),
     };
     const draft = `${path}.new`;
-    this.#disk.writeText(draft, JSON.stringify(body), everybodyReads);
+    this.#disk.writeText(draft, JSON.stringify(body), worldReadable);
     this.#disk.rename(draft, path);
     this.#portsFile = path;
   }

@@ -1,23 +1,23 @@
 // Judges the tokens of accounts that are pushed and deleted over the system account, and answers for what became of them.
 
-import { decodeToken, decodeTokenOf, issueTimeOf, type Token } from "../auth/jwt/token.ts";
+import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt } from "../auth/jwt/token.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import { Fields } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { messageOf } from "../base/server-error.ts";
 import type { Host } from "../ports/host.ts";
-import type { ClaimsAnswer, ClaimsKeeper } from "../system/claims-requests.ts";
-import type { TokenFolder } from "./token-folder.ts";
+import type { ClaimsResponse, ClaimsStore } from "../system/claims-requests.ts";
+import type { JwtDirectory } from "./token-folder.ts";
 
 /** The accounts that tokens define. */
 export interface PushTarget {
   readonly systemAccount: string;
   /** Null where tokens are not kept. */
-  readonly folder: TokenFolder | null;
+  readonly directory: JwtDirectory | null;
   trusts(issuer: string): boolean;
   /** Whether the account is in use. */
   isKnown(publicKey: string): boolean;
-  faultOf(publicKey: string, text: string): string | null;
+  errorOf(publicKey: string, text: string): string | null;
   exchange(publicKey: string, text: string, keep: () => Promise<void>): Promise<string | null>;
   drop(publicKey: string): Promise<void>;
 }
@@ -29,14 +29,14 @@ interface Removal {
 }
 
 /** An older token would undo what was revoked since. */
-export const olderTokenFault = "jwt is older than the stored jwt, it must be re-issued";
-const deletedTokenFault = "jwt was deleted, it must be re-issued";
-const olderRemovalFault = "jwt was re-issued after the delete";
+export const olderJwtError = "jwt is older than the stored jwt, it must be re-issued";
+const deletedJwtError = "jwt was deleted, it must be re-issued";
+const olderRemovalError = "jwt was re-issued after the delete";
 
 /** Tokens of other servers that wait to be taken; what is more comes again at the next time. */
-const mergesMost = 10_000;
+const maxMerges = 10_000;
 
-export class PushedTokens implements ClaimsKeeper {
+export class JwtUpdates implements ClaimsStore {
   readonly #target: PushTarget;
   readonly #host: Pick<Host, "crypto" | "log">;
 
@@ -48,28 +48,28 @@ export class PushedTokens implements ClaimsKeeper {
     this.#host = host;
   }
 
-  get keepsTokens(): boolean {
-    return this.#target.folder !== null;
+  get storesJwts(): boolean {
+    return this.#target.directory !== null;
   }
 
   get knowsAll(): boolean {
-    return this.#target.folder?.isComplete ?? false;
+    return this.#target.directory?.isComplete ?? false;
   }
 
   get catchUpMillis(): number {
-    return this.#target.folder?.catchUpMillis ?? 0;
+    return this.#target.directory?.catchUpMillis ?? 0;
   }
 
   digest(): Uint8Array {
-    return this.#target.folder?.digest ?? new Uint8Array(0);
+    return this.#target.directory?.digest ?? new Uint8Array(0);
   }
 
   lookup(account: string): string | null {
-    return this.#tolerating(null, () => this.#target.folder?.fetch(account) ?? null);
+    return this.#tolerating(null, () => this.#target.directory?.fetch(account) ?? null);
   }
 
   list(): readonly string[] {
-    return this.#tolerating([], () => this.#target.folder?.names() ?? []);
+    return this.#tolerating([], () => this.#target.directory?.names() ?? []);
   }
 
   /** A folder that cannot be read any more ends nothing but the request. */
@@ -82,16 +82,16 @@ export class PushedTokens implements ClaimsKeeper {
     }
   }
 
-  update(account: string | null, text: string): Promise<ClaimsAnswer> {
+  update(account: string | null, text: string): Promise<ClaimsResponse> {
     return this.#inTurn(() => this.#update(account, text));
   }
 
-  remove(request: string): Promise<ClaimsAnswer> {
+  remove(request: string): Promise<ClaimsResponse> {
     return this.#inTurn(() => this.#remove(request));
   }
 
   merge(account: string, text: string): void {
-    if (this.#merges < mergesMost) {
+    if (this.#merges < maxMerges) {
       this.#merges += 1;
       void this.#inTurn(() => this.#merge(account, text)).finally(() => {
         this.#merges -= 1;
@@ -100,25 +100,25 @@ export class PushedTokens implements ClaimsKeeper {
   }
 
   async #merge(account: string, text: string): Promise<void> {
-    const { folder } = this.#target;
+    const { directory } = this.#target;
     const there = this.lookup(account);
-    const isVain = there === text || folder?.wasJustDeleted(account) === true;
+    const isVain = there === text || directory?.wasJustDeleted(account) === true;
     if (
-      folder === null ||
+      directory === null ||
       isVain ||
       !this.#isNewer(text, there) ||
       this.#isDeleted(account, text)
     ) {
       return;
     }
-    const unfit = this.#target.faultOf(account, text);
+    const unfit = this.#target.errorOf(account, text);
     if (unfit !== null) {
       this.#host.log.debug(`Ignoring a JWT from another server: ${unfit}`);
       return;
     }
-    const fault = await this.#target.exchange(account, text, () => folder.save(account, text));
-    if (fault !== null) {
-      this.#host.log.error(`Cannot store a JWT from another server: ${fault} - ${account}`);
+    const error = await this.#target.exchange(account, text, () => directory.save(account, text));
+    if (error !== null) {
+      this.#host.log.error(`Cannot store a JWT from another server: ${error} - ${account}`);
     }
   }
 
@@ -130,20 +130,20 @@ export class PushedTokens implements ClaimsKeeper {
   }
 
   #isDeleted(account: string, text: string): boolean {
-    return this.#tolerating(false, () => this.#target.folder?.isDeleted(account, text) ?? false);
+    return this.#tolerating(false, () => this.#target.directory?.isDeleted(account, text) ?? false);
   }
 
   /** One that nobody believes any more stands in nobody's way; one that ran out does. */
   #keepsLater(account: string, issuedAt: number): boolean {
-    const kept = decodeTokenOf("account", this.lookup(account) ?? "", this.#host.crypto);
+    const kept = decodeJwtOf("account", this.lookup(account) ?? "", this.#host.crypto);
     return kept.ok && kept.value.issuedAt > issuedAt && this.#target.trusts(kept.value.issuer);
   }
 
-  #staleFault({ subject, issuedAt }: Token, text: string): string | null {
+  #staleError({ subject, issuedAt }: Jwt, text: string): string | null {
     if (this.#keepsLater(subject, issuedAt)) {
-      return olderTokenFault;
+      return olderJwtError;
     }
-    return this.#isDeleted(subject, text) ? deletedTokenFault : null;
+    return this.#isDeleted(subject, text) ? deletedJwtError : null;
   }
 
   /** The token that came last is the one in force, and the one on disk. */
@@ -153,81 +153,81 @@ export class PushedTokens implements ClaimsKeeper {
     return answer;
   }
 
-  async #update(account: string | null, text: string): Promise<ClaimsAnswer> {
+  async #update(account: string | null, text: string): Promise<ClaimsResponse> {
     const target = this.#target;
-    const token = decodeTokenOf("account", text, this.#host.crypto);
-    if (!token.ok) {
-      return this.#answer("n/a", token.refusal);
+    const jwt = decodeJwtOf("account", text, this.#host.crypto);
+    if (!jwt.ok) {
+      return this.#answer("n/a", jwt.refusal);
     }
-    const { subject } = token.value;
+    const { subject } = jwt.value;
     if (account !== null && account !== subject) {
       return this.#answer(account, "subject does not match jwt content");
     }
-    const fault = target.faultOf(subject, text);
-    if (fault !== null) {
-      return this.#answer(subject, fault, "jwt validation failed");
+    const error = target.errorOf(subject, text);
+    if (error !== null) {
+      return this.#answer(subject, error, "jwt validation failed");
     }
-    const { folder } = target;
-    if (folder?.isComplete !== true && !target.isKnown(subject)) {
+    const { directory } = target;
+    if (directory?.isComplete !== true && !target.isKnown(subject)) {
       return { isDone: true, account: subject, text: "jwt update skipped" };
     }
-    const keep = async (): Promise<void> => folder?.save(subject, text);
-    const stale = this.#staleFault(token.value, text);
+    const keep = async (): Promise<void> => directory?.save(subject, text);
+    const stale = this.#staleError(jwt.value, text);
     return this.#answer(subject, stale ?? (await target.exchange(subject, text, keep)));
   }
 
   #answer(
     account: string,
-    fault: string | null,
+    error: string | null,
     what = "jwt update resulted in error",
-  ): ClaimsAnswer {
-    const text = fault === null ? "jwt updated" : `${what} - ${fault}`;
+  ): ClaimsResponse {
+    const text = error === null ? "jwt updated" : `${what} - ${error}`;
     this.#host.log.debug(`${text} - ${account}`);
-    return { isDone: fault === null, account, text };
+    return { isDone: error === null, account, text };
   }
 
-  async #remove(request: string): Promise<ClaimsAnswer> {
+  async #remove(request: string): Promise<ClaimsResponse> {
     const wanted = this.#readRemoval(request);
     if (!wanted.ok) {
       const text = `delete accounts request failed - ${wanted.refusal}`;
       return { isDone: false, account: "", text };
     }
-    const faults: string[] = [];
+    const errors: string[] = [];
     const { names, issuedAt } = wanted.value;
     for (const name of names) {
       if (this.#keepsLater(name, issuedAt)) {
-        faults.push(olderRemovalFault);
+        errors.push(olderRemovalError);
         continue;
       }
       try {
-        await this.#target.folder?.delete(name);
+        await this.#target.directory?.delete(name);
         await this.#target.drop(name);
-        await this.#target.folder?.keepDeletion(name, request, issuedAt);
+        await this.#target.directory?.keepDeletion(name, request, issuedAt);
       } catch (failure) {
-        faults.push(messageOf(failure));
+        errors.push(messageOf(failure));
       }
     }
-    const text = `deleted ${names.length - faults.length} accounts`;
-    return faults.length === 0
+    const text = `deleted ${names.length - errors.length} accounts`;
+    return errors.length === 0
       ? { isDone: true, account: "", text }
       : {
           isDone: false,
           account: "",
-          text: `${text}, failed for ${faults.length} - ${faults.join("\n")}`,
+          text: `${text}, failed for ${errors.length} - ${errors.join("\n")}`,
         };
   }
 
   /** Only the operator may ask for it, by a token of its own. */
   #readRemoval(request: string): Result<Removal, string> {
-    const { folder, systemAccount } = this.#target;
-    if (folder?.mayDelete !== true) {
+    const { directory, systemAccount } = this.#target;
+    if (directory?.mayDelete !== true) {
       return refused("delete must be enabled in server config");
     }
-    const token = decodeToken(request, this.#host.crypto);
-    if (!token.ok) {
-      return token;
+    const jwt = decodeJwt(request, this.#host.crypto);
+    if (!jwt.ok) {
+      return jwt;
     }
-    const { subject, issuer, issuedAt, nats } = token.value;
+    const { subject, issuer, issuedAt, nats } = jwt.value;
     const fields = new Fields(nats);
     const names = fields.strings("accounts");
     if (subject !== issuer) {

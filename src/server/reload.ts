@@ -21,7 +21,7 @@ import type { Server } from "./server.ts";
 export class ReloadRefused extends ServerError {}
 
 /** So many accounts change their services without a pause. */
-const reroutedAtOnce = 50;
+const rerouteBatchSize = 50;
 
 /**
  * Prepares beside whatever else goes on, then changes over without a pause. `adopt` makes the new options the server's; it is
@@ -138,8 +138,8 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
 
 /** Whatever became of an account meanwhile, it is as it says then. */
 function* reroute({ broker, system }: Server, accounts: readonly Account[]): Gradual<void> {
-  for (let start = 0; start < accounts.length; start += reroutedAtOnce) {
-    const some = accounts.slice(start, start + reroutedAtOnce).filter(({ isOpen }) => isOpen);
+  for (let start = 0; start < accounts.length; start += rerouteBatchSize) {
+    const some = accounts.slice(start, start + rerouteBatchSize).filter(({ isOpen }) => isOpen);
     for (const account of some) {
       broker.imports.renew(account);
     }

@@ -17,29 +17,29 @@ import type { MissingLink } from "../links/missing-links.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
 import type {
   AccountDetail,
+  BuildInfo,
   GatewaysView,
-  InterestFigures,
   JetStreamView,
   LeafnodeRecord,
   RouteRecord,
   ServerView,
-  SoftwareFacts,
+  SublistStats,
 } from "../monitor/server-view.ts";
 import type { Host } from "../ports/host.ts";
-import type { JetStreamFigures } from "../system/jetstream-figures.ts";
+import type { JetStreamStats } from "../system/jetstream-figures.ts";
 import type {
   AccountTraffic,
-  InterestFacts,
-  ProcessFacts,
-  RequesterFacts,
+  InterestStats,
+  ProcessStats,
+  RequesterDetails,
   ServerIdentity,
-  TrafficFacts,
+  TrafficStats,
 } from "../system/server-facts.ts";
-import type { GatewayFacts } from "../system/system-view.ts";
+import type { GatewayStatus } from "../system/system-view.ts";
 import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
 import type { Cluster } from "./cluster.ts";
-import { shownFeatureFlags } from "./feature-flags.ts";
-import { gatewayFacts } from "./gateway-facts.ts";
+import { reportedFeatureFlags } from "./feature-flags.ts";
+import { gatewayStatus } from "./gateway-facts.ts";
 import type { Gateways } from "./gateways.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
 import type { LeafnodeService } from "./leafnode-service.ts";
@@ -48,7 +48,7 @@ import type { Tenancy } from "./tenancy.ts";
 import { gitCommit, protocolVersion, runtime, serverVersion } from "./version.ts";
 
 /** Subscriptions of one connection read in one go. */
-const listedAtOnce = 256;
+const listBatchSize = 256;
 
 /** What changes while the server runs, read anew at every use. */
 export interface RunningState {
@@ -68,7 +68,7 @@ export interface RunningState {
   readonly tenancy: Pick<Tenancy, "pinnedFailures" | "operatorsExpiry">;
 }
 
-export interface FactSources {
+export interface StatusSources {
   readonly host: Host;
   readonly broker: Broker;
   readonly accounts: AccountRegistry;
@@ -77,12 +77,12 @@ export interface FactSources {
   readonly state: RunningState;
 }
 
-export class ServerFacts implements ServerView {
+export class ServerStatus implements ServerView {
   readonly startNanos: bigint;
-  readonly software: SoftwareFacts;
-  readonly #from: FactSources;
+  readonly software: BuildInfo;
+  readonly #from: StatusSources;
 
-  constructor(from: FactSources) {
+  constructor(from: StatusSources) {
     this.#from = from;
     this.startNanos = from.host.clock.wallNanos();
     this.software = {
@@ -104,7 +104,7 @@ export class ServerFacts implements ServerView {
       domain: this.#from.state.jetStream.engine?.settings.domain ?? "",
       tags: options.serverTags,
       metadata: options.serverMetadata,
-      featureFlags: shownFeatureFlags(options.featureFlags),
+      featureFlags: reportedFeatureFlags(options.featureFlags),
     };
   }
 
@@ -157,7 +157,7 @@ export class ServerFacts implements ServerView {
     return this.#from.state.notReady;
   }
 
-  process(): ProcessFacts {
+  process(): ProcessStats {
     const { process } = this.#from.host;
     return {
       residentBytes: process.residentBytes(),
@@ -167,7 +167,7 @@ export class ServerFacts implements ServerView {
     };
   }
 
-  traffic(): TrafficFacts {
+  traffic(): TrafficStats {
     const { broker, accounts } = this.#from;
     const totals = broker.fabric.totals();
     const status = broker.status();
@@ -194,10 +194,10 @@ export class ServerFacts implements ServerView {
     const { gateways } = this.#from.state;
     return gateways.port === 0
       ? null
-      : gatewayFacts(gateways, this.#from.broker, () => this.accountNames());
+      : gatewayStatus(gateways, this.#from.broker, () => this.accountNames());
   }
 
-  gatewayConnections(): readonly GatewayFacts[] {
+  gatewayConnections(): readonly GatewayStatus[] {
     const { outbound, inbound } = this.#from.state.gateways.mesh;
     return outbound.map((gateway) => ({
       cluster: gateway.cluster,
@@ -218,9 +218,9 @@ export class ServerFacts implements ServerView {
     return this.#from.state.jetStream.engine;
   }
 
-  jetStreamFigures(): JetStreamFigures | null {
+  jetStreamStats(): JetStreamStats | null {
     const { jetStream, options } = this.#from.state;
-    const { engine, storeFolder } = jetStream;
+    const { engine, storeDirectory } = jetStream;
     if (engine === null) {
       return null;
     }
@@ -229,7 +229,7 @@ export class ServerFacts implements ServerView {
     return {
       maxMemory: settings.maxMemory,
       maxStore: settings.maxStore,
-      storeFolder,
+      storeDirectory,
       syncIntervalMillis: said.syncIntervalMillis,
       domain: settings.domain,
       uniqueTag: said.uniqueTag,
@@ -371,11 +371,11 @@ export class ServerFacts implements ServerView {
     // It may close while others have a turn.
     for (let opened = connections.find(id); opened; opened = connections.find(id)) {
       const { slot } = opened.connection;
-      const page = fabric.subscriptionsOf(slot, { after, listed, most: listedAtOnce });
+      const page = fabric.subscriptionsOf(slot, { after, listed, max: listBatchSize });
       yield* opened.session.kind === "route" ? page.map((one) => this.#routedInterest(one)) : page;
       after = page.at(-1) ?? null;
       listed += page.length;
-      if (page.length < listedAtOnce) {
+      if (page.length < listBatchSize) {
         return;
       }
     }
@@ -390,46 +390,46 @@ export class ServerFacts implements ServerView {
     return { ...detail, max: 0, sid: words.filter((word) => word !== "").join(" ") };
   }
 
-  interest(): InterestFigures {
+  interest(): SublistStats {
     return this.#from.broker.fabric.interestStatistics();
   }
 
-  matching(account: string, subject: string): readonly InterestFacts[] {
+  matching(account: string, subject: string): readonly InterestStats[] {
     const { broker } = this.#from;
     const index = broker.indexOf(account);
     return index === undefined
       ? []
-      : broker.fabric.match(index, subject).map((detail) => this.#interestFacts(detail));
+      : broker.fabric.match(index, subject).map((detail) => this.#interestStats(detail));
   }
 
-  *interestIn(account: string, limit: number): Generator<InterestFacts> {
+  *interestIn(account: string, limit: number): Generator<InterestStats> {
     const { broker } = this.#from;
     const index = broker.indexOf(account);
     if (index !== undefined) {
       for (const detail of broker.fabric.subscriptionsIn(index, limit)) {
-        yield this.#interestFacts(detail);
+        yield this.#interestStats(detail);
       }
     }
   }
 
-  requester(slot: SlotIndex): RequesterFacts | undefined {
-    return this.#requesterFacts(this.#from.broker.connections.clientAt(slot));
+  requester(slot: SlotIndex): RequesterDetails | undefined {
+    return this.#requesterDetails(this.#from.broker.connections.clientAt(slot));
   }
 
-  requesterOf(connectionId: number): RequesterFacts | undefined {
-    return this.#requesterFacts(this.#from.broker.connections.findClient(connectionId));
+  requesterOf(connectionId: number): RequesterDetails | undefined {
+    return this.#requesterDetails(this.#from.broker.connections.findClient(connectionId));
   }
 
-  #requesterFacts(opened: OpenClient | undefined): RequesterFacts | undefined {
+  #requesterDetails(opened: OpenClient | undefined): RequesterDetails | undefined {
     if (opened === undefined) {
       return undefined;
     }
-    const { facts, identity } = opened.session;
+    const { details, identity } = opened.session;
     const token = identity?.token ?? null;
     const untilMillis = identity?.expiresAtMillis ?? 0;
     const left = untilMillis === 0 ? 0 : untilMillis - this.#from.host.clock.wallMillis();
     return {
-      user: facts.user,
+      user: details.user,
       permissions: identity?.permissions ?? null,
       userName: token?.user.name ?? "",
       accountName: token?.accountName ?? "",
@@ -437,7 +437,7 @@ export class ServerFacts implements ServerView {
     };
   }
 
-  #interestFacts(detail: SubscriptionDetail): InterestFacts {
+  #interestStats(detail: SubscriptionDetail): InterestStats {
     const { broker } = this.#from;
     const opened = broker.connections.at(detail.slot);
     return {

@@ -5,7 +5,7 @@ import type { DialTlsOptions } from "../config/link-options.ts";
 import type { Options } from "../config/options.ts";
 import { sameValue } from "../config/same-value.ts";
 import { tlsTimeoutMillis } from "../config/tls-options.ts";
-import type { DialTerms } from "../links/dial-security.ts";
+import type { DialTlsSettings } from "../links/dial-security.ts";
 import type { Host } from "../ports/host.ts";
 import type { HttpListener } from "../ports/http.ts";
 import type { TlsSettings } from "../ports/tls.ts";
@@ -94,10 +94,10 @@ export class ServerTls implements Renewable {
   }
 
   /** For another server; null asks only that its certificate is right. */
-  dialTerms(options: DialTlsOptions | null): DialTerms {
+  dialTlsSettings(options: DialTlsOptions | null): DialTlsSettings {
     const known = options === null ? undefined : this.#dialled.get(dialKey(options));
     return {
-      settings: known?.settings ?? anybodyTrusted,
+      settings: known?.settings ?? trustsAnyCertificate,
       pinnedKeys: options?.pinnedKeys ?? [],
       timeoutMillis: tlsTimeoutMillis(options),
     };
@@ -136,7 +136,7 @@ export class ServerTls implements Renewable {
       ({ credentials }) => credentials?.credentials ?? [],
     );
     const all = [...ofListeners, this.#resolver, ...this.#dialled.values()].flatMap(
-      (credential) => credential?.facts ?? [],
+      (credential) => credential?.details ?? [],
     );
     return all.length === 0 ? null : Math.min(...all.map((facts) => facts.expiresAtMillis));
   }
@@ -171,7 +171,7 @@ export class ServerTls implements Renewable {
   }
 }
 
-const anybodyTrusted: TlsSettings = {
+const trustsAnyCertificate: TlsSettings = {
   certificate: null,
   key: null,
   authorities: null,

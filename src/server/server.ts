@@ -10,7 +10,7 @@ import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { featureFlagLines } from "../config/feature-flags.ts";
 import type { Options } from "../config/options.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
-import type { StoresTold } from "../links/link-info.ts";
+import type { JetStreamInfo } from "../links/link-info.ts";
 import { ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
 import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
@@ -22,8 +22,8 @@ import { CertificateWatch } from "./certificate-watch.ts";
 import { Cluster, type ConnectUrls } from "./cluster.ts";
 import { connectUrls } from "./connect-urls.ts";
 import { Gateways } from "./gateways.ts";
-import { insistsOnHub } from "./hub-extension.ts";
-import { type BesideStores, JetStreamService } from "./jetstream-service.ts";
+import { requiresHub } from "./hub-extension.ts";
+import { type JetStreamPeers, JetStreamService } from "./jetstream-service.ts";
 import { hasReplicas } from "./jetstream-settings.ts";
 import { LameDuck } from "./lame-duck.ts";
 import { LeafnodeService } from "./leafnode-service.ts";
@@ -32,7 +32,7 @@ import { MonitorPort } from "./monitor-port.ts";
 import { openFabric } from "./open-fabric.ts";
 import { DiscoveryFiles } from "./ports-file.ts";
 import { ReloadQueue } from "./reload-queue.ts";
-import { type RunningState, ServerFacts } from "./server-facts.ts";
+import { type RunningState, ServerStatus } from "./server-facts.ts";
 import { ServerTls } from "./server-tls.ts";
 import { listenError, StartError } from "./start-error.ts";
 import { systemControls } from "./system-controls.ts";
@@ -69,7 +69,7 @@ export class Server implements RunningState {
   #websocketListener: WebsocketListener | null = null;
   #lameDuck: LameDuck | null = null;
   /** What looks after things while the server runs. */
-  readonly #upkeep: DisposableStack = new DisposableStack();
+  readonly #maintenance: DisposableStack = new DisposableStack();
   #isStopping = false;
 
   /** Throws StartError when the accounts cannot be had as configured. `readOptions` is asked at every reload. */
@@ -81,7 +81,7 @@ export class Server implements RunningState {
       this.#options = next;
       this.#configLoadNanos = host.clock.wallNanos();
     });
-    this.#upkeep.use(this.reloads);
+    this.#maintenance.use(this.reloads);
     const { promise, resolve } = Promise.withResolvers<number>();
     this.whenStopped = promise;
     this.#resolveStopped = resolve;
@@ -106,18 +106,18 @@ export class Server implements RunningState {
       clusterName: this.clusterName,
       serverId: this.id,
       options: () => this.#options,
-      ...storesBeside(this),
+      ...jetStreamPeers(this),
       fetchAccount: (name) => this.tenancy.fetch(name),
       onChanged: () => {
         this.renewServerInfo();
-        this.cluster.mesh.judgeStores();
-        this.gateways.mesh.judgeStores();
+        this.cluster.mesh.checkStoreConflicts();
+        this.gateways.mesh.checkStoreConflicts();
       },
     });
     this.gateways = new Gateways(this);
     this.cluster = this.#openCluster();
     this.leafnodes = new LeafnodeService(this);
-    const view = new ServerFacts({
+    const view = new ServerStatus({
       host,
       broker: this.broker,
       accounts: this.accounts,
@@ -135,7 +135,7 @@ export class Server implements RunningState {
       requestCounts: () => this.monitor.pages.requestCounts(),
       isLinked: isLinked(options),
       hasReplicas: () => this.jetStream.hasReplicas,
-      claimsKeeper: this.tenancy.claimsKeeper,
+      claimsStore: this.tenancy.claimsStore,
       sharesStreams: (cluster) => this.gateways.mesh.sharesStreams(cluster),
     });
     this.tenancy.join(this);
@@ -148,8 +148,8 @@ export class Server implements RunningState {
   }
 
   /** What this server advertises about JetStream to other servers. */
-  jetStreamInfo(): StoresTold {
-    return storesOf(this);
+  jetStreamInfo(): JetStreamInfo {
+    return jetStreamInfoOf(this);
   }
 
   /** The addresses at which clients reach this server. */
@@ -191,7 +191,7 @@ export class Server implements RunningState {
    */
   async start(): Promise<void> {
     this.#announce();
-    this.#upkeep.use(new MemoryManager(this.host, this.broker.fabric.outboxMemory));
+    this.#maintenance.use(new MemoryManager(this.host, this.broker.fabric.outboxMemory));
     try {
       this.monitor.start();
       const accounts = this.tenancy.start(this.#options);
@@ -212,12 +212,12 @@ export class Server implements RunningState {
       this.#startCluster();
       this.#writeFiles();
     } catch (failure) {
-      this.#upkeep.dispose();
+      this.#maintenance.dispose();
       this.#closeListeners();
       await this.jetStream.stop();
       throw failure;
     }
-    this.#upkeep.use(new CertificateWatch(this.host, this.tls));
+    this.#maintenance.use(new CertificateWatch(this.host, this.tls));
     this.host.log.notice("Server is ready");
   }
 
@@ -352,8 +352,8 @@ export class Server implements RunningState {
 
   /** What INFO says follows the options and the port that was really given. */
   applyServerInfo(): void {
-    const info = toldInfo(this);
-    this.broker.applyServerInfo(info, toldWebsocketInfo(this, info));
+    const info = clientInfoOf(this);
+    this.broker.applyServerInfo(info, websocketInfoOf(this, info));
   }
 
   /** The same, and clients that are there hear of it. Who is about to lose this server goes on at those that it told of. */
@@ -407,7 +407,7 @@ export class Server implements RunningState {
     this.#isStopping = true;
     this.host.log.notice("Initiating Shutdown...");
     this.#lameDuck?.[Symbol.dispose]();
-    this.#upkeep.dispose();
+    this.#maintenance.dispose();
     this.tenancy[Symbol.dispose]();
     this.system?.events.announceShutdown();
     this.#closeListeners();
@@ -464,17 +464,17 @@ export class Server implements RunningState {
       name: this.clusterName,
       tls: this.tls,
       options: () => this.#options,
-      serverInfo: () => toldInfo(this),
+      serverInfo: () => clientInfoOf(this),
       ownUrls: () => ownUrls(this),
       wantAccount: (name) => this.tenancy.want(name),
-      leafnodeUrls: () => this.leafnodes.toldUrls,
+      leafnodeUrls: () => this.leafnodes.advertisedUrls,
       onServersChanged: () => {
         this.system?.announce();
-        this.leafnodes.tellUrls();
+        this.leafnodes.advertiseUrls();
       },
       onChanged: () => this.renewServerInfo(),
       gateways: this.gateways,
-      stores: () => storesOf(this),
+      stores: () => jetStreamInfoOf(this),
     });
   }
 
@@ -491,7 +491,7 @@ export class Server implements RunningState {
       accounts: this.accounts,
       security: this.tls.clients,
       authenticator: this.tenancy.authenticatorFor(this.#options),
-      serverInfo: toldInfo(this),
+      serverInfo: clientInfoOf(this),
     });
   }
 }
@@ -510,7 +510,7 @@ function accountsOf(options: Options, { random }: Host): AccountRegistry {
 }
 
 /** Also while the server is being made: the broker, which says this, comes before JetStream and the cluster. */
-function toldInfo(server: Server): ServerInfo {
+function clientInfoOf(server: Server): ServerInfo {
   const { client, clientAdvertise } = server.options;
   const advertised = clientAdvertise === null ? null : splitAddress(clientAdvertise);
   const engine = (server.jetStream as Server["jetStream"] | undefined)?.engine ?? null;
@@ -535,7 +535,7 @@ function toldInfo(server: Server): ServerInfo {
 }
 
 /** The same for those that come by websocket. */
-function toldWebsocketInfo(server: Server, info: ServerInfo): ServerInfo {
+function websocketInfoOf(server: Server, info: ServerInfo): ServerInfo {
   const { websocket } = server.options;
   return websocket === null
     ? info
@@ -565,7 +565,7 @@ function ownUrls({ options, host, clientPort, websocketPort }: Server): ConnectU
   };
 }
 
-function storesOf({ jetStream }: Server): StoresTold {
+function jetStreamInfoOf({ jetStream }: Server): JetStreamInfo {
   const { engine } = jetStream;
   const { peer, group } = engine?.cluster?.identity ?? { peer: "", group: "" };
   return {
@@ -584,9 +584,9 @@ function othersAmong(server: Server, reached: readonly PeerId[]): readonly PeerI
 }
 
 /** What JetStream asks of the links to other servers, which are made after it. */
-function storesBeside(server: Server): BesideStores {
+function jetStreamPeers(server: Server): JetStreamPeers {
   // Remotes may change by a reload; whether streams belong to a cluster may not.
-  const isBelowHub = insistsOnHub(server.options, server.accounts);
+  const isBelowHub = requiresHub(server.options, server.accounts);
   return {
     hasReplicas: () => hasReplicas(server.options, server.accounts, isBelowHub),
     mayDecide: (cluster) =>

@@ -6,17 +6,17 @@ import type { Server } from "./server.ts";
 
 export function systemControls(server: Server): SystemControls {
   return {
-    reload: async (tell) => {
+    reload: async (respond) => {
       try {
         await server.reloads.add();
       } catch (failure) {
         if (!(failure instanceof ServerError)) {
           throw failure;
         }
-        tell(failure.message);
+        respond(failure.message);
         return;
       }
-      tell(null);
+      respond(null);
     },
     kick: (cid) => (server.broker.kick(cid) ? null : "no such client id"),
     sendLameDuck: (cid) => server.broker.sendLameDuck(cid),

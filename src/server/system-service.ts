@@ -17,7 +17,7 @@ import type { Host } from "../ports/host.ts";
 import { goQuote } from "../protocol/go-quote.ts";
 import { AccountCounts } from "../system/account-counts.ts";
 import { ClaimsExchange } from "../system/claims-exchange.ts";
-import { type ClaimsKeeper, ClaimsRequests } from "../system/claims-requests.ts";
+import { ClaimsRequests, type ClaimsStore } from "../system/claims-requests.ts";
 import { Stamps } from "../system/envelope.ts";
 import { EventIds } from "../system/event-id.ts";
 import { SystemEvents } from "../system/events.ts";
@@ -32,7 +32,7 @@ import type { SystemControls } from "../system/system-view.ts";
 import { interestSource } from "../wasm/fabric.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 
-const judgedMillis = 5000;
+const evaluationMillis = 5000;
 
 export interface SystemServiceDeps {
   readonly host: Host;
@@ -46,7 +46,7 @@ export interface SystemServiceDeps {
   /** Its streams are those of a cluster. */
   readonly hasReplicas: () => boolean;
   /** Null where the configuration defines the accounts. */
-  readonly claimsKeeper: ClaimsKeeper | null;
+  readonly claimsStore: ClaimsStore | null;
   /** Whether the streams of that cluster and those of this one are decided about together. */
   readonly sharesStreams: (cluster: string) => boolean;
 }
@@ -129,7 +129,7 @@ export class SystemService implements Disposable {
     this.#resources.use(new Inquiries({ channel, replies, view, systemAccount }));
     broker.listen(this.events);
     if (deps.isLinked) {
-      this.#others = this.#hearOthers(channel, stamps);
+      this.#others = this.#trackOtherServers(channel, stamps);
     }
     broker.traces.accountClient = {
       stamp: () => stamps.next(),
@@ -143,19 +143,19 @@ export class SystemService implements Disposable {
   }
 
   #shareClaims(channel: SystemChannel, replies: Replies): ClaimsExchange | null {
-    const { claimsKeeper: keeper, host, view } = this.#deps;
-    if (keeper === null) {
+    const { claimsStore: store, host, view } = this.#deps;
+    if (store === null) {
       return null;
     }
-    this.#resources.use(new ClaimsRequests({ channel, replies, keeper }));
+    this.#resources.use(new ClaimsRequests({ channel, replies, store }));
     const { timers } = host;
     const serverId = view.identity().id;
-    return keeper.keepsTokens
-      ? this.#resources.use(new ClaimsExchange({ channel, keeper, timers, serverId }))
+    return store.storesJwts
+      ? this.#resources.use(new ClaimsExchange({ channel, store, timers, serverId }))
       : null;
   }
 
-  #hearOthers(channel: SystemChannel, stamps: Stamps): OtherServers {
+  #trackOtherServers(channel: SystemChannel, stamps: Stamps): OtherServers {
     const { host, broker, accounts, view } = this.#deps;
     const { clock, timers, log } = host;
     const others = new OtherServers({
@@ -177,9 +177,9 @@ export class SystemService implements Disposable {
       },
       onNew: (other) => {
         this.#statistics.broadcast();
-        if (storesBeside(view, other)) {
+        if (jetStreamPeers(view, other)) {
           // It may be heard of before there is a gateway that says what its cluster is.
-          timers.after(judgedMillis, () => {
+          timers.after(evaluationMillis, () => {
             if (!this.#resources.disposed && !this.#deps.sharesStreams(other.cluster)) {
               const both = `JetStream is enabled on this server and on ${goQuote(other.name)} in cluster ${goQuote(other.cluster)}`;
               log.warn(
@@ -238,7 +238,7 @@ export class SystemService implements Disposable {
 }
 
 /** Whether a server behind a gateway has streams, too. */
-function storesBeside(view: ServerView, { cluster, domain, hasJetStream }: OtherServer): boolean {
+function jetStreamPeers(view: ServerView, { cluster, domain, hasJetStream }: OtherServer): boolean {
   const { gateway, jetStream } = view.options();
   const isElsewhere = gateway !== null && cluster !== "" && cluster !== gateway.name;
   return isElsewhere && hasJetStream && jetStream.isEnabled && domain === (jetStream.domain ?? "");

@@ -4,8 +4,11 @@
 import type { AccountChanges } from "../accounts/account-registry.ts";
 import { Authenticator } from "../auth/authenticator.ts";
 import { CalloutService, type CalloutTransport } from "../auth/callout/callout-service.ts";
-import { type CalloutParts, ConfiguredCallout } from "../auth/callout/configured-callout.ts";
-import { TokenUsers } from "../auth/jwt/token-users.ts";
+import {
+  ConfiguredCallout,
+  type ConfiguredCalloutDeps,
+} from "../auth/callout/configured-callout.ts";
+import { JwtUsers } from "../auth/jwt/token-users.ts";
 import { KnownUsers } from "../auth/known-users.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import type { ServerIdentity } from "../auth/server-identity.ts";
@@ -15,19 +18,19 @@ import { ServerError } from "../base/server-error.ts";
 import { LogThrottle } from "../broker/log-throttle.ts";
 import type { Options } from "../config/options.ts";
 import type { Host } from "../ports/host.ts";
-import type { ClaimsKeeper } from "../system/claims-requests.ts";
+import type { ClaimsStore } from "../system/claims-requests.ts";
 import { calloutTransport } from "./callout-transport.ts";
 import { withDefaultDomains } from "./default-domains.ts";
-import { storeFolderOf } from "./jetstream-settings.ts";
+import { storeDirectoryOf } from "./jetstream-settings.ts";
 import { OperatorMode } from "./operator-mode.ts";
-import { PushedTokens } from "./pushed-tokens.ts";
+import { JwtUpdates } from "./pushed-tokens.ts";
 import type { Server } from "./server.ts";
 import type { ServerTls } from "./server-tls.ts";
 
 /** An account that could not be had is not asked for again so soon. */
 const missingMillis = 5000;
 /** So many are remembered. */
-const missingMost = 1024;
+const maxMissingAccounts = 1024;
 
 /** The operators' tokens cannot be believed. */
 export class OperatorError extends ServerError {}
@@ -37,7 +40,7 @@ export class Tenancy implements Disposable {
   /** Accounts that could not be had, and until when they are not asked for again. */
   readonly #missing: Map<string, number> = new Map();
   readonly #operators: OperatorMode | null;
-  readonly #tokenUsers: TokenUsers | null;
+  readonly #jwtUsers: JwtUsers | null;
   readonly #users: KnownUsers;
   readonly #resources: DisposableStack = new DisposableStack();
 
@@ -67,10 +70,10 @@ export class Tenancy implements Disposable {
     this.#warn = warn;
     this.#callout = callout;
     const accounts = this.#operators;
-    this.#tokenUsers =
+    this.#jwtUsers =
       accounts === null
         ? null
-        : new TokenUsers({
+        : new JwtUsers({
             accounts,
             callout,
             crypto,
@@ -81,23 +84,23 @@ export class Tenancy implements Disposable {
   }
 
   /** Null when the configuration defines the accounts. */
-  get claimsKeeper(): ClaimsKeeper | null {
-    return this.#operators && new PushedTokens(this.#operators, this.#host);
+  get claimsStore(): ClaimsStore | null {
+    return this.#operators && new JwtUpdates(this.#operators, this.#host);
   }
 
   authenticatorFor(options: Options): Authenticator {
-    const tokenUsers = this.#tokenUsers;
+    const jwtUsers = this.#jwtUsers;
     const { crypto, clock } = this.#host;
     const { callout } = options.authorization;
-    const parts: CalloutParts = {
+    const deps: ConfiguredCalloutDeps = {
       service: this.#callout,
       nowMillis: () => clock.wallMillis(),
       defaultPermissionsOf: (name) => this.#server?.accounts.find(name)?.defaultPermissions,
       warn: this.#warn,
     };
-    const configured = callout && new ConfiguredCallout(callout, parts);
-    const judges = { tokenUsers, callout: configured, warn: this.#warn };
-    return new Authenticator(options, crypto, judges, this.#users);
+    const configured = callout && new ConfiguredCallout(callout, deps);
+    const authenticators = { jwtUsers, callout: configured, warn: this.#warn };
+    return new Authenticator(options, crypto, authenticators, this.#users);
   }
 
   /** So that an authenticator for these options is made quickly. */
@@ -114,7 +117,7 @@ export class Tenancy implements Disposable {
 
   /** Null while an operator holds, or where there are none. */
   get operatorsExpiry(): string | null {
-    return this.#operators?.expiryFault() ?? null;
+    return this.#operators?.expiryError() ?? null;
   }
 
   /** By a reload that may change them. */
@@ -141,7 +144,7 @@ export class Tenancy implements Disposable {
     const mayCome = isPublicNkey(publicKey, "account") && operators?.isPinned(publicKey) === true;
     const found = mayCome && !isMissing ? operators.fetch(publicKey) : null;
     const miss = (): void => {
-      if (this.#missing.size >= missingMost) {
+      if (this.#missing.size >= maxMissingAccounts) {
         this.#missing.clear();
       }
       this.#missing.set(publicKey, now + missingMillis);
@@ -167,7 +170,7 @@ export class Tenancy implements Disposable {
       this.#operators.join({
         accounts,
         carryOut: (changes) => carryOut(server, changes),
-        renewUsers: (account) => broker.applyTokens(new Set([account])),
+        renewUsers: (account) => broker.applyJwts(new Set([account])),
         ask: (publicKey, timeoutMillis) =>
           server.system?.lookUpClaims(publicKey, timeoutMillis) ?? null,
       });
@@ -181,14 +184,14 @@ export class Tenancy implements Disposable {
 
   /** Those that have streams here serve from the start. */
   async #loadAccounts(operators: OperatorMode, { jetStream }: Options): Promise<void> {
-    const fault = await operators.start();
-    if (fault !== null) {
-      throw new OperatorError("operator", fault);
+    const error = await operators.start();
+    if (error !== null) {
+      throw new OperatorError("operator", error);
     }
     const { disk } = this.#host;
-    const folder = storeFolderOf(jetStream, this.#host).path;
-    if (jetStream.isEnabled && !jetStream.isInMemory && disk.isDirectory(folder)) {
-      await operators.loadAll(disk.list(folder));
+    const directory = storeDirectoryOf(jetStream, this.#host).path;
+    if (jetStream.isEnabled && !jetStream.isInMemory && disk.isDirectory(directory)) {
+      await operators.loadAll(disk.list(directory));
     }
   }
 

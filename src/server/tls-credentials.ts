@@ -7,18 +7,18 @@ import type { DialTlsOptions } from "../config/link-options.ts";
 import type { Options } from "../config/options.ts";
 import type { CertificateFiles, TlsOptions } from "../config/tls-options.ts";
 import type { Host } from "../ports/host.ts";
-import type { CertificateFacts, TlsSettings } from "../ports/tls.ts";
+import type { CertificateInfo, TlsSettings } from "../ports/tls.ts";
 import { StartError } from "./start-error.ts";
 
 export interface Credential {
   readonly settings: TlsSettings;
-  readonly facts: CertificateFacts;
+  readonly details: CertificateInfo;
 }
 
 /** Of connections to others, which may be shown none. */
 export interface ClientCredential {
   readonly settings: TlsSettings;
-  readonly facts: CertificateFacts | null;
+  readonly details: CertificateInfo | null;
 }
 
 export interface TlsCredentials {
@@ -38,9 +38,9 @@ export function readCredentials(options: TlsOptions | null, host: Sources): TlsC
   const { certificates } = options;
   const credentials = certificates.map((files, index): Credential => {
     const which = certificates.length > 1 ? ` ${index + 1}/${certificates.length}` : "";
-    const { settings, facts } = readPair(options, host, common, files, which);
+    const { settings, details: facts } = readPair(options, host, common, files, which);
     assert(facts !== null, "the key pair has no certificate");
-    return { settings, facts };
+    return { settings, details: facts };
   });
   return { options, credentials };
 }
@@ -100,9 +100,9 @@ function readPair(
   const examined = host.tls.examine(settings);
   if (!examined.ok) {
     const isOfPair = !examined.refusal.includes("root ca");
-    throw faultAt(options, `${isOfPair ? prefix : ""}${examined.refusal}`);
+    throw errorAt(options, `${isOfPair ? prefix : ""}${examined.refusal}`);
   }
-  return { settings, facts: examined.value };
+  return { settings, details: examined.value };
 }
 
 function textOf(options: TlsOptions, { disk }: Sources, path: string, prefix: string): string {
@@ -110,13 +110,13 @@ function textOf(options: TlsOptions, { disk }: Sources, path: string, prefix: st
     return disk.readText(path);
   } catch (failure) {
     if (failure instanceof DiskError) {
-      throw faultAt(options, `${prefix}${failure.message}`);
+      throw errorAt(options, `${prefix}${failure.message}`);
     }
     throw failure;
   }
 }
 
-function faultAt({ place }: TlsOptions, message: string): StartError {
+function errorAt({ place }: TlsOptions, message: string): StartError {
   return new StartError("tls", place === null ? message : `${place}: ${message}`);
 }
 

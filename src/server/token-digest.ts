@@ -6,7 +6,7 @@ import type { Crypto } from "../ports/crypto.ts";
 const digestBytes = 32;
 const encoder: TextEncoder = new TextEncoder();
 
-export class TokenDigest {
+export class JwtDigest {
   readonly #crypto: Pick<Crypto, "sha256">;
   readonly #digests: Map<string, Uint8Array> = new Map();
   readonly #mixed: Uint8Array = new Uint8Array(digestBytes);
@@ -21,11 +21,11 @@ export class TokenDigest {
   }
 
   /** The token of an account is this one now; null: it has none. */
-  set(account: string, token: string | null): void {
+  set(account: string, jwt: string | null): void {
     this.#mix(this.#digests.get(account));
     this.#digests.delete(account);
-    if (token !== null) {
-      const digest = this.#crypto.sha256(encoder.encode(token));
+    if (jwt !== null) {
+      const digest = this.#crypto.sha256(encoder.encode(jwt));
       this.#digests.set(account, digest);
       this.#mix(digest);
     }

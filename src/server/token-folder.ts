@@ -1,15 +1,15 @@
 // The folder of a resolver: one file for each account, `A....jwt`, as other tools and servers keep them. A token is
 // durable before whoever pushed it is told so.
 
-import type { AccountTokens } from "../auth/jwt/account-tokens.ts";
-import { decodeToken, issueTimeOf } from "../auth/jwt/token.ts";
+import type { AccountResolver } from "../auth/jwt/account-tokens.ts";
+import { decodeJwt, issueTimeOf } from "../auth/jwt/token.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import type { ResolverOptions } from "../config/operator-mode-options.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Host } from "../ports/host.ts";
-import { TokenDigest } from "./token-digest.ts";
+import { JwtDigest } from "./token-digest.ts";
 
-export type TokenFolderOptions = Extract<ResolverOptions, { readonly kind: "full" | "cache" }>;
+export type JwtDirectoryOptions = Extract<ResolverOptions, { readonly kind: "full" | "cache" }>;
 
 const ending = ".jwt";
 /** Behind the name of an account's file: the token that it had when it was deleted, and the request that deleted it. */
@@ -20,12 +20,12 @@ const deletionMillis = 10_000;
 /** Owner and group read it. */
 const fileMode = 0o640;
 
-export class TokenFolder implements AccountTokens {
+export class JwtDirectory implements AccountResolver {
   readonly #disk: Disk;
-  readonly #options: TokenFolderOptions;
+  readonly #options: JwtDirectoryOptions;
   readonly #crypto: Host["crypto"];
   readonly #clock: Host["clock"];
-  #digest: TokenDigest;
+  #digest: JwtDigest;
   /** When accounts were deleted, the first ones first; not for long. */
   readonly #deleted: Map<string, number> = new Map();
   /** One change after the other. */
@@ -36,13 +36,13 @@ export class TokenFolder implements AccountTokens {
 
   constructor(
     { disk, crypto, clock }: Pick<Host, "disk" | "crypto" | "clock">,
-    options: TokenFolderOptions,
+    options: JwtDirectoryOptions,
   ) {
     this.#disk = disk;
     this.#clock = clock;
     this.#options = options;
     this.#crypto = crypto;
-    this.#digest = new TokenDigest(crypto);
+    this.#digest = new JwtDigest(crypto);
   }
 
   /** Nothing is written before, so that checking a configuration leaves nothing behind. Throws DiskError. */
@@ -54,8 +54,8 @@ export class TokenFolder implements AccountTokens {
       this.#disk.makeDirectory(directory);
     }
     this.recount();
-    for (const [publicKey, token] of early) {
-      this.saveNow(publicKey, token);
+    for (const [publicKey, jwt] of early) {
+      this.saveNow(publicKey, jwt);
     }
   }
 
@@ -63,7 +63,7 @@ export class TokenFolder implements AccountTokens {
   recount(): void {
     const names = this.names();
     this.#count = names.length;
-    this.#digest = new TokenDigest(this.#crypto);
+    this.#digest = new JwtDigest(this.#crypto);
     for (const name of this.isComplete ? names : []) {
       this.#digest.set(name, this.fetch(name));
     }
@@ -110,23 +110,23 @@ export class TokenFolder implements AccountTokens {
   }
 
   /** Rejects when it could not be written, or when there are as many as there may be. */
-  save(publicKey: string, token: string): Promise<void> {
-    return this.#inTurn(() => this.#write(publicKey, token));
+  save(publicKey: string, jwt: string): Promise<void> {
+    return this.#inTurn(() => this.#write(publicKey, jwt));
   }
 
   /** What another server has, unless there is one by now. Gives the one that is there; null: it was deleted. */
-  async add(publicKey: string, token: string): Promise<string | null> {
+  async add(publicKey: string, jwt: string): Promise<string | null> {
     await this.#inTurn(async () => {
-      const isDeleted = this.wasJustDeleted(publicKey) || this.isDeleted(publicKey, token);
+      const isDeleted = this.wasJustDeleted(publicKey) || this.isDeleted(publicKey, jwt);
       if (this.fetch(publicKey) === null && !isDeleted) {
-        await this.#write(publicKey, token);
+        await this.#write(publicKey, jwt);
       }
     });
     return this.fetch(publicKey);
   }
 
   /** Whether the account is gone by a deletion that is no older than this token. Throws DiskError. */
-  isDeleted(publicKey: string, token: string): boolean {
+  isDeleted(publicKey: string, jwt: string): boolean {
     if (!isPublicNkey(publicKey, "account") || this.fetch(publicKey) !== null) {
       return false;
     }
@@ -135,14 +135,14 @@ export class TokenFolder implements AccountTokens {
       this.#issueTimeIn(`${path}${deletedEnding}`),
       this.#issueTimeIn(`${path}${requestEnding}`),
     );
-    return deletedAt >= 0 && issueTimeOf(token, this.#crypto) <= deletedAt;
+    return deletedAt >= 0 && issueTimeOf(jwt, this.#crypto) <= deletedAt;
   }
 
   /** Of a token of any kind, for other servers keep the request in place of the deleted token; -1 where there is none. */
   #issueTimeIn(path: string): number {
     const text = this.#disk.exists(path) ? this.#disk.readText(path).trim() : "";
-    const token = decodeToken(text, this.#crypto);
-    return token.ok ? token.value.issuedAt : -1;
+    const jwt = decodeJwt(text, this.#crypto);
+    return jwt.ok ? jwt.value.issuedAt : -1;
   }
 
   /** What other servers say of it may be older than that. */
@@ -158,14 +158,14 @@ export class TokenFolder implements AccountTokens {
   }
 
   /** The same at once, for what the configuration brings. Throws DiskError. */
-  saveNow(publicKey: string, token: string): void {
+  saveNow(publicKey: string, jwt: string): void {
     if (this.#early !== null) {
-      this.#early.set(publicKey, token);
+      this.#early.set(publicKey, jwt);
       return;
     }
     const path = this.#pathOf(publicKey);
     this.#count += this.#disk.exists(path) ? 0 : 1;
-    const aside = this.#writeAside(path, token);
+    const aside = this.#writeAside(path, jwt);
     const file = this.#disk.openFile(aside, "update");
     try {
       file.syncNow();
@@ -173,7 +173,7 @@ export class TokenFolder implements AccountTokens {
       file[Symbol.dispose]();
     }
     this.#disk.rename(aside, path);
-    this.#digest.set(publicKey, token);
+    this.#digest.set(publicKey, jwt);
     this.#disk.syncDirectoryNow(this.#options.directory);
   }
 
@@ -190,7 +190,7 @@ export class TokenFolder implements AccountTokens {
       const path = `${this.#pathOf(publicKey)}${requestEnding}`;
       if (this.#keepsDeleted && issuedAt > this.#issueTimeIn(path)) {
         await this.#replace(path, request);
-        await this.#syncFolder();
+        await this.#syncDirectory();
       }
     });
   }
@@ -213,7 +213,7 @@ export class TokenFolder implements AccountTokens {
       }
       this.#count -= 1;
       this.#digest.set(publicKey, null);
-      await this.#syncFolder();
+      await this.#syncDirectory();
     });
   }
 
@@ -223,22 +223,22 @@ export class TokenFolder implements AccountTokens {
     return done;
   }
 
-  async #write(publicKey: string, token: string): Promise<void> {
+  async #write(publicKey: string, jwt: string): Promise<void> {
     const { limit } = this.#options;
     const path = this.#pathOf(publicKey);
     const isNew = !this.#disk.exists(path);
     if (isNew && limit > 0 && this.#count >= limit) {
       throw new Error("jwt store is full");
     }
-    await this.#replace(path, token);
-    this.#digest.set(publicKey, token);
+    await this.#replace(path, jwt);
+    this.#digest.set(publicKey, jwt);
     this.#deleted.delete(publicKey);
     this.#count += isNew ? 1 : 0;
-    await this.#syncFolder();
+    await this.#syncDirectory();
   }
 
-  async #replace(path: string, token: string): Promise<void> {
-    const aside = this.#writeAside(path, token);
+  async #replace(path: string, jwt: string): Promise<void> {
+    const aside = this.#writeAside(path, jwt);
     const file = this.#disk.openFile(aside, "update");
     await new Promise<void>((resolve, reject) => {
       file.sync((failure) => (failure === null ? resolve() : reject(failure)));
@@ -246,13 +246,13 @@ export class TokenFolder implements AccountTokens {
     this.#disk.rename(aside, path);
   }
 
-  #writeAside(path: string, token: string): string {
+  #writeAside(path: string, jwt: string): string {
     const aside = `${path}.tmp`;
-    this.#disk.writeText(aside, token, fileMode);
+    this.#disk.writeText(aside, jwt, fileMode);
     return aside;
   }
 
-  #syncFolder(): Promise<void> {
+  #syncDirectory(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#disk.syncDirectory(this.#options.directory, (failure) =>
         failure === null ? resolve() : reject(failure),

@@ -1,17 +1,17 @@
 // Where tokens of accounts come from, as the resolver of the configuration says: the file itself, a folder, an account server, or
 // others that are asked in the system account.
 
-import { type AccountTokens, MemoryTokens } from "../auth/jwt/account-tokens.ts";
+import { type AccountResolver, MemoryResolver } from "../auth/jwt/account-tokens.ts";
 import { issueTimeOf } from "../auth/jwt/token.ts";
-import { UrlTokens } from "../auth/jwt/url-tokens.ts";
+import { UrlResolver } from "../auth/jwt/url-tokens.ts";
 import type { ResolverOptions } from "../config/operator-mode-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { TlsSettings } from "../ports/tls.ts";
-import { CachedTokens } from "./cached-tokens.ts";
-import { FullTokens } from "./full-tokens.ts";
-import { TokenFolder } from "./token-folder.ts";
+import { CacheResolver } from "./cached-tokens.ts";
+import { FullResolver } from "./full-tokens.ts";
+import { JwtDirectory } from "./token-folder.ts";
 
-export interface SourceParts {
+export interface ResolverDeps {
   readonly resolver: ResolverOptions;
   /** Of requests to an account server. */
   readonly tls: () => TlsSettings | null;
@@ -21,50 +21,50 @@ export interface SourceParts {
   ask(publicKey: string, timeoutMillis: number): Promise<string | null> | null;
 }
 
-export class TokenSources {
+export class Resolvers {
   readonly #host: Host;
-  readonly #parts: SourceParts;
+  readonly #deps: ResolverDeps;
   /** Null where tokens are not kept. */
-  readonly folder: TokenFolder | null;
+  readonly directory: JwtDirectory | null;
 
-  constructor(host: Host, parts: SourceParts) {
-    const { resolver } = parts;
+  constructor(host: Host, deps: ResolverDeps) {
+    const { resolver } = deps;
     this.#host = host;
-    this.#parts = parts;
-    this.folder =
+    this.#deps = deps;
+    this.directory =
       resolver.kind === "full" || resolver.kind === "cache"
-        ? new TokenFolder(host, resolver)
+        ? new JwtDirectory(host, resolver)
         : null;
   }
 
   /** Nothing is known before somebody was asked. */
   get isRemote(): boolean {
-    return this.#parts.resolver.kind === "url";
+    return this.#deps.resolver.kind === "url";
   }
 
   /** Those of the configuration go into a folder, unless there are newer ones, or they were deleted since. */
-  tokensWith(preload: Readonly<Record<string, string>>): AccountTokens {
-    const { resolver } = this.#parts;
-    const { folder } = this;
+  jwtsWith(preload: Readonly<Record<string, string>>): AccountResolver {
+    const { resolver } = this.#deps;
+    const { directory } = this;
     const { crypto } = this.#host;
     if (resolver.kind === "url") {
-      return new UrlTokens(this.#host.httpClient, resolver.url, this.#parts.tls);
+      return new UrlResolver(this.#host.httpClient, resolver.url, this.#deps.tls);
     }
-    if (folder === null || resolver.kind === "memory") {
-      return new MemoryTokens(preload);
+    if (directory === null || resolver.kind === "memory") {
+      return new MemoryResolver(preload);
     }
     for (const [name, text] of Object.entries(preload)) {
-      const there = folder.fetch(name);
+      const there = directory.fetch(name);
       const isWanted =
         there === null
-          ? !folder.isDeleted(name, text)
+          ? !directory.isDeleted(name, text)
           : there !== text && issueTimeOf(text, crypto) >= issueTimeOf(there, crypto);
       if (isWanted) {
-        folder.saveNow(name, text);
+        directory.saveNow(name, text);
       }
     }
     return resolver.kind === "cache"
-      ? new CachedTokens(folder, resolver, this.#parts, this.#host.clock)
-      : new FullTokens(folder, resolver.timeoutMillis, this.#parts);
+      ? new CacheResolver(directory, resolver, this.#deps, this.#host.clock)
+      : new FullResolver(directory, resolver.timeoutMillis, this.#deps);
   }
 }

@@ -23,10 +23,10 @@ export function websocketDialling(
           const known = urls.find(
             ({ host, port }) => host === address.host && port === address.port,
           );
-          const folder = known?.path === undefined ? "" : `/${known.path}`;
+          const directory = known?.path === undefined ? "" : `/${known.path}`;
           const request = {
             host: hostAndPort(address),
-            path: `${folder}/${leafnodePath}`,
+            path: `${directory}/${leafnodePath}`,
             compresses: compressesWebsocket,
             isUnmasked: noMasking,
             maxCompressedBytes,

@@ -8,19 +8,19 @@ import type { Log } from "../ports/log.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
 import type {
-  UpgradeAnswer,
   UpgradeRequest,
+  UpgradeResponse,
   WebsocketListener,
   Websockets,
 } from "../ports/websocket.ts";
-import { judgeUpgrade, type UpgradeRules, type UpgradeVerdict } from "../websocket/upgrade.ts";
+import { type UpgradeResult, type UpgradeRules, validateUpgrade } from "../websocket/upgrade.ts";
 import { WebsocketSocket } from "../websocket/websocket-socket.ts";
 import type { ListenerSecurity } from "./listener-security.ts";
 import { SecuredSocket } from "./secured-socket.ts";
 import { websocketCloseCode } from "./websocket-close-code.ts";
 
 /** After a reconnect clients send all that they kept as one message, 8 MiB unless told otherwise. */
-const compressedAtLeast = 32 * 1024 * 1024;
+const minCompressedLimit = 32 * 1024 * 1024;
 /** Of the largest payloads, since a message holds several operations. */
 const compressedPayloads = 2;
 /** The reference has none by default; a connection that asks for nothing shall not stay for ever. */
@@ -57,7 +57,7 @@ export function openWebsocketListener(deps: WebsocketListenerDeps): WebsocketLis
       host: options.host,
       port: options.port,
       compresses: options.compression,
-      maxCompressedBytes: () => Math.max(compressedAtLeast, maxPayload() * compressedPayloads),
+      maxCompressedBytes: () => Math.max(minCompressedLimit, maxPayload() * compressedPayloads),
       requestTimeoutMillis: options.handshakeTimeoutMillis || requestTimeoutMillis,
       secure:
         options.tls === null
@@ -68,41 +68,41 @@ export function openWebsocketListener(deps: WebsocketListenerDeps): WebsocketLis
   );
 }
 
-function validate(request: UpgradeRequest, rules: UpgradeRules): UpgradeVerdict {
+function validate(request: UpgradeRequest, rules: UpgradeRules): UpgradeResult {
   try {
-    return judgeUpgrade(request, rules);
+    return validateUpgrade(request, rules);
   } catch (error) {
     return { kind: "refused", status: 400, reason: containedError(error) };
   }
 }
 
-function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): UpgradeAnswer {
-  const verdict = validate(request, deps.options);
-  if (verdict.kind === "refused") {
+function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): UpgradeResponse {
+  const result = validate(request, deps.options);
+  if (result.kind === "refused") {
     const from = `${request.remoteAddress}:${request.remotePort}`;
-    deps.log.error(`${from} - websocket handshake error: ${loggable(verdict.reason)}`);
+    deps.log.error(`${from} - websocket handshake error: ${loggable(result.reason)}`);
     return {
       kind: "refused",
-      status: verdict.status,
+      status: result.status,
       headers: {
         "content-type": "text/plain; charset=utf-8",
         "x-content-type-options": "nosniff",
         "sec-websocket-version": "13",
       },
-      body: `${statusTexts[verdict.status] ?? ""}\n`,
+      body: `${statusTexts[result.status] ?? ""}\n`,
     };
   }
   return {
     kind: "accepted",
     headers: deps.options.headers,
-    isUnmasked: verdict.isUnmasked,
+    isUnmasked: result.isUnmasked,
     open: (wire) => {
-      const socket = new WebsocketSocket(wire, verdict.isBrowser, websocketCloseCode);
+      const socket = new WebsocketSocket(wire, result.isBrowser, websocketCloseCode);
       socket.tls = request.tls;
       socket.answer((opened) =>
-        verdict.isLeafnode
+        result.isLeafnode
           ? deps.acceptLeafnode(opened)
-          : deps.accept(opened, { ...verdict, tls: request.tls }),
+          : deps.accept(opened, { ...result, tls: request.tls }),
       );
       return socket;
     },

@@ -4,21 +4,24 @@
 const safe = /[A-Za-z0-9_$=@+,~-]/;
 const escapes = /%u([0-9A-F]{4})|%([0-9A-F]{2})/g;
 
-export function folderName(name: string): string {
-  let folder = "";
+export function directoryName(name: string): string {
+  let directory = "";
   for (let at = 0; at < name.length; at++) {
     const character = name[at] ?? "";
-    folder += safe.test(character) || (character === "." && at > 0) ? character : escaped(name, at);
+    directory +=
+      safe.test(character) || (character === "." && at > 0) ? character : escaped(name, at);
   }
-  return folder;
+  return directory;
 }
 
-/** Null for a folder that was not named by `folderName`. */
-export function nameOfFolder(folder: string): string | null {
-  const name = folder.replace(escapes, (_, wide: string | undefined, narrow: string | undefined) =>
-    String.fromCharCode(Number.parseInt(wide ?? narrow ?? "0", 16)),
+/** Null for a folder that was not named by `directoryName`. */
+export function nameOfDirectory(directory: string): string | null {
+  const name = directory.replace(
+    escapes,
+    (_, wide: string | undefined, narrow: string | undefined) =>
+      String.fromCharCode(Number.parseInt(wide ?? narrow ?? "0", 16)),
   );
-  return folderName(name) === folder ? name : null;
+  return directoryName(name) === directory ? name : null;
 }
 
 function escaped(name: string, at: number): string {

@@ -1,6 +1,6 @@
 // Values by the paths of files, found by any folder above them too, however many others there are.
 
-export class ByFolder<Value> {
+export class ByDirectory<Value> {
   readonly #values: Map<string, Value> = new Map();
   readonly #within: Map<string, Set<string>> = new Map();
 
@@ -10,10 +10,10 @@ export class ByFolder<Value> {
 
   set(path: string, value: Value): void {
     if (!this.#values.has(path)) {
-      for (const folder of foldersAbove(path)) {
-        const paths = this.#within.get(folder);
+      for (const directory of directoriesAbove(path)) {
+        const paths = this.#within.get(directory);
         if (paths === undefined) {
-          this.#within.set(folder, new Set([path]));
+          this.#within.set(directory, new Set([path]));
         } else {
           paths.add(path);
         }
@@ -26,11 +26,11 @@ export class ByFolder<Value> {
     if (!this.#values.delete(path)) {
       return;
     }
-    for (const folder of foldersAbove(path)) {
-      const paths = this.#within.get(folder);
+    for (const directory of directoriesAbove(path)) {
+      const paths = this.#within.get(directory);
       paths?.delete(path);
       if (paths?.size === 0) {
-        this.#within.delete(folder);
+        this.#within.delete(directory);
       }
     }
   }
@@ -39,19 +39,19 @@ export class ByFolder<Value> {
     return this.#values.values();
   }
 
-  hasWithin(folder: string): boolean {
-    return this.#within.has(folder);
+  hasWithin(directory: string): boolean {
+    return this.#within.has(directory);
   }
 
-  deleteWithin(folder: string): void {
-    for (const path of [...(this.#within.get(folder) ?? [])]) {
+  deleteWithin(directory: string): void {
+    for (const path of [...(this.#within.get(directory) ?? [])]) {
       this.delete(path);
     }
   }
 }
 
 /** "a/b/c" lies in "a/b" and "a". */
-export function* foldersAbove(path: string): Generator<string> {
+export function* directoriesAbove(path: string): Generator<string> {
   for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
     yield path.slice(0, end);
   }

@@ -9,12 +9,12 @@ import { headerBytes } from "./segment/segment-header.ts";
 import type { SegmentList } from "./segment/segment-list.ts";
 
 /** All before it is durable. */
-export interface LogPlace {
+export interface LogPosition {
   readonly segment: number;
   readonly place: number;
 }
 
-export interface RewrittenTail extends LogPlace {
+export interface RewrittenTail extends LogPosition {
   /** Yet to be synced. */
   readonly paths: readonly string[];
 }
@@ -26,8 +26,8 @@ export interface RewrittenTail extends LogPlace {
 export function rewriteTail(
   deps: LogDeps,
   list: SegmentList,
-  mark: LogPlace | null,
-  known: LogPlace,
+  mark: LogPosition | null,
+  known: LogPosition,
 ): RewrittenTail | null {
   if (!deps.assets.mayBeUnsynced) {
     return null;
@@ -48,7 +48,7 @@ export function rewriteTail(
 }
 
 /** A log that is seldom synced may have finished whole segments since it last knew what is durable. */
-function markBefore(deps: LogDeps, list: SegmentList, known: LogPlace): LogPlace | null {
+function markBefore(deps: LogDeps, list: SegmentList, known: LogPosition): LogPosition | null {
   const before = list.segments.filter(({ number }) => number > known.segment).slice(0, -1);
   for (const segment of before.reverse()) {
     const mark = lastMark(deps, list, segment);
@@ -63,8 +63,8 @@ function lastMark(
   { checksum }: LogDeps,
   { reader }: SegmentList,
   segment: Segment,
-): LogPlace | null {
-  let mark: LogPlace | null = null;
+): LogPosition | null {
+  let mark: LogPosition | null = null;
   const bytes = reader.bytes(segment, 0, segment.end);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const range = { start: headerBytes, end: bytes.length };
@@ -80,7 +80,7 @@ function lastMark(
 }
 
 /** What a record says, if it is a mark. */
-export function markAt(bytes: Uint8Array, view: DataView, at: number): LogPlace | null {
+export function markAt(bytes: Uint8Array, view: DataView, at: number): LogPosition | null {
   return bytes[at + fieldOffset.kind] === recordKind.mark
     ? {
         segment: readUint64(view, at + fieldOffset.sequence),
@@ -89,6 +89,6 @@ export function markAt(bytes: Uint8Array, view: DataView, at: number): LogPlace 
     : null;
 }
 
-export function isBefore(one: LogPlace, other: LogPlace): boolean {
+export function isBefore(one: LogPosition, other: LogPosition): boolean {
   return one.segment === other.segment ? one.place < other.place : one.segment < other.segment;
 }

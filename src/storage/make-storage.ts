@@ -32,9 +32,9 @@ const partSyncBytes = 1 << 13;
 /** What is worth a sync beside one that runs: less gets there sooner alone, with the next. */
 const secondSyncBytes = 1 << 16;
 /** Files open at the same time, save those that are being synced; fewer where the process may have few. */
-const openFilesMost = 512;
+const maxCachedFiles = 512;
 /** Syncs that run at the same time, when the configuration names no other number; fewer likewise. */
-const syncsMost = 256;
+const maxSyncs = 256;
 /** Of all that the process may have open: the rest is for clients. */
 const shareOfFiles = 1 / 4;
 const shareOfSyncs = 1 / 8;
@@ -69,11 +69,11 @@ export function makeStorage(options: StorageOptions): LogDeps {
   const { disk, clock, timers, random, log, wake } = options;
   const interval = options.syncIntervalMillis || relaxedSyncMillis;
   const checksum = Checksum.shared(options.checksumModule);
-  const { openMost } = disk;
-  const syncs = shareOf(openMost, shareOfSyncs, options.maxConcurrentIo || syncsMost);
+  const { maxOpenFiles } = disk;
+  const syncs = shareOf(maxOpenFiles, shareOfSyncs, options.maxConcurrentIo || maxSyncs);
   const gate = new SyncGate(clock, syncs);
-  const filesMost = shareOf(openMost, shareOfFiles, openFilesMost);
-  const files = new OpenFiles(disk, filesMost, syncs + besideSyncs);
+  const maxFiles = shareOf(maxOpenFiles, shareOfFiles, maxCachedFiles);
+  const files = new OpenFiles(disk, maxFiles, syncs + besideSyncs);
   return {
     disk,
     clock,
@@ -98,6 +98,6 @@ export function makeStorage(options: StorageOptions): LogDeps {
   };
 }
 
-function shareOf(openMost: number, share: number, most: number): number {
-  return Math.max(1, Math.min(most, Math.floor(openMost * share)));
+function shareOf(maxOpenFiles: number, share: number, max: number): number {
+  return Math.max(1, Math.min(max, Math.floor(maxOpenFiles * share)));
 }

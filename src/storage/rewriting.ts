@@ -49,7 +49,7 @@ export class Rewriting {
   }
 
   /** Calls onDone when all is durable, or those are told whose files are not; at once when there is nothing. */
-  settle(folder: string, onDone: () => void): void {
+  settle(directory: string, onDone: () => void): void {
     const unsynced = this.#unsynced;
     this.#unsynced = [];
     if (unsynced.length === 0) {
@@ -57,7 +57,7 @@ export class Rewriting {
       return;
     }
     // One sync of all takes a small part of the time that each of thousands would; whose failed, only its own tells.
-    failureOf(() => this.#disk.syncVolumeNow(folder));
+    failureOf(() => this.#disk.syncVolumeNow(directory));
     let left = unsynced.length;
     for (const { path, onFailed } of unsynced) {
       this.#sync(path, (failure) => {

@@ -4,7 +4,7 @@
 
 import { concatBytes, equalBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { failureOf } from "../base/server-error.ts";
-import { ByFolder, foldersAbove } from "./by-folder.ts";
+import { ByDirectory, directoriesAbove } from "./by-folder.ts";
 import { type OnReplaced, readWhole, replaceFile, replaceUnsynced } from "./file/atomic-file.ts";
 import { JournalFile } from "./file/journal-file.ts";
 import { journalPath } from "./file/journal-format.ts";
@@ -30,10 +30,10 @@ interface Waiting {
 
 export class SmallFiles {
   readonly #deps: LogDeps;
-  readonly #folder: string;
+  readonly #directory: string;
   #journal: JournalFile;
   /** What the journal says and is durable, by path. */
-  readonly #entries: ByFolder<Entry> = new ByFolder();
+  readonly #entries: ByDirectory<Entry> = new ByDirectory();
   /** Folders that it says are gone, until that is so after a loss of power too. */
   readonly #gone: Set<string> = new Set();
   /** Entries whose files are synced: the journal need not have them. */
@@ -46,9 +46,9 @@ export class SmallFiles {
   #isClosed = false;
 
   /** Folders that were to go when the process ended are given to `onGone`. */
-  constructor(deps: LogDeps, folder: string, onGone: (path: string) => void) {
+  constructor(deps: LogDeps, directory: string, onGone: (path: string) => void) {
     this.#deps = deps;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#journal = this.#open();
     const recovered = this.#journal.takeRecovered();
     for (const bytes of recovered === null ? [] : [recovered.snapshot, ...recovered.changes]) {
@@ -65,7 +65,7 @@ export class SmallFiles {
   }
 
   /** There for who reads it when this returns, and durable before what is replaced next. Throws DiskError. */
-  replaceAtOnce(path: string, content: Uint8Array): void {
+  replaceSync(path: string, content: Uint8Array): void {
     replaceUnsynced(this.#deps, path, content);
     this.replace(path, content, (failure) => {
       if (failure !== null) {
@@ -87,8 +87,8 @@ export class SmallFiles {
   }
 
   /** Before a folder goes: else the next start would bring back what was in it. */
-  forget(folder: string, onDone: OnReplaced): void {
-    const path = this.#inside(folder);
+  forget(directory: string, onDone: OnReplaced): void {
+    const path = this.#inside(directory);
     if (
       this.#waiting.some(({ entry }) => isWithin(entry.path, path)) ||
       this.#entries.hasWithin(path)
@@ -100,8 +100,8 @@ export class SmallFiles {
   }
 
   /** The folder went, and a loss of power does not bring it back. */
-  isGone(folder: string): void {
-    this.#gone.delete(this.#inside(folder));
+  isGone(directory: string): void {
+    this.#gone.delete(this.#inside(directory));
   }
 
   /** All files are synced together, and the journal goes: who changes files by hand meanwhile finds them so. */
@@ -111,13 +111,13 @@ export class SmallFiles {
     const journal = this.#journal;
     await journal.close();
     const { disk, log } = this.#deps;
-    const paths = [0, 1].map((turn) => journalPath(this.#folder, journalName, turn));
+    const paths = [0, 1].map((turn) => journalPath(this.#directory, journalName, turn));
     const there = paths.filter((path) => disk.exists(path));
     if (journal.failure !== null || there.length === 0 || this.#isAnyToGo()) {
       return;
     }
     const failure = failureOf(() => {
-      disk.syncVolumeNow(this.#folder);
+      disk.syncVolumeNow(this.#directory);
       for (const path of there) {
         disk.remove(path);
       }
@@ -129,17 +129,17 @@ export class SmallFiles {
 
   #isAnyToGo(): boolean {
     const { disk } = this.#deps;
-    return [...this.#gone].some((path) => disk.isDirectory(`${this.#folder}/${path}`));
+    return [...this.#gone].some((path) => disk.isDirectory(`${this.#directory}/${path}`));
   }
 
   #inside(path: string): string {
-    return path.slice(this.#folder.length + 1);
+    return path.slice(this.#directory.length + 1);
   }
 
   #open(): JournalFile {
     const journal = new JournalFile({
       deps: this.#deps,
-      folder: this.#folder,
+      directory: this.#directory,
       name: journalName,
       sealer: null,
       isRelaxed: false,
@@ -212,8 +212,8 @@ export class SmallFiles {
     if (content !== null) {
       this.#entries.set(path, entry);
       // What is made where something was removed is another.
-      for (const folder of foldersAbove(path)) {
-        this.#gone.delete(folder);
+      for (const directory of directoriesAbove(path)) {
+        this.#gone.delete(directory);
       }
       return;
     }
@@ -233,7 +233,7 @@ export class SmallFiles {
       return;
     }
     const failure = failureOf(() => {
-      replaceUnsynced(this.#deps, `${this.#folder}/${path}`, content);
+      replaceUnsynced(this.#deps, `${this.#directory}/${path}`, content);
     });
     if (failure !== null) {
       this.#deps.log.warn(`JetStream: ${failure.message}`);
@@ -248,8 +248,8 @@ export class SmallFiles {
       }
     }
     const parents = new Set<string>();
-    for (const folder of this.#gone) {
-      const path = `${this.#folder}/${folder}`;
+    for (const directory of this.#gone) {
+      const path = `${this.#directory}/${directory}`;
       if (disk.isDirectory(path)) {
         onGone(path);
       }
@@ -266,7 +266,7 @@ export class SmallFiles {
   #isWritten({ path, content }: Entry): boolean {
     let found: Uint8Array | null = null;
     failureOf(() => {
-      found = readWhole(this.#deps, `${this.#folder}/${path}`);
+      found = readWhole(this.#deps, `${this.#directory}/${path}`);
     });
     return found !== null && content !== null && equalBytes(found, content);
   }
@@ -288,14 +288,14 @@ export class SmallFiles {
       return;
     }
     const at = path.lastIndexOf("/");
-    const folder = `${this.#folder}/${path.slice(0, at)}`;
+    const directory = `${this.#directory}/${path.slice(0, at)}`;
     const onDone = (failure: string | null): void => {
       if (failure === null && isWanted()) {
         this.#settled.add(entry);
       }
       this.#settle(entries);
     };
-    replaceFile(this.#deps, folder, path.slice(at + 1), content, onDone, isWanted);
+    replaceFile(this.#deps, directory, path.slice(at + 1), content, onDone, isWanted);
   }
 
   /** What the journal has to have: not what is settled, but what waits, and folders that are yet to go. */
@@ -308,8 +308,8 @@ export class SmallFiles {
   }
 }
 
-function isWithin(path: string, folder: string): boolean {
-  return path.startsWith(`${folder}/`);
+function isWithin(path: string, directory: string): boolean {
+  return path.startsWith(`${directory}/`);
 }
 
 function encoded(entries: readonly Entry[]): Uint8Array {

@@ -33,8 +33,8 @@ export class PatternSteps {
 
   /** Byte text. */
   constructor(patterns: readonly string[]) {
-    const most = patterns.reduce((sum, pattern) => sum + pattern.length + 1, 0);
-    this.#nodes = new Int32Array(most * nodeWords);
+    const max = patterns.reduce((sum, pattern) => sum + pattern.length + 1, 0);
+    this.#nodes = new Int32Array(max * nodeWords);
     const roots = new Map<string, number>();
     for (const pattern of patterns) {
       const tokens = tokensOf(pattern);

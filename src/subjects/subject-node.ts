@@ -10,15 +10,15 @@ export const leafKind = 1;
 export const sparseKind = 2;
 export const denseKind = 3;
 const kindMask = 3;
-export const doubtfulFirst = 4;
-export const doubtfulLast = 8;
+export const staleFirst = 4;
+export const staleLast = 8;
 export const lengthShift = 4;
 
 export const leafWords = 6;
 export const forkWords = 3;
 export const terminalWord = 2;
 /** A fork with more children has a place for each byte. */
-const mostSparse = 96;
+const maxSparseChildren = 96;
 const denseChildren = 256;
 const twoTo32 = 2 ** 32;
 const highBits = 21;
@@ -48,7 +48,7 @@ export function forkSize(length: number, capacity: number): number {
 
 /** The capacity of a fork that is to hold so many children. */
 export function capacityFor(count: number): number {
-  if (count > mostSparse) {
+  if (count > maxSparseChildren) {
     return denseChildren;
   }
   if (count <= 4) {

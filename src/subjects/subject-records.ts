@@ -55,9 +55,9 @@ export class SubjectRecords {
   sharedLength(record: number, bytes: Uint8Array, at: number, end: number): number {
     const page = this.#arena.bytesOf(record);
     const start = this.#bytesAt(record);
-    const most = Math.min(this.length(record), end - at);
+    const max = Math.min(this.length(record), end - at);
     let shared = 0;
-    while (shared < most && page[start + shared] === bytes[at + shared]) {
+    while (shared < max && page[start + shared] === bytes[at + shared]) {
       shared++;
     }
     return shared;

@@ -4,8 +4,6 @@
 import { WordArena } from "../base/word-arena.ts";
 import {
   childPlace,
-  doubtfulFirst,
-  doubtfulLast,
   firstOf,
   forkWords,
   kindOf,
@@ -14,6 +12,8 @@ import {
   leafWords,
   lengthOf,
   messagesOf,
+  staleFirst,
+  staleLast,
   terminalWord,
   writeNumbers,
 } from "./subject-node.ts";
@@ -109,12 +109,12 @@ export class SubjectTree {
     return lastOf(this.#records.arena.wordsOf(handle), WordArena.offset(handle));
   }
 
-  isFirstDoubtful(handle: number): boolean {
-    return (this.#head(handle) & doubtfulFirst) !== 0;
+  isFirstStale(handle: number): boolean {
+    return (this.#head(handle) & staleFirst) !== 0;
   }
 
-  isLastDoubtful(handle: number): boolean {
-    return (this.#head(handle) & doubtfulLast) !== 0;
+  isLastStale(handle: number): boolean {
+    return (this.#head(handle) & staleLast) !== 0;
   }
 
   set(handle: number, messages: number, first: number, last: number): void {
@@ -128,11 +128,11 @@ export class SubjectTree {
   }
 
   /** Two marks that the owner may set on an entry; they change nothing here. */
-  setDoubts(handle: number, isFirstDoubtful: boolean, isLastDoubtful: boolean): void {
+  setStale(handle: number, isFirstStale: boolean, isLastStale: boolean): void {
     const words = this.#records.arena.wordsOf(handle);
     const at = WordArena.offset(handle);
-    const doubts = (isFirstDoubtful ? doubtfulFirst : 0) | (isLastDoubtful ? doubtfulLast : 0);
-    words[at] = ((words[at] ?? 0) & ~(doubtfulFirst | doubtfulLast)) | doubts;
+    const staleFlags = (isFirstStale ? staleFirst : 0) | (isLastStale ? staleLast : 0);
+    words[at] = ((words[at] ?? 0) & ~(staleFirst | staleLast)) | staleFlags;
   }
 
   /** Whether there are subjects, and each begins with this byte text: known without looking at them. */

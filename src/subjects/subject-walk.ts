@@ -36,7 +36,7 @@ export class SubjectBytes {
 
   /** Whether all that begins with these bytes stands before what is wanted. */
   get isBefore(): boolean {
-    return this.#after !== null && this.#orderBeside(this.#after) < 0;
+    return this.#after !== null && this.#compareWith(this.#after) < 0;
   }
 
   /** Whether this subject itself is wanted; then all that follow are. */
@@ -46,13 +46,13 @@ export class SubjectBytes {
       return true;
     }
     // Of two that begin alike the shorter one comes first.
-    const order = this.#orderBeside(after) || this.length - after.length;
+    const order = this.#compareWith(after) || this.length - after.length;
     this.#after = order > 0 ? null : after;
     return order > 0;
   }
 
   /** As far as both go. */
-  #orderBeside(text: string): number {
+  #compareWith(text: string): number {
     const shared = Math.min(this.length, text.length);
     for (let at = 0; at < shared; at++) {
       const difference = (this.bytes[at] ?? 0) - text.charCodeAt(at);

@@ -2,11 +2,11 @@
 
 import { anyTail, anyToken, tokenEnd } from "./tokens.ts";
 
-const blank = /[\t\n\f\r ]/;
+const space = /[\t\n\f\r ]/;
 
 /** A subject or pattern for configuration and API use: no empty token, no blanks, `>` only at the end. */
 export function isValidSubject(subject: string): boolean {
-  return isValidSubscription(subject) && !blank.test(subject);
+  return isValidSubscription(subject) && !space.test(subject);
 }
 
 /** What a SUB may name: as isValidSubject, but any byte the protocol line let through may stand in a token. */

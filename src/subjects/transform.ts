@@ -30,7 +30,7 @@ interface SubjectShape {
 }
 
 const invalidSubject = "invalid subject";
-const blank = /[\t\n\f\r ]/;
+const space = /[\t\n\f\r ]/;
 const utf8Encoder: TextEncoder = new TextEncoder();
 const utf8Decoder: TextDecoder = new TextDecoder();
 
@@ -79,8 +79,8 @@ export class SubjectTransform {
     destination: string,
     random: RandomNumbers = xorshift(),
   ): TransformResult {
-    const fault = mappingDestinationFault(destination);
-    return fault === null ? SubjectTransform.parse(source, destination, random) : refused(fault);
+    const error = mappingDestinationError(destination);
+    return error === null ? SubjectTransform.parse(source, destination, random) : refused(error);
   }
 
   static #parse(
@@ -288,7 +288,7 @@ function wildcardsUsed(steps: readonly MappingFunction[]): number {
 }
 
 /** Account mappings refuse some forms that other transforms bear. */
-function mappingDestinationFault(destination: string): string | null {
+function mappingDestinationError(destination: string): string | null {
   const tokens = tokensOf(destination);
   for (const [position, token] of tokens.entries()) {
     const isBehindTail = position > 0 && tokens[position - 1] === anyTail;
@@ -298,7 +298,7 @@ function mappingDestinationFault(destination: string): string | null {
     if (isBehindTail) {
       return `${mappingRefusal.invalidTransform} in ${token}`;
     }
-    if (!looksLikeFunction(token) && blank.test(token)) {
+    if (!looksLikeFunction(token) && space.test(token)) {
       return mappingRefusal.invalidTransform;
     }
   }

@@ -65,12 +65,12 @@ export class AccountCounts implements Disposable {
       return;
     }
     this.#arm(account, traffic.connections + traffic.leafnodes > 0);
-    const heard = subjects.filter((subject) => channel.hasInterest(subject));
-    if (heard.length === 0) {
+    const subscribed = subjects.filter((subject) => channel.hasInterest(subject));
+    if (subscribed.length === 0) {
       return;
     }
     const head = { type: eventType, id: ids.next(), timestamp: goTime(clock.wallNanos()) };
-    for (const subject of heard) {
+    for (const subject of subscribed) {
       const body = { ...head, server: stamps.next(), ...accountCountBody(traffic) };
       channel.publish(subject, goJson(body));
     }

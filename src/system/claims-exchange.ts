@@ -3,12 +3,12 @@
 
 import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
-import type { ClaimsKeeper } from "./claims-requests.ts";
+import type { ClaimsStore } from "./claims-requests.ts";
 import type { SystemChannel } from "./system-channel.ts";
 
 export interface ClaimsExchangeDeps {
   readonly channel: SystemChannel;
-  readonly keeper: ClaimsKeeper;
+  readonly store: ClaimsStore;
   readonly timers: Timers;
   readonly serverId: string;
 }
@@ -17,12 +17,12 @@ interface PendingLookup {
   /** Servers that were asked; not known before the request is out. */
   asked: number;
   /** Servers that do not know the account. */
-  unknowing: number;
+  notFoundCount: number;
   readonly finish: (token: string | null) => void;
 }
 
 /** A pack of all tokens goes on in the next turn after so many. */
-const packedAtOnce = 100;
+const packBatchSize = 100;
 /** A new link is told what the other server listens to, which takes a moment. */
 const firstAskMillis = 100;
 /** At longer distances than this nobody is asked again: the next interval does it. */
@@ -43,18 +43,18 @@ export class ClaimsExchange implements Disposable {
   #soon: Disposable | null = null;
 
   constructor(deps: ClaimsExchangeDeps) {
-    const { channel, keeper, timers } = deps;
+    const { channel, store, timers } = deps;
     this.#deps = deps;
     this.#inbox = `$SYS._INBOX_.${deps.serverId}.CLAIMS.`;
-    const hear = (message: PassingMessage): void => this.#hear(message);
-    this.#resources.use(channel.subscribe(`${this.#inbox}*`, { deliver: hear }));
-    if (keeper.knowsAll) {
+    const onMessage = (message: PassingMessage): void => this.#onMessage(message);
+    this.#resources.use(channel.subscribe(`${this.#inbox}*`, { deliver: onMessage }));
+    if (store.knowsAll) {
       const answer = (message: PassingMessage): void => this.#answer(message);
       this.#resources.use(
         channel.subscribe("$SYS.REQ.ACCOUNT.*.CLAIMS.LOOKUP", { deliver: answer }),
       );
       this.#respond();
-      const interval = Math.max(keeper.catchUpMillis, shortestIntervalMillis);
+      const interval = Math.max(store.catchUpMillis, shortestIntervalMillis);
       this.#resources.use(timers.every(interval, () => this.#askForAll()));
     }
   }
@@ -80,7 +80,7 @@ export class ClaimsExchange implements Disposable {
         resolve(token);
       };
       const timer = timers.after(timeoutMillis, () => finish(null));
-      const lookup: PendingLookup = { asked: Number.POSITIVE_INFINITY, unknowing: 0, finish };
+      const lookup: PendingLookup = { asked: Number.POSITIVE_INFINITY, notFoundCount: 0, finish };
       this.#lookups.set(name, lookup);
       const subject = `$SYS.REQ.ACCOUNT.${account}.CLAIMS.LOOKUP`;
       // This server is among them, and does not know it either.
@@ -91,7 +91,7 @@ export class ClaimsExchange implements Disposable {
 
   /** A link to another server stands: either may have tokens that the other lacks. */
   catchUpSoon(): void {
-    if (this.#deps.keeper.knowsAll) {
+    if (this.#deps.store.knowsAll) {
       this.#askAfter(firstAskMillis);
     }
   }
@@ -107,11 +107,11 @@ export class ClaimsExchange implements Disposable {
 
   /** One of the others answers. Gives how many were asked. */
   #askForAll(): number {
-    const { channel, keeper } = this.#deps;
+    const { channel, store } = this.#deps;
     // Of a queue group any member may be chosen, and this server has nothing to tell itself.
     this.#responder?.[Symbol.dispose]();
     const reply = `${this.#inbox}${allName}`;
-    const asked = channel.publish("$SYS.REQ.CLAIMS.PACK", keeper.digest(), { reply });
+    const asked = channel.publish("$SYS.REQ.CLAIMS.PACK", store.digest(), { reply });
     this.#respond();
     return asked;
   }
@@ -122,7 +122,7 @@ export class ClaimsExchange implements Disposable {
     this.#responder = this.#deps.channel.subscribe(subject, { deliver }, "responder");
   }
 
-  #hear(message: PassingMessage): void {
+  #onMessage(message: PassingMessage): void {
     const name = message.subject.slice(this.#inbox.length);
     const text = message.bodyText().trim();
     if (name === allName) {
@@ -133,7 +133,7 @@ export class ClaimsExchange implements Disposable {
     if (text !== "") {
       lookup?.finish(text);
     } else if (lookup !== undefined) {
-      lookup.unknowing += 1;
+      lookup.notFoundCount += 1;
       endIfUnknown(lookup);
     }
   }
@@ -142,32 +142,32 @@ export class ClaimsExchange implements Disposable {
   #takeOver(pack: string): void {
     for (const line of pack === "" ? [] : pack.split("\n")) {
       const [account = "", token = ""] = line.split("|", 2);
-      this.#deps.keeper.merge(account, token.trim());
+      this.#deps.store.merge(account, token.trim());
     }
   }
 
   #answer({ subject, reply }: PassingMessage): void {
     if (reply !== "") {
-      const token = this.#deps.keeper.lookup(subject.split(".")[accountToken] ?? "");
+      const token = this.#deps.store.lookup(subject.split(".")[accountToken] ?? "");
       this.#deps.channel.publish(reply, token ?? "");
     }
   }
 
   /** One message for each account, and an empty one behind them: that alone for who has the same tokens. */
   #pack({ reply, body }: PassingMessage): void {
-    const { channel, keeper, timers } = this.#deps;
+    const { channel, store, timers } = this.#deps;
     if (reply === "") {
       return;
     }
-    const names = isSame(body, keeper.digest()) ? [] : keeper.list();
+    const names = isSame(body, store.digest()) ? [] : store.list();
     const sendFrom = (start: number): void => {
-      for (const name of names.slice(start, start + packedAtOnce)) {
-        const token = keeper.lookup(name) ?? "";
+      for (const name of names.slice(start, start + packBatchSize)) {
+        const token = store.lookup(name) ?? "";
         if (token !== "") {
           channel.publish(reply, `${name}|${token}`);
         }
       }
-      const next = start + packedAtOnce;
+      const next = start + packBatchSize;
       if (next >= names.length) {
         channel.publish(reply, "");
       } else if (!channel.mustWait(() => sendFrom(next))) {
@@ -178,8 +178,8 @@ export class ClaimsExchange implements Disposable {
   }
 }
 
-function endIfUnknown({ asked, unknowing, finish }: PendingLookup): void {
-  if (unknowing >= asked) {
+function endIfUnknown({ asked, notFoundCount, finish }: PendingLookup): void {
+  if (notFoundCount >= asked) {
     finish(null);
   }
 }

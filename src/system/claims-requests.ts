@@ -7,20 +7,20 @@ import type { Replies, Request } from "./replies.ts";
 import type { SystemChannel } from "./system-channel.ts";
 
 /** What became of a request. */
-export interface ClaimsAnswer {
+export interface ClaimsResponse {
   readonly isDone: boolean;
   /** "" when it was not about a single one. */
   readonly account: string;
   readonly text: string;
 }
 
-export interface ClaimsKeeper {
+export interface ClaimsStore {
   /** `account` is the one that the subject names, or null. */
-  update(account: string | null, token: string): Promise<ClaimsAnswer>;
+  update(account: string | null, token: string): Promise<ClaimsResponse>;
   /** The request is itself a token, signed by the operator. */
-  remove(request: string): Promise<ClaimsAnswer>;
+  remove(request: string): Promise<ClaimsResponse>;
   /** False: tokens are only taken over, and nothing can be asked of them. */
-  readonly keepsTokens: boolean;
+  readonly storesJwts: boolean;
   /** Others may ask for any account. */
   readonly knowsAll: boolean;
   /** Null when it is not known. */
@@ -37,7 +37,7 @@ export interface ClaimsKeeper {
 export interface ClaimsRequestDeps {
   readonly channel: SystemChannel;
   readonly replies: Replies;
-  readonly keeper: ClaimsKeeper;
+  readonly store: ClaimsStore;
 }
 
 const decoder: TextDecoder = new TextDecoder();
@@ -52,24 +52,24 @@ export class ClaimsRequests implements Disposable {
 
   constructor(deps: ClaimsRequestDeps) {
     this.#deps = deps;
-    const { keeper } = deps;
+    const { store } = deps;
     this.#on("$SYS.REQ.ACCOUNT.*.CLAIMS.UPDATE", (message) =>
-      this.#answer(message, keeper.update(tokenOf(message, accountToken), textOf(message))),
+      this.#answer(message, store.update(tokenOf(message, accountToken), textOf(message))),
     );
     this.#on("$SYS.ACCOUNT.*.CLAIMS.UPDATE", (message) =>
-      this.#answer(message, keeper.update(tokenOf(message, formerAccountToken), textOf(message))),
+      this.#answer(message, store.update(tokenOf(message, formerAccountToken), textOf(message))),
     );
-    if (keeper.keepsTokens) {
-      this.#answerQuestions(keeper);
+    if (store.storesJwts) {
+      this.#answerQuestions(store);
     }
   }
 
-  #answerQuestions(keeper: ClaimsKeeper): void {
+  #answerQuestions(store: ClaimsStore): void {
     this.#on("$SYS.REQ.CLAIMS.UPDATE", (message) =>
-      this.#answer(message, keeper.update(null, textOf(message))),
+      this.#answer(message, store.update(null, textOf(message))),
     );
     this.#on("$SYS.REQ.CLAIMS.DELETE", (message) =>
-      this.#answer(message, keeper.remove(textOf(message))),
+      this.#answer(message, store.remove(textOf(message))),
     );
     this.#on("$SYS.REQ.CLAIMS.LIST", (message) => this.#list(message));
   }
@@ -83,7 +83,7 @@ export class ClaimsRequests implements Disposable {
   }
 
   /** Later than the message lives. */
-  #answer({ subject, reply }: PassingMessage, answer: Promise<ClaimsAnswer>): void {
+  #answer({ subject, reply }: PassingMessage, answer: Promise<ClaimsResponse>): void {
     const request: Request = {
       subject,
       reply,
@@ -106,7 +106,7 @@ export class ClaimsRequests implements Disposable {
 
   #list(message: PassingMessage): void {
     if (message.reply !== "") {
-      this.#deps.replies.send(message, { data: this.#deps.keeper.list() });
+      this.#deps.replies.send(message, { data: this.#deps.store.list() });
     }
   }
 }

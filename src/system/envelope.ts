@@ -33,18 +33,18 @@ export interface ReplyError {
 
 /** Stamps are numbered: whoever hears all of a server's messages can tell when one is missing. */
 export class Stamps {
-  readonly #view: Pick<SystemView, "identity" | "jetStreamFigures">;
+  readonly #view: Pick<SystemView, "identity" | "jetStreamStats">;
   readonly #clock: Clock;
   #sequence = 0;
 
-  constructor(view: Pick<SystemView, "identity" | "jetStreamFigures">, clock: Clock) {
+  constructor(view: Pick<SystemView, "identity" | "jetStreamStats">, clock: Clock) {
     this.#view = view;
     this.#clock = clock;
   }
 
   next(): ServerStamp {
     const identity = this.#view.identity();
-    const hasJetStream = this.#view.jetStreamFigures() !== null;
+    const hasJetStream = this.#view.jetStreamStats() !== null;
     this.#sequence += 1;
     return {
       name: identity.name,

@@ -10,7 +10,7 @@ import { isSubset } from "../subjects/overlap.ts";
 import { hasWildcard } from "../subjects/subject.ts";
 import { OptionReader } from "./option-reader.ts";
 import type { Replies, Request } from "./replies.ts";
-import type { InterestFacts, RequesterFacts } from "./server-facts.ts";
+import type { InterestStats, RequesterDetails } from "./server-facts.ts";
 import type { SystemChannel } from "./system-channel.ts";
 import type { SystemView } from "./system-view.ts";
 
@@ -81,7 +81,7 @@ export class Inquiries implements Disposable {
    * A request through an import comes from inside the server, and its header was written there. In one that a
    * connection published itself, the header may say anything.
    */
-  #importedFrom(message: PassingMessage): RequesterFacts | undefined {
+  #importedFrom(message: PassingMessage): RequesterDetails | undefined {
     return message.origin === noOrigin
       ? this.#deps.view.requesterOf(requestInfoOf(message).unsigned("id"))
       : undefined;
@@ -145,7 +145,7 @@ function withinPattern(
   view: SystemView,
   account: string,
   pattern: string,
-): readonly InterestFacts[] {
+): readonly InterestStats[] {
   return Array.from(view.interestIn(account, Number.MAX_SAFE_INTEGER)).filter((found) =>
     isSubset(readableText(found.subject), pattern),
   );

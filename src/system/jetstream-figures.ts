@@ -7,10 +7,10 @@ import { nanosPerMilli } from "../base/time-units.ts";
 /** Shown when everything is synced always: what the reference would use else. */
 const defaultSyncMillis = 120_000;
 
-export interface JetStreamFigures {
+export interface JetStreamStats {
   readonly maxMemory: number;
   readonly maxStore: number;
-  readonly storeFolder: string;
+  readonly storeDirectory: string;
   /** 0 is always. */
   readonly syncIntervalMillis: number;
   /** "" is none. */
@@ -60,36 +60,36 @@ export interface JetStreamFigures {
 /** As it is written in a configuration. */
 const unlimited = -1;
 
-export function jetStreamConfigBody(figures: JetStreamFigures): object {
-  const isAlways = figures.syncIntervalMillis === 0;
-  const syncMillis = isAlways ? defaultSyncMillis : figures.syncIntervalMillis;
+export function jetStreamConfigBody(stats: JetStreamStats): object {
+  const isAlways = stats.syncIntervalMillis === 0;
+  const syncMillis = isAlways ? defaultSyncMillis : stats.syncIntervalMillis;
   return {
-    max_memory: figures.maxMemory,
-    max_storage: figures.maxStore,
-    store_dir: omitEmpty(figures.storeFolder),
+    max_memory: stats.maxMemory,
+    max_storage: stats.maxStore,
+    store_dir: omitEmpty(stats.storeDirectory),
     sync_interval: syncMillis * nanosPerMilli,
     sync_always: omitEmpty(isAlways),
-    domain: omitEmpty(figures.domain),
-    compress_ok: omitEmpty(!figures.isDynamic),
-    unique_tag: omitEmpty(figures.uniqueTag),
-    strict: omitEmpty(figures.isStrict),
+    domain: omitEmpty(stats.domain),
+    compress_ok: omitEmpty(!stats.isDynamic),
+    unique_tag: omitEmpty(stats.uniqueTag),
+    strict: omitEmpty(stats.isStrict),
   };
 }
 
-export function jetStreamStatsBody(figures: JetStreamFigures): object {
-  const { level, total, errors, inflight } = figures.api;
+export function jetStreamStatsBody(stats: JetStreamStats): object {
+  const { level, total, errors, inflight } = stats.api;
   return {
-    memory: figures.memory,
-    storage: figures.storage,
-    reserved_memory: figures.reservedMemory,
-    reserved_storage: figures.reservedStorage,
-    accounts: figures.accounts,
-    ha_assets: figures.replicated,
+    memory: stats.memory,
+    storage: stats.storage,
+    reserved_memory: stats.reservedMemory,
+    reserved_storage: stats.reservedStorage,
+    accounts: stats.accounts,
+    ha_assets: stats.replicated,
     api: { level, total, errors, inflight: omitEmpty(inflight) },
   };
 }
 
-export function jetStreamLimitsBody({ limits }: JetStreamFigures): object {
+export function jetStreamLimitsBody({ limits }: JetStreamStats): object {
   const { batch } = limits;
   return {
     max_request_batch: omitEmpty(limits.maxRequestBatch),
@@ -105,13 +105,13 @@ export function jetStreamLimitsBody({ limits }: JetStreamFigures): object {
 }
 
 /** Of the general page and the statistics: {} while it is off. */
-export function jetStreamBody(figures: JetStreamFigures | null): object {
-  return figures === null
+export function jetStreamBody(stats: JetStreamStats | null): object {
+  return stats === null
     ? {}
     : {
-        config: jetStreamConfigBody(figures),
-        stats: jetStreamStatsBody(figures),
-        meta: figures.metaGroup ?? undefined,
-        limits: jetStreamLimitsBody(figures),
+        config: jetStreamConfigBody(stats),
+        stats: jetStreamStatsBody(stats),
+        meta: stats.metaGroup ?? undefined,
+        limits: jetStreamLimitsBody(stats),
       };
 }

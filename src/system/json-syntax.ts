@@ -3,7 +3,7 @@
 import { maxJsonDepth } from "../base/decode.ts";
 
 const endOfInput = "unexpected end of JSON input";
-const blank = /[ \t\r\n]/;
+const space = /[ \t\r\n]/;
 const digit = /[0-9]/;
 const hexDigit = /[0-9a-fA-F]/;
 
@@ -23,12 +23,12 @@ class Scanner {
   }
 
   end(): string | null {
-    this.#skipBlanks();
+    this.#skipWhitespace();
     return this.#at < this.#text.length ? this.#unexpected("after top-level value") : null;
   }
 
   value(depth: number, context: string): string | null {
-    this.#skipBlanks();
+    this.#skipWhitespace();
     const first = this.#text.charAt(this.#at);
     if (depth > maxJsonDepth) {
       return "exceeded max depth";
@@ -53,12 +53,12 @@ class Scanner {
 
   #object(depth: number): string | null {
     this.#at += 1;
-    this.#skipBlanks();
+    this.#skipWhitespace();
     if (this.#take("}")) {
       return null;
     }
     for (;;) {
-      this.#skipBlanks();
+      this.#skipWhitespace();
       if (this.#text.charAt(this.#at) !== '"') {
         return this.#unexpected("looking for beginning of object key string");
       }
@@ -66,7 +66,7 @@ class Scanner {
       if (keyError !== null) {
         return keyError;
       }
-      this.#skipBlanks();
+      this.#skipWhitespace();
       if (!this.#take(":")) {
         return this.#unexpected("after object key");
       }
@@ -74,7 +74,7 @@ class Scanner {
       if (valueError !== null) {
         return valueError;
       }
-      this.#skipBlanks();
+      this.#skipWhitespace();
       if (this.#take("}")) {
         return null;
       }
@@ -86,7 +86,7 @@ class Scanner {
 
   #array(depth: number): string | null {
     this.#at += 1;
-    this.#skipBlanks();
+    this.#skipWhitespace();
     if (this.#take("]")) {
       return null;
     }
@@ -95,7 +95,7 @@ class Scanner {
       if (valueError !== null) {
         return valueError;
       }
-      this.#skipBlanks();
+      this.#skipWhitespace();
       if (this.#take("]")) {
         return null;
       }
@@ -187,8 +187,8 @@ class Scanner {
     return true;
   }
 
-  #skipBlanks(): void {
-    while (blank.test(this.#text.charAt(this.#at))) {
+  #skipWhitespace(): void {
+    while (space.test(this.#text.charAt(this.#at))) {
       this.#at += 1;
     }
   }

@@ -93,8 +93,8 @@ function readObject(type: string, body: Uint8Array): ReadObject {
   return { values, error: null };
 }
 
-function isInteger(value: unknown, least: number, bound: number): value is number {
-  return Number.isInteger(value) && (value as number) >= least && (value as number) < bound;
+function isInteger(value: unknown, min: number, bound: number): value is number {
+  return Number.isInteger(value) && (value as number) >= min && (value as number) < bound;
 }
 
 /** Numbers that a number field cannot hold are named with their value. */

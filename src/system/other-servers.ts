@@ -11,9 +11,9 @@ import type { Stamps } from "./envelope.ts";
 import type { SystemChannel } from "./system-channel.ts";
 
 const sweepMillis = 90_000;
-const silentMostMillis = 150_000;
+const maxSilenceMillis = 150_000;
 /** What more servers say is not kept. */
-const serversMost = 10_000;
+const maxServers = 10_000;
 const idToken = 2;
 /** Published by this server itself. */
 const fromInside = 0;
@@ -28,7 +28,7 @@ export interface OtherServer {
 
 interface TrackedServer extends OtherServer {
   sequence: number;
-  heardMillis: number;
+  lastSeenMillis: number;
   /** Accounts that have connections there. */
   readonly accounts: Set<string>;
 }
@@ -59,11 +59,11 @@ export class OtherServers implements Disposable {
 
   constructor(deps: OtherServersDeps) {
     this.#deps = deps;
-    this.#on("$SYS.SERVER.*.STATSZ", ({ body }) => this.#hear(serverPart(body)));
+    this.#on("$SYS.SERVER.*.STATSZ", ({ body }) => this.#onMessage(serverPart(body)));
     this.#on("$SYS.SERVER.*.SHUTDOWN", (message) => this.#left(message));
     this.#on("$SYS.SERVER.*.LAMEDUCK", (message) => this.#left(message));
-    this.#on("$SYS.SERVER.ACCOUNT.*.CONNS", ({ body }) => this.#hearCount(body));
-    this.#on(this.#answers, ({ body }) => this.#hearCount(body));
+    this.#on("$SYS.SERVER.ACCOUNT.*.CONNS", ({ body }) => this.#onConnectionCount(body));
+    this.#on(this.#answers, ({ body }) => this.#onConnectionCount(body));
     this.#resources.use(deps.timers.every(sweepMillis, () => this.#sweep()));
   }
 
@@ -90,23 +90,23 @@ export class OtherServers implements Disposable {
     this.#deps.channel.publish(`$SYS.REQ.ACCOUNT.${account}.CONNS`, body, { reply: this.#answers });
   }
 
-  #on(subject: string, hear: (message: PassingMessage) => void): void {
+  #on(subject: string, onMessage: (message: PassingMessage) => void): void {
     const deliver = (message: PassingMessage): void => {
       if (message.origin !== fromInside) {
-        hear(message);
+        onMessage(message);
       }
     };
     this.#resources.use(this.#deps.channel.subscribe(subject, { deliver }));
   }
 
   /** Null when nothing can be made of it, or it comes late. */
-  #hear(server: Fields | null): TrackedServer | null {
+  #onMessage(server: Fields | null): TrackedServer | null {
     const id = server?.string("id", "") ?? "";
     if (server === null || id === "" || id === this.#deps.serverId) {
       return null;
     }
     const sequence = server.integer("seq", 0);
-    const heardMillis = this.#deps.clock.monotonicMillis();
+    const lastSeenMillis = this.#deps.clock.monotonicMillis();
     const known = this.#servers.get(id);
     if (known !== undefined) {
       if (sequence <= known.sequence) {
@@ -114,10 +114,10 @@ export class OtherServers implements Disposable {
         return null;
       }
       known.sequence = sequence;
-      known.heardMillis = heardMillis;
+      known.lastSeenMillis = lastSeenMillis;
       return known;
     }
-    if (this.#servers.size >= serversMost) {
+    if (this.#servers.size >= maxServers) {
       return null;
     }
     const tracked: TrackedServer = {
@@ -127,7 +127,7 @@ export class OtherServers implements Disposable {
       domain: server.string("domain", ""),
       hasJetStream: server.boolean("jetstream", false),
       sequence,
-      heardMillis,
+      lastSeenMillis,
       accounts: new Set(),
     };
     this.#servers.set(id, tracked);
@@ -135,13 +135,13 @@ export class OtherServers implements Disposable {
     return tracked;
   }
 
-  #hearCount(body: Uint8Array): void {
+  #onConnectionCount(body: Uint8Array): void {
     const parsed = parse(body);
     const account = parsed?.string("acc", "") ?? "";
     if (parsed === null || account === "" || !this.#deps.accounts.isKnown(account)) {
       return;
     }
-    const server = this.#hear(new Fields(parsed.object("server") ?? {}));
+    const server = this.#onMessage(new Fields(parsed.object("server") ?? {}));
     if (server !== null) {
       const [clients, leafnodes] = [parsed.integer("conns", 0), parsed.integer("leafnodes", 0)];
       server.accounts.add(account);
@@ -166,7 +166,7 @@ export class OtherServers implements Disposable {
   #sweep(): void {
     const now = this.#deps.clock.monotonicMillis();
     for (const server of this.#servers.values()) {
-      if (now - server.heardMillis > silentMostMillis) {
+      if (now - server.lastSeenMillis > maxSilenceMillis) {
         this.#deps.log.debug(`Detected orphan remote server: "${server.id}"`);
         this.#forget(server);
       }

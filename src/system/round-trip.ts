@@ -3,6 +3,6 @@
 const micro = 1000;
 const milli = 1_000_000;
 
-export function shownRoundTripNanos(nanos: number): number {
+export function roundedRttNanos(nanos: number): number {
   return nanos > micro && nanos < milli ? Math.floor(nanos / micro) * micro : nanos;
 }

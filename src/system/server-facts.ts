@@ -20,7 +20,7 @@ export interface ServerIdentity {
   readonly featureFlags: Readonly<Record<string, boolean>>;
 }
 
-export interface ProcessFacts {
+export interface ProcessStats {
   readonly residentBytes: number;
   readonly cores: number;
   readonly cpuPercent: number;
@@ -28,12 +28,12 @@ export interface ProcessFacts {
 }
 
 /** With one decimal, as processes are commonly shown. */
-export function shownPercent(percent: number): number {
+export function formatPercent(percent: number): number {
   return Math.round(percent * 10) / 10;
 }
 
 /** Received and sent are seen from the server. */
-export interface TrafficFacts {
+export interface TrafficStats {
   readonly connections: number;
   readonly totalConnections: number;
   /** Accounts that have a connection now. */
@@ -63,7 +63,7 @@ export interface AccountTraffic {
 }
 
 /** A subscription of an account's interest; its texts are byte texts. */
-export interface InterestFacts extends SubscriptionRecord {
+export interface InterestStats extends SubscriptionRecord {
   /** The account of the connection: another than the interest's for a stream import. */
   readonly account: string;
   /** 0 for a subscription from inside the server. */
@@ -71,7 +71,7 @@ export interface InterestFacts extends SubscriptionRecord {
 }
 
 /** Who asked, as far as it can be told. */
-export interface RequesterFacts {
+export interface RequesterDetails {
   readonly user: string;
   readonly permissions: PermissionOptions | null;
   /** As its token calls the user and the account; "" without a token. */

@@ -7,14 +7,14 @@ import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import { countOf } from "./account-counts.ts";
 import type { ServerStamp, Stamps } from "./envelope.ts";
-import { type JetStreamFigures, jetStreamBody } from "./jetstream-figures.ts";
+import { type JetStreamStats, jetStreamBody } from "./jetstream-figures.ts";
 import { OptionReader } from "./option-reader.ts";
 import type { Replies, Request } from "./replies.ts";
 import { concerns } from "./request-filter.ts";
-import { shownPercent } from "./server-facts.ts";
+import { formatPercent } from "./server-facts.ts";
 import type { SystemChannel } from "./system-channel.ts";
-import type { GatewayFacts, SystemView } from "./system-view.ts";
-import { shownByKind, trafficOfClients } from "./traffic-by-kind.ts";
+import type { GatewayStatus, SystemView } from "./system-view.ts";
+import { formatByKind, trafficOfClients } from "./traffic-by-kind.ts";
 
 const firstMillis = 250;
 const longestMillis = 10_000;
@@ -92,10 +92,10 @@ export class ServerStatistics implements Disposable {
 
   #arm(millis: number): void {
     this.#timer?.[Symbol.dispose]();
-    this.#timer = this.#deps.timers.after(millis, () => this.#beat());
+    this.#timer = this.#deps.timers.after(millis, () => this.#heartbeat());
   }
 
-  #beat(): void {
+  #heartbeat(): void {
     this.#distance = Math.min(this.#distance * 2, longestMillis);
     this.#arm(this.#distance);
     this.broadcast();
@@ -111,7 +111,7 @@ export class ServerStatistics implements Disposable {
 function statisticsBody(server: ServerStamp, view: SystemView, others: number): object {
   const process = view.process();
   const traffic = view.traffic();
-  const jetStreamFigures = shownFigures(view);
+  const jetStreamStats = formatStats(view);
   const { slowConsumers, staleConnections, ofLinks } = traffic;
   const clients = trafficOfClients(traffic);
   return {
@@ -120,7 +120,7 @@ function statisticsBody(server: ServerStamp, view: SystemView, others: number): 
       start: goTime(view.startNanos),
       mem: process.residentBytes,
       cores: process.cores,
-      cpu: shownPercent(process.cpuPercent),
+      cpu: formatPercent(process.cpuPercent),
       connections: traffic.connections,
       total_connections: traffic.totalConnections,
       active_accounts: traffic.activeAccounts,
@@ -131,15 +131,15 @@ function statisticsBody(server: ServerStamp, view: SystemView, others: number): 
       received_from_clients: countOf(clients.received),
       slow_consumers: slowConsumers,
       slow_consumer_stats:
-        slowConsumers === 0 ? undefined : shownByKind(slowConsumers, ofLinks?.slow),
+        slowConsumers === 0 ? undefined : formatByKind(slowConsumers, ofLinks?.slow),
       stale_connections: omitEmpty(staleConnections),
       stale_connection_stats:
-        staleConnections === 0 ? undefined : shownByKind(staleConnections, ofLinks?.stale),
+        staleConnections === 0 ? undefined : formatByKind(staleConnections, ofLinks?.stale),
       stalled_clients: omitEmpty(traffic.stalledClients),
       routes: omitEmpty(view.routeConnections().map(routeBody)),
       gateways: omitEmpty(view.gatewayConnections().map(gatewayBody)),
       active_servers: 1 + others,
-      jetstream: jetStreamFigures === null ? undefined : jetStreamBody(jetStreamFigures),
+      jetstream: jetStreamStats === null ? undefined : jetStreamBody(jetStreamStats),
       gomaxprocs: process.cores,
     },
   };
@@ -155,7 +155,7 @@ function routeBody(route: ConnectionRecord): object {
   };
 }
 
-function gatewayBody({ cluster, outbound, inbound }: GatewayFacts): object {
+function gatewayBody({ cluster, outbound, inbound }: GatewayStatus): object {
   const received = (of: keyof MessageCount): number =>
     inbound.reduce((sum, connection) => sum + connection.received[of], 0);
   return {
@@ -168,9 +168,9 @@ function gatewayBody({ cluster, outbound, inbound }: GatewayFacts): object {
 }
 
 /** Where files are is not told to everybody. */
-function shownFigures(view: SystemView): JetStreamFigures | null {
-  const figures = view.jetStreamFigures();
-  return figures === null ? null : { ...figures, storeFolder: "" };
+function formatStats(view: SystemView): JetStreamStats | null {
+  const stats = view.jetStreamStats();
+  return stats === null ? null : { ...stats, storeDirectory: "" };
 }
 
 /** The message lies in a row; a copy of it with other fields has to name them all. */

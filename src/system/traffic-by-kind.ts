@@ -1,10 +1,10 @@
 // Traffic and troubles of clients apart from those of links to other servers, as pages and statistics show them.
 
 import type { LinkCounts } from "../broker/connection/link-share.ts";
-import type { TrafficFacts } from "./server-facts.ts";
+import type { TrafficStats } from "./server-facts.ts";
 
 /** Of all that are counted, clients have what links have not. */
-export function shownByKind(total: number, links: LinkCounts | undefined): object {
+export function formatByKind(total: number, links: LinkCounts | undefined): object {
   const { route = 0, gateway = 0, leafnode = 0 } = links ?? {};
   const clients = total - route - gateway - leafnode;
   return { clients, routes: route, gateways: gateway, leafs: leafnode };
@@ -14,7 +14,7 @@ export function trafficOfClients({
   received,
   sent,
   ofLinks,
-}: TrafficFacts): Pick<TrafficFacts, "received" | "sent"> {
+}: TrafficStats): Pick<TrafficStats, "received" | "sent"> {
   return ofLinks === undefined
     ? { received, sent }
     : {

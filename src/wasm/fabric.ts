@@ -158,7 +158,7 @@ export interface HandoffRows {
    */
   alikeBehind(row: number, longest: number): number;
   /** Of `most` rows from this one on, how many have its subject before another one comes: one at least, itself. */
-  sameSubject(row: number, most: number): number;
+  sameSubject(row: number, max: number): number;
   /** Of `count` rows from this one on, the length of all subjects, headers and bodies together. */
   contentBytes(row: number, count: number): number;
 }
@@ -231,7 +231,7 @@ export interface SubscriptionPage {
   readonly after: SubscriptionDetail | null;
   /** How many were listed before, that one included. */
   readonly listed: number;
-  readonly most: number;
+  readonly max: number;
 }
 
 export interface SlotCounters {

@@ -35,8 +35,8 @@ export class WasmRows implements HandoffRows {
     return this.#exports.alikeBehind(row, longest);
   }
 
-  sameSubject(row: number, most: number): number {
-    return this.#exports.sameSubject(row, most);
+  sameSubject(row: number, max: number): number {
+    return this.#exports.sameSubject(row, max);
   }
 
   contentBytes(row: number, count: number): number {

@@ -15,7 +15,7 @@ export const linkKind = {
 export type LinkKind = (typeof linkKind)[keyof typeof linkKind];
 
 /** A queue group with more members on another server counts as this: sums of weights stay small numbers. */
-export const weightMost: number = 1 << 20;
+export const maxWeight: number = 1 << 20;
 
 /** A queue group with this prefix and a name after it always delivers to its oldest link, which keeps messages in order. */
 export const importGroupPrefix = "$IMPORT.";
@@ -80,7 +80,7 @@ export interface LinkInterest {
   readonly subject: string;
   /** "" is none. */
   readonly queue: string;
-  /** How many members the group has there, 1 at least and `weightMost` at most; they share the group's messages with those here. */
+  /** How many members the group has there, 1 at least and `maxWeight` at most; they share the group's messages with those here. */
   readonly weight: number;
   /** Of a route: the cluster whose leaf nodes want it; "" when the server itself does. */
   readonly cluster: string;

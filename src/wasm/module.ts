@@ -65,7 +65,7 @@ export interface FabricExports {
   takeOverflowed(): number;
   rowCount(): number;
   alikeBehind(row: number, longest: number): number;
-  sameSubject(row: number, most: number): number;
+  sameSubject(row: number, max: number): number;
   contentBytes(row: number, count: number): number;
   clearRows(): void;
   stage(length: number): number;
@@ -268,7 +268,7 @@ export function unsigned(value: number): number {
 }
 
 /** As `readableEnd` of assembly/memory/layout.ts. */
-const mostReadable = 0x7fff0000;
+const maxReadable = 0x7fff0000;
 
 export interface MemoryViews {
   /** For writing to sockets, and for nothing else: the runtime is slow with each byte of so long a view. */
@@ -279,7 +279,7 @@ export interface MemoryViews {
 }
 
 export function viewsOf({ buffer }: WebAssembly.Memory): MemoryViews {
-  const readable = Math.min(buffer.byteLength, mostReadable);
+  const readable = Math.min(buffer.byteLength, maxReadable);
   return {
     all: new Uint8Array(buffer),
     bytes: new Uint8Array(buffer, 0, readable),
@@ -288,13 +288,13 @@ export function viewsOf({ buffer }: WebAssembly.Memory): MemoryViews {
 }
 
 /** Pages of 64 KiB that a fabric may use at most, and at least. */
-const mostPages = 65_535;
+const maxPages = 65_535;
 const fewestPages = 4096;
 const pageBytes = 64 * 1024;
 
 /** `bytes` of addresses are reserved, none of them are used before they are needed. Throws FabricFull. */
 export function instantiate(module: WebAssembly.Module, bytes: number): FabricExports {
-  const pages = Math.min(Math.max(Math.ceil(bytes / pageBytes), fewestPages), mostPages);
+  const pages = Math.min(Math.max(Math.ceil(bytes / pageBytes), fewestPages), maxPages);
   const memory = reserve(pages);
   const { exports } = new WebAssembly.Instance(module, { env: { abort: stopped, memory } });
   return { ...(exports as unknown as FabricExports), memory };

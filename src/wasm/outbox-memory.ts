@@ -12,7 +12,7 @@ export interface OutboxMemory {
    * From now on so many idle blocks are kept ready. Hands at most `most` of those that are missing to `prepare`, which makes
    * the system find their pages now; what they held is lost. Whether all are there.
    */
-  keepReady(blocks: number, most: number, prepare: OnPages): boolean;
+  keepReady(blocks: number, max: number, prepare: OnPages): boolean;
   /**
    * Gives up blocks that no outbox needed since this was called last, and that need not be ready: each range is handed to
    * `release`, whose pages may then be given to the system; what they held is lost.

@@ -17,7 +17,7 @@ const made: WeakMap<WebAssembly.Module, S2Chunks> = new WeakMap();
 
 export class S2Chunks {
   /** No chunk of a stream has a longer body. */
-  readonly bodyMost: number;
+  readonly maxBodyBytes: number;
   readonly #exports: CompressionExports;
   readonly #input: Uint8Array;
   readonly #output: Uint8Array;
@@ -25,9 +25,9 @@ export class S2Chunks {
   constructor(module: WebAssembly.Module) {
     this.#exports = instantiateCompression(module);
     const { memory, inputStart, outputStart, capacity } = this.#exports;
-    this.bodyMost = capacity();
-    this.#input = new Uint8Array(memory.buffer, unsigned(inputStart()), this.bodyMost);
-    this.#output = new Uint8Array(memory.buffer, unsigned(outputStart()), this.bodyMost);
+    this.maxBodyBytes = capacity();
+    this.#input = new Uint8Array(memory.buffer, unsigned(inputStart()), this.maxBodyBytes);
+    this.#output = new Uint8Array(memory.buffer, unsigned(outputStart()), this.maxBodyBytes);
   }
 
   /** The same one for the same module. */
@@ -41,7 +41,7 @@ export class S2Chunks {
     return chunks;
   }
 
-  /** What a body of at most `bodyMost` bytes holds, in memory of its own; null when it is damaged. */
+  /** What a body of at most `maxBodyBytes` bytes holds, in memory of its own; null when it is damaged. */
   open(kind: ChunkKind, body: Uint8Array): Uint8Array | null {
     const length = body.length - sumBytes;
     if (length < 0) {

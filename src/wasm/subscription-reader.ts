@@ -86,10 +86,7 @@ export class SubscriptionReader {
     return unsigned(handle) as SubscriptionRef;
   }
 
-  pageOf(
-    slot: SlotIndex,
-    { after, listed, most }: SubscriptionPage,
-  ): readonly SubscriptionDetail[] {
+  pageOf(slot: SlotIndex, { after, listed, max }: SubscriptionPage): readonly SubscriptionDetail[] {
     const exports = this.#exports;
     const isThere = after !== null && this.find(slot, after.sid) === after.ref;
     const details: SubscriptionDetail[] = [];
@@ -98,7 +95,7 @@ export class SubscriptionReader {
     let ref = isThere
       ? exports.nextSubscriptionOf(after.ref | 0)
       : exports.firstSubscriptionOf(slot);
-    for (; ref !== 0 && details.length < most; ref = exports.nextSubscriptionOf(ref)) {
+    for (; ref !== 0 && details.length < max; ref = exports.nextSubscriptionOf(ref)) {
       if (exports.subscriptionField(ref, field.isShadow) !== 0) {
         continue;
       }

@@ -15,7 +15,7 @@ interface AnswerParts {
 }
 
 /** All answers of a fabric: those of an account end with it, whoever still holds them. */
-export class WasmAnswerBook {
+export class WasmAnswerTable {
   readonly #parts: AnswerParts;
   readonly #open: Map<AccountIndex, Set<WasmAnswers>> = new Map();
 

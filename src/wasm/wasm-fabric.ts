@@ -38,7 +38,7 @@ import type { OutboxMemory } from "./outbox-memory.ts";
 import { optionFlags } from "./slot-flags.ts";
 import { Stage } from "./staged-text.ts";
 import { SubscriptionReader } from "./subscription-reader.ts";
-import { WasmAnswerBook } from "./wasm-answers.ts";
+import { WasmAnswerTable } from "./wasm-answers.ts";
 import { WasmLinks } from "./wasm-links.ts";
 import { WasmOutboxMemory } from "./wasm-outbox-memory.ts";
 
@@ -54,7 +54,7 @@ export class WasmFabric implements Fabric {
   readonly #ingress: Ingress;
   readonly #reader: SubscriptionReader;
   readonly #inside: InternalMessages;
-  readonly #answers: WasmAnswerBook;
+  readonly #answers: WasmAnswerTable;
   /** The module's handle of each account; index 0 is none. */
   readonly #accounts: number[] = [0];
   readonly #freeAccounts: number[] = [];
@@ -81,7 +81,7 @@ export class WasmFabric implements Fabric {
     this.#ingress = new Ingress(exports, bytes);
     this.#reader = new SubscriptionReader(exports, bytes, words, stage);
     this.#inside = new InternalMessages(exports, stage);
-    this.#answers = new WasmAnswerBook({ exports, bytes, stage });
+    this.#answers = new WasmAnswerTable({ exports, bytes, stage });
     this.op = new WasmOp(exports, bytes, words);
     this.rows = new WasmRows(exports, bytes, words);
     this.outboxMemory = new WasmOutboxMemory(exports, all);

@@ -11,7 +11,7 @@ import {
   type LinkOptions,
   type Links,
   type LinkTrace,
-  weightMost,
+  maxWeight,
 } from "./links.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
@@ -136,7 +136,7 @@ export class WasmLinks implements Links {
       subject.length,
       queue.start | 0,
       queue.length,
-      Math.min(interest.weight, weightMost),
+      Math.min(interest.weight, maxWeight),
       cluster.start | 0,
       cluster.length,
     );

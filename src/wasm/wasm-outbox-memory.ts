@@ -18,9 +18,9 @@ export class WasmOutboxMemory implements OutboxMemory {
     return unsigned(this.#exports.takenBytes());
   }
 
-  keepReady(blocks: number, most: number, prepare: OnPages): boolean {
+  keepReady(blocks: number, max: number, prepare: OnPages): boolean {
     const missing = this.#exports.missingBlocks(blocks);
-    for (let left = Math.min(missing, most); left > 0; left--) {
+    for (let left = Math.min(missing, max); left > 0; left--) {
       const offset = unsigned(this.#exports.takeCold());
       if (offset === 0) {
         return true;
@@ -28,7 +28,7 @@ export class WasmOutboxMemory implements OutboxMemory {
       prepare(this.#bytes, offset, this.blockBytes);
       this.#exports.giveWarm(offset);
     }
-    return missing <= most;
+    return missing <= max;
   }
 
   releaseIdle(release: OnPages): void {

@@ -1,7 +1,7 @@
 // Who may turn an HTTP request into a websocket: the handshake's rules, the origins that pages may come from, and what
 // cookies and proxies say of the client. Who the client then is, it does not decide.
 
-import { type HttpOrigin, parseOrigin, splitPlace } from "../base/http-origin.ts";
+import { type HttpOrigin, parseOrigin, splitHostPort } from "../base/http-origin.ts";
 import type { UpgradeRequest } from "../ports/websocket.ts";
 
 export interface UpgradeRules {
@@ -22,7 +22,7 @@ export interface CookieCredentials {
   readonly token: string;
 }
 
-export type UpgradeVerdict =
+export type UpgradeResult =
   | { readonly kind: "refused"; readonly status: number; readonly reason: string }
   | {
       readonly kind: "accepted";
@@ -39,12 +39,12 @@ const keyForm = /^[A-Za-z0-9+/]{21}[AQgw]==$/;
 const octet = /^(?:25[0-5]|2[0-4]\d|1?\d?\d)$/;
 const ipv6Characters = /^[0-9a-f:.]+$/i;
 
-export function judgeUpgrade(request: UpgradeRequest, rules: UpgradeRules): UpgradeVerdict {
-  const refused = pathFault(request.path) ?? handshakeFault(request);
+export function validateUpgrade(request: UpgradeRequest, rules: UpgradeRules): UpgradeResult {
+  const refused = pathError(request.path) ?? handshakeError(request);
   if (refused !== null) {
     return refused;
   }
-  const foreign = originFault(request, rules);
+  const foreign = originError(request, rules);
   if (foreign !== null) {
     return refusal(403, `origin not allowed: ${foreign}`);
   }
@@ -66,15 +66,15 @@ function isAddress(text: string): boolean {
   return isIpv4 || (ipv6Characters.test(text) && URL.canParse(`http://[${text}]/`));
 }
 
-function refusal(status: number, reason: string): UpgradeVerdict {
+function refusal(status: number, reason: string): UpgradeResult {
   return { kind: "refused", status, reason };
 }
 
-function pathFault(path: string): UpgradeVerdict | null {
+function pathError(path: string): UpgradeResult | null {
   return path.endsWith("/mqtt") ? refusal(404, "mqtt is not supported yet") : null;
 }
 
-function handshakeFault(request: UpgradeRequest): UpgradeVerdict | null {
+function handshakeError(request: UpgradeRequest): UpgradeResult | null {
   if (request.method !== "GET") {
     return refusal(405, "request method must be GET");
   }
@@ -103,7 +103,7 @@ function hasToken(request: UpgradeRequest, name: string, token: string): boolean
 }
 
 /** A client that names no origin is no page, and could name any. */
-function originFault(request: UpgradeRequest, rules: UpgradeRules): string | null {
+function originError(request: UpgradeRequest, rules: UpgradeRules): string | null {
   if (!rules.sameOrigin && rules.allowedOrigins.length === 0) {
     return null;
   }
@@ -125,7 +125,7 @@ function originFault(request: UpgradeRequest, rules: UpgradeRules): string | nul
 
 function isOwn({ scheme, host, port }: HttpOrigin, request: UpgradeRequest): boolean {
   const isSecure = request.tls !== null;
-  const own = splitPlace(request.header("host") ?? "", isSecure);
+  const own = splitHostPort(request.header("host") ?? "", isSecure);
   const ownScheme = isSecure ? "https" : "http";
   return own !== null && scheme === ownScheme && host === own.host && port === own.port;
 }

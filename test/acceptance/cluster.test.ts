@@ -52,7 +52,7 @@ test("a reload changes the pool and the accounts of a running cluster", async ()
   await waitUntil("all connections", async () => (await pages()).length === 4);
   expect(await pages()).toEqual(["", "", "", "$SYS"]);
   for (const server of mesh.servers) {
-    const path = `${server.folder}/server.conf`;
+    const path = `${server.directory}/server.conf`;
     const text = await Bun.file(path).text();
     await Bun.write(path, text.replace("cluster {", 'cluster { pool_size: 1, accounts: ["$G"],'));
     server.signal("SIGHUP");

@@ -76,12 +76,12 @@ function start(more: string = config): Promise<EmbeddedServer> {
 }
 
 /** Certificates where the configuration finds them. */
-function certificateFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), "midge-dashboard-"));
+function certificateDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), "midge-dashboard-"));
   for (const [name, text] of Object.entries(certificateFiles)) {
-    writeFileSync(join(folder, name), text);
+    writeFileSync(join(directory, name), text);
   }
-  return folder;
+  return directory;
 }
 
 describe("somebody with credentials", () => {
@@ -202,21 +202,21 @@ describe("a server that asks nobody for credentials", () => {
 
 describe("a server whose clients come another way", () => {
   test("lets people in behind the header of a proxy and without TLS, since nothing leaves it", async () => {
-    const folder = certificateFolder();
-    const tls = `cert_file: "${folder}/server.pem", key_file: "${folder}/server.key"`;
+    const directory = certificateDirectory();
+    const tls = `cert_file: "${directory}/server.pem", key_file: "${directory}/server.key"`;
     await using server = await start(`${config} proxy_protocol: true, tls { ${tls} }`);
     const page = new Page(server);
     expect(await page.login({ user: "app", pass: "secret" })).toMatchObject({ status: 200 });
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   test("lets nobody in where clients must show certificates", async () => {
-    const folder = certificateFolder();
-    const tls = `cert_file: "${folder}/server.pem", key_file: "${folder}/server.key", ca_file: "${folder}/ca.pem"`;
+    const directory = certificateDirectory();
+    const tls = `cert_file: "${directory}/server.pem", key_file: "${directory}/server.key", ca_file: "${directory}/ca.pem"`;
     await using server = await start(`${config} tls { ${tls}, verify: true }`);
     const page = new Page(server);
     expect(await page.login({ user: "app", pass: "secret" })).toMatchObject({ status: 403 });
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   });
 
   test("takes a credentials file, which signs in the page", async () => {

@@ -40,8 +40,8 @@ const raise = (account: TestAccount, subject: string): Record<string, unknown> =
 test("accounts are pushed, changed, listed, revoked and deleted", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
-  const folder = join(home, "pushed");
-  const config = operator.config({}, `{ type: full, dir: "${folder}", allow_delete: true }`);
+  const directory = join(home, "pushed");
+  const config = operator.config({}, `{ type: full, dir: "${directory}", allow_delete: true }`);
   await using server = await ServerProcess.start({ config });
   const system = await login(server, operator.system.credentials());
   const user = createUser();
@@ -159,13 +159,13 @@ test("a deleted token counts without its request, unless it is damaged or its ac
   const operator = new TestOperator();
   const [gone, back, odd] = [operator.account("A"), operator.account("B"), operator.account("C")];
   const [ofGone, ofBack] = [gone.token(), back.token()];
-  const folder = join(home, "former");
-  mkdirSync(folder);
-  writeFileSync(join(folder, `${gone.id}.jwt.deleted`), ofGone);
-  writeFileSync(join(folder, `${back.id}.jwt.deleted`), ofBack);
-  writeFileSync(join(folder, `${back.id}.jwt`), ofBack);
-  writeFileSync(join(folder, `${odd.id}.jwt.deleted`), "damaged");
-  const config = operator.config({}, `{ type: full, dir: "${folder}" }`);
+  const directory = join(home, "former");
+  mkdirSync(directory);
+  writeFileSync(join(directory, `${gone.id}.jwt.deleted`), ofGone);
+  writeFileSync(join(directory, `${back.id}.jwt.deleted`), ofBack);
+  writeFileSync(join(directory, `${back.id}.jwt`), ofBack);
+  writeFileSync(join(directory, `${odd.id}.jwt.deleted`), "damaged");
+  const config = operator.config({}, `{ type: full, dir: "${directory}" }`);
   await using server = await ServerProcess.start({ config });
   await using system = await login(server, operator.system.credentials());
   expect((await push(system, ofGone)).error?.description).toMatch(/was deleted/);
@@ -176,17 +176,17 @@ test("a deleted token counts without its request, unless it is damaged or its ac
 test("what was pushed is there after a crash, and damaged files harm nobody else", async () => {
   const operator = new TestOperator();
   const [a, b] = [operator.account("A"), operator.account("B")];
-  const folder = join(home, "crashed");
-  const config = operator.config({}, `{ type: full, dir: "${folder}" }`);
+  const directory = join(home, "crashed");
+  const config = operator.config({}, `{ type: full, dir: "${directory}" }`);
   {
     await using server = await ServerProcess.start({ config });
     const system = await login(server, operator.system.credentials());
     await push(system, a.token());
     server.signal("SIGKILL");
   }
-  expect(existsSync(join(folder, `${a.id}.jwt`))).toBe(true);
-  writeFileSync(join(folder, `${b.id}.jwt`), "eyJ not a token");
-  writeFileSync(join(folder, "notes.jwt"), "no account");
+  expect(existsSync(join(directory, `${a.id}.jwt`))).toBe(true);
+  writeFileSync(join(directory, `${b.id}.jwt`), "eyJ not a token");
+  writeFileSync(join(directory, "notes.jwt"), "no account");
   await using server = await ServerProcess.start({ config });
   const client = await login(server, a.credentials());
   await client.close();
@@ -221,12 +221,12 @@ test("a cache asks others for accounts, once, and keeps what they say", async ()
 });
 
 test.each(["full", "cache"])("checking a configuration makes no folder: %s", (type) => {
-  const folder = mkdtempSync(join(home, "checked-"));
-  const config = new TestOperator().config({}, `{ type: ${type}, dir: "${folder}/jwt" }`);
-  writeFileSync(join(folder, "server.conf"), config);
+  const directory = mkdtempSync(join(home, "checked-"));
+  const config = new TestOperator().config({}, `{ type: ${type}, dir: "${directory}/jwt" }`);
+  writeFileSync(join(directory, "server.conf"), config);
   const command = [...serverCommand(), "-t", "-c", "server.conf"];
-  const checked = Bun.spawnSync(command, { cwd: folder });
-  expect([checked.exitCode, readdirSync(folder)]).toEqual([0, ["server.conf"]]);
+  const checked = Bun.spawnSync(command, { cwd: directory });
+  expect([checked.exitCode, readdirSync(directory)]).toEqual([0, ["server.conf"]]);
 });
 
 test("a folder that cannot be made ends the start with a word about it", async () => {

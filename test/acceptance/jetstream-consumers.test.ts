@@ -270,11 +270,11 @@ test("durable consumers and what they know survive a restart", async () => {
   }
   const consumer = await publisher.consumers.get("R", "d");
   expect(await (await consumer.next())?.ackAck()).toBe(true);
-  const { folder } = own.server;
+  const { directory } = own.server;
   own.server.signal("SIGKILL");
   await own.server.exited();
   const kept = mkdtempSync(join(tmpdir(), "midge-kept-"));
-  cpSync(folder, kept, { recursive: true });
+  cpSync(directory, kept, { recursive: true });
   await own[Symbol.asyncDispose]();
   try {
     await using again = await startJetStream(`store_dir: "${kept}/js"`);

@@ -10,17 +10,17 @@ import { ServerProcess } from "../support/server-process.ts";
 
 const secrets = ["secret.subject", "SECRET-BODY", "SECRET-HEADER", "SECRET-CONSUMER"];
 
-let folder: string;
+let directory: string;
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-key-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-key-"));
 });
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
+afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 async function withServer<T>(
   block: string,
   use: (client: NatsConnection) => Promise<T>,
 ): Promise<T> {
-  const config = `jetstream { store_dir: "${folder}", ${block} }\n`;
+  const config = `jetstream { store_dir: "${directory}", ${block} }\n`;
   await using server = await ServerProcess.start({ config });
   const client = await connect({ servers: server.url });
   try {
@@ -55,7 +55,7 @@ async function read(client: NatsConnection): Promise<string> {
 
 /** Names of consumers are names of folders, and stay readable. */
 function readable(): readonly string[] {
-  const files = readdirSync(folder, { recursive: true, withFileTypes: true });
+  const files = readdirSync(directory, { recursive: true, withFileTypes: true });
   return files
     .filter((file) => file.isFile())
     .flatMap(({ parentPath, name }) => {

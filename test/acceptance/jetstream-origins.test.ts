@@ -110,8 +110,8 @@ test("a stream that is deleted and made again gets from its source what is there
 }, 20_000);
 
 test("streams of another account are followed through imports, and further after a restart", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "midge-origins-"));
-  const config = `${accounts}jetstream { store_dir: "${folder}" }\n`;
+  const directory = mkdtempSync(join(tmpdir(), "midge-origins-"));
+  const config = `${accounts}jetstream { store_dir: "${directory}" }\n`;
   try {
     await using first = await twoAccounts(config);
     await first.origin.streams.add({ name: "O", subjects: ["o.>"] });
@@ -145,13 +145,13 @@ test("streams of another account are followed through imports, and further after
     await untilHas(second.copy, "S", 5);
     expect((await second.copy.streams.info("S")).state.first_seq).toBe(31);
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }, 30_000);
 
 test("a store of before goes on, and sees when its origin is another stream", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "midge-old-store-"));
-  const config = `jetstream { store_dir: "${folder}" }\n`;
+  const directory = mkdtempSync(join(tmpdir(), "midge-old-store-"));
+  const config = `jetstream { store_dir: "${directory}" }\n`;
   const bodies = async (manager: JetStreamManager, name: string): Promise<string[]> => {
     const { first_seq, last_seq } = (await manager.streams.info(name)).state;
     const found: string[] = [];
@@ -169,7 +169,7 @@ test("a store of before goes on, and sees when its origin is another stream", as
     await connection.close();
   };
   try {
-    await unpackOldStore(folder);
+    await unpackOldStore(directory);
     const old = ["old1", "old2", "old3", "old4", "old5"];
     await run(async (manager, connection) => {
       expect(await bodies(manager, "O")).toEqual(old);
@@ -194,7 +194,7 @@ test("a store of before goes on, and sees when its origin is another stream", as
       }
     });
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }, 40_000);
 

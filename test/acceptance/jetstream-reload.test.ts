@@ -41,7 +41,7 @@ test("accounts gain and lose their streams by a reload, and JetStream goes and c
   let reloads = 0;
   const reload = async (text: string): Promise<void> => {
     reloads += 1;
-    writeFileSync(join(server.folder, "server.conf"), text);
+    writeFileSync(join(server.directory, "server.conf"), text);
     server.signal("SIGHUP");
     const done = /Reloaded server configuration|Failed to reload/g;
     await waitUntil("the reload", () => (server.log().match(done) ?? []).length >= reloads);

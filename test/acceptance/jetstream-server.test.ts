@@ -11,12 +11,12 @@ import { RawClient } from "../support/raw-client.ts";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
-async function inFolder(use: (folder: string) => Promise<void>): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), "midge-js-"));
+async function inDirectory(use: (directory: string) => Promise<void>): Promise<void> {
+  const directory = mkdtempSync(join(tmpdir(), "midge-js-"));
   try {
-    await use(folder);
+    await use(directory);
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 
@@ -81,8 +81,8 @@ test("the system account sees the requests of others, who asked, and the answers
 });
 
 test("a folder belongs to one server at a time", async () => {
-  await inFolder(async (folder) => {
-    const flags = ["-js", "-sd", folder];
+  await inDirectory(async (directory) => {
+    const flags = ["-js", "-sd", directory];
     await using server = await ServerProcess.start({ flags });
     const second = ServerProcess.start({ flags });
     await expect(second).rejects.toThrow(/Can't start JetStream: .*in use/);
@@ -96,16 +96,16 @@ test("a second server that nobody gave a folder takes one of its own, which goes
   try {
     await using first = await ServerProcess.start({ command, flags: ["-js"] });
     const second = await ServerProcess.start({ command, flags: ["-js"] });
-    const folders = (): readonly string[] => readdirSync(join(temporary, "nats")).sort();
+    const directories = (): readonly string[] => readdirSync(join(temporary, "nats")).sort();
     for (const { port } of [first, second]) {
       using js = await RawJetStream.open(port);
       await js.addStream({ name: "S", subjects: ["s"] });
     }
     expect(second.log()).toContain("is in use by another server: streams are stored in ");
-    expect(folders()).toEqual(["jetstream", expect.stringMatching(/^server-\w{16}$/)]);
+    expect(directories()).toEqual(["jetstream", expect.stringMatching(/^server-\w{16}$/)]);
     second.signal("SIGTERM");
     await second.exited();
-    expect(folders()).toEqual(["jetstream"]);
+    expect(directories()).toEqual(["jetstream"]);
     await second[Symbol.asyncDispose]();
   } finally {
     rmSync(temporary, { recursive: true, force: true });
@@ -113,9 +113,9 @@ test("a second server that nobody gave a folder takes one of its own, which goes
 }, 30_000);
 
 test("a folder that cannot be had ends the start", async () => {
-  await inFolder(async (folder) => {
-    writeFileSync(join(folder, "jetstream"), "not a folder");
-    const start = ServerProcess.start({ flags: ["-js", "-sd", folder] });
+  await inDirectory(async (directory) => {
+    writeFileSync(join(directory, "jetstream"), "not a folder");
+    const start = ServerProcess.start({ flags: ["-js", "-sd", directory] });
     await expect(start).rejects.toThrow(
       "Can't start JetStream: storage directory is not a directory",
     );
@@ -136,8 +136,8 @@ test("accounts that want more than there is end the start, and so does the syste
 });
 
 test("a stop tells waiting pulls, and what was acknowledged is there after a kill", async () => {
-  await inFolder(async (folder) => {
-    const flags = ["-js", "-sd", folder];
+  await inDirectory(async (directory) => {
+    const flags = ["-js", "-sd", directory];
     const first = await ServerProcess.start({ flags });
     const client = await connect({ servers: first.url, reconnect: false });
     const manager = await jetstreamManager(client);
@@ -163,8 +163,8 @@ test("a stop tells waiting pulls, and what was acknowledged is there after a kil
 });
 
 test("streams of an account that is not configured stay on disk, and are counted", async () => {
-  await inFolder(async (folder) => {
-    const flags = ["-js", "-sd", folder];
+  await inDirectory(async (directory) => {
+    const flags = ["-js", "-sd", directory];
     const first = await ServerProcess.start({ flags });
     const client = await connect({ servers: first.url, reconnect: false });
     await (await jetstreamManager(client)).streams.add({ name: "S", subjects: ["s"] });
@@ -181,8 +181,8 @@ test("streams of an account that is not configured stay on disk, and are counted
 });
 
 test("what is damaged is offline, does not hide others, and healthz says so", async () => {
-  await inFolder(async (folder) => {
-    const flags = ["-js", "-sd", folder];
+  await inDirectory(async (directory) => {
+    const flags = ["-js", "-sd", directory];
     const first = await ServerProcess.start({ flags });
     const client = await connect({ servers: first.url, reconnect: false });
     const manager = await jetstreamManager(client);
@@ -192,8 +192,8 @@ test("what is damaged is offline, does not hide others, and healthz says so", as
     await client.close();
     first.signal("SIGTERM");
     await first.exited();
-    writeFileSync(join(folder, "jetstream", "$G", "streams", "B", "meta"), "not a description");
-    mkdirSync(join(folder, "jetstream", "$G", "streams", "D"));
+    writeFileSync(join(directory, "jetstream", "$G", "streams", "B", "meta"), "not a description");
+    mkdirSync(join(directory, "jetstream", "$G", "streams", "D"));
 
     await using second = await ServerProcess.start({ flags, monitoring: true });
     const again = await connect({ servers: second.url });

@@ -74,7 +74,7 @@ test("pages show the links, and a reload adds and takes them", async () => {
     (await server.page("/leafz"))["leafs"];
   expect(await links(edge)).toEqual([]);
   const reload = (remotes: string): void => {
-    writeFileSync(join(edge.folder, "server.conf"), config(remotes));
+    writeFileSync(join(edge.directory, "server.conf"), config(remotes));
     edge.signal("SIGHUP");
   };
   reload(`{ url: "${url}" }`);

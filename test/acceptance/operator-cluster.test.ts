@@ -27,14 +27,14 @@ async function storeAt(client: NatsConnection): Promise<number> {
 }
 
 test("all servers have streams of an account that only one of them has met", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "midge-test-"));
+  const directory = mkdtempSync(join(tmpdir(), "midge-test-"));
   const operator = new TestOperator();
   const account = operator.account("APP");
   const token = account.token({ limits: { disk_storage: -1, mem_storage: -1 } });
   const accounts = operator.config({ [account.id]: token });
   const authenticator = credsAuthenticator(account.credentials());
   const members = [0, 1, 2].map((at) => ({
-    config: `jetstream { store_dir: "${folder}/${at}" }\n${accounts}`,
+    config: `jetstream { store_dir: "${directory}/${at}" }\n${accounts}`,
   }));
   try {
     for (const [round, at] of [1, 2].entries()) {
@@ -45,6 +45,6 @@ test("all servers have streams of an account that only one of them has met", asy
       await client.close();
     }
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }, 90_000);

@@ -269,7 +269,7 @@ describe("accounts of a memory resolver", () => {
     const two = await login(server, a.credentials({}, {}, revoked));
     const three = await login(server, b.credentials());
     const revocations = { [revoked.getPublicKey()]: Math.floor(Date.now() / 1000) + 1 };
-    const file = join(server.folder, "server.conf");
+    const file = join(server.directory, "server.conf");
     writeFileSync(file, operator.config({ [a.id]: a.token({ revocations }) }));
     server.signal("SIGHUP");
     expect(String(await two.closed())).toMatch(/revoked/i);

@@ -76,10 +76,10 @@ test("passwords are not logged or shown", async () => {
     expect([200, 503]).toContain(response.status);
     texts.push(await response.text());
   }
-  const file = readdirSync(server.folder).find((name) => name.endsWith(".conf")) ?? "";
+  const file = readdirSync(server.directory).find((name) => name.endsWith(".conf")) ?? "";
   for (const command of ["show", "check"]) {
     const line = [...serverCommand(), "config", command, file];
-    const { stdout, stderr, exitCode } = Bun.spawnSync(line, { cwd: server.folder });
+    const { stdout, stderr, exitCode } = Bun.spawnSync(line, { cwd: server.directory });
     expect(exitCode).toBe(0);
     texts.push(`${stdout}${stderr}`);
   }

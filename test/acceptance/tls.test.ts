@@ -226,7 +226,7 @@ test("the pages of the monitor are served over TLS, with the certificate in forc
   const shown = (): Promise<string> => shownTo({ port: server.monitoringPort }, "localhost");
   expect(await shown()).toBe("localhost");
   for (const kind of ["pem", "key"]) {
-    writeFileSync(join(server.folder, `server.${kind}`), files[`stranger.${kind}`] ?? "");
+    writeFileSync(join(server.directory, `server.${kind}`), files[`stranger.${kind}`] ?? "");
   }
   server.signal("SIGHUP");
   await waitUntil("the reload", () => server.log().includes("Reloaded server configuration"));
@@ -238,7 +238,7 @@ describe("a reload", () => {
     await using server = await start("handshake_first: true");
     expect(await shownTo(server, "localhost")).toBe("localhost");
     const replace = (file: string, by: string): void =>
-      writeFileSync(join(server.folder, file), files[by] ?? "");
+      writeFileSync(join(server.directory, file), files[by] ?? "");
     replace("server.pem", "stranger.pem");
     server.signal("SIGHUP");
     await waitUntil("the refusal", () =>

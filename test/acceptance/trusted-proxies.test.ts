@@ -59,7 +59,7 @@ test("who must come through a trusted proxy comes in no other way", async () => 
   expect((await reasons()).sort()).toEqual(["Proxy Not Trusted", "Proxy Required"]);
 
   const other = `proxies { trusted: [{ key: ${stranger.getPublicKey()} }] }`;
-  writeFileSync(join(server.folder, "server.conf"), `${other}\n${users}`);
+  writeFileSync(join(server.directory, "server.conf"), `${other}\n${users}`);
   server.signal("SIGHUP");
   await far.closed();
   await near.flush();

@@ -90,7 +90,7 @@ test("an account server is asked over TLS, as resolver_tls says, also after a re
   await using server = await ServerProcess.start({ files, config: of(known) });
   const [one, two] = accounts;
   expect(one && (await attempt(server, one))).toBe("in");
-  writeFileSync(join(server.folder, "server.conf"), of('ca_file: "ca.pem"'));
+  writeFileSync(join(server.directory, "server.conf"), of('ca_file: "ca.pem"'));
   server.signal("SIGHUP");
   await waitUntil("the reload", () => server.log().includes("Reloaded server configuration"));
   expect(two && (await attempt(server, two))).toMatch(/authorization violation/i);

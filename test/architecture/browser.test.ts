@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { isPageCurrent } from "../../.ci/browser-page.ts";
 import { root } from "./source-files.ts";
 
-const bytesMost = 150_000;
+const maxBytes = 150_000;
 const page: string = readFileSync(join(root, "web", "dashboard.txt"), "utf8");
 
 describe("the dashboard's page", () => {
@@ -15,7 +15,7 @@ describe("the dashboard's page", () => {
   });
 
   test("is small, without being compressed", () => {
-    expect(Buffer.byteLength(page)).toBeLessThan(bytesMost);
+    expect(Buffer.byteLength(page)).toBeLessThan(maxBytes);
   });
 
   test("names no other host", () => {

@@ -6,7 +6,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { configure } from "../../src/config/load.ts";
 import { BunRandom } from "../../src/host/bun-random.ts";
-import { accountFaults } from "../../src/server/account-faults.ts";
+import { accountErrors } from "../../src/server/account-faults.ts";
 import { foundNode, node } from "../support/find-node.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { fileName, memoryPorts } from "../unit/config/loading.ts";
@@ -48,7 +48,7 @@ describe("a configuration in the documents", () => {
     const ports = memoryPorts({ [fileName]: text });
     const { options, warnings } = configure({ config: fileName }, ports);
     expect(warnings).toEqual([]);
-    expect(accountFaults(options, new BunRandom())).toEqual([]);
+    expect(accountErrors(options, new BunRandom())).toEqual([]);
   });
 });
 

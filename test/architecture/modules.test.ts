@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { areModulesCurrent } from "../../.ci/modules.ts";
 import { root } from "./source-files.ts";
 
-let folder = "";
+let directory = "";
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-modules-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-modules-"));
 });
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 function copyOfProject(name: string): string {
-  const copy = join(folder, name);
+  const copy = join(directory, name);
   mkdirSync(copy);
   for (const part of [".ci", "assembly", "wasm", "asconfig.json", "package.json", "bun.lock"]) {
     cpSync(join(root, part), join(copy, part), { recursive: true });

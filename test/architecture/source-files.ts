@@ -12,10 +12,10 @@ export interface SourceFile {
 }
 
 /** All files below a folder of the project whose names end so. */
-export function filesBelow(folder: string, ending: string): readonly SourceFile[] {
+export function filesBelow(directory: string, ending: string): readonly SourceFile[] {
   let names: string[];
   try {
-    names = readdirSync(join(root, folder), { recursive: true, encoding: "utf8" });
+    names = readdirSync(join(root, directory), { recursive: true, encoding: "utf8" });
   } catch {
     return [];
   }
@@ -23,8 +23,8 @@ export function filesBelow(folder: string, ending: string): readonly SourceFile[
     .filter((name) => name.endsWith(ending))
     .sort()
     .map((name) => ({
-      path: `${folder}/${name}`,
-      text: readFileSync(join(root, folder, name), "utf8"),
+      path: `${directory}/${name}`,
+      text: readFileSync(join(root, directory, name), "utf8"),
     }));
 }
 

@@ -4,7 +4,7 @@
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
 
-const patienceMillis = 10_000;
+const timeoutMillis = 10_000;
 
 export function demand(condition: boolean, what: string): void {
   if (!condition) {
@@ -69,13 +69,13 @@ export async function confirm(question: Locator, title: string): Promise<void> {
 
 export class BrowserChecks {
   readonly #browser: Browser;
-  readonly #folder: string | undefined;
+  readonly #directory: string | undefined;
   failed = 0;
 
   /** With a folder it leaves pictures there. */
-  constructor(browser: Browser, folder: string | undefined) {
+  constructor(browser: Browser, directory: string | undefined) {
     this.#browser = browser;
-    this.#folder = folder;
+    this.#directory = directory;
   }
 
   async check(name: string, work: () => Promise<void>): Promise<void> {
@@ -93,7 +93,7 @@ export class BrowserChecks {
       viewport: { width, height: 800 },
       colorScheme: width < 500 ? "dark" : "light",
     });
-    page.setDefaultTimeout(patienceMillis);
+    page.setDefaultTimeout(timeoutMillis);
     page.on("pageerror", (error) => this.#fail(`the page threw ${error.message}`));
     page.on("console", (message) => {
       const isRefusal = /status of 40[13]|status of 502/.test(message.text());
@@ -113,8 +113,8 @@ export class BrowserChecks {
 
   async look(page: Page, name: string): Promise<void> {
     const size = page.viewportSize()?.width ?? 0;
-    if (this.#folder !== undefined) {
-      const path = join(this.#folder, `${name}-${size}.png`);
+    if (this.#directory !== undefined) {
+      const path = join(this.#directory, `${name}-${size}.png`);
       await page.screenshot({ path, fullPage: true });
     }
     const width = Number(await page.evaluate("document.documentElement.scrollWidth"));

@@ -154,14 +154,14 @@ async function tellAll(command: readonly string[]): Promise<Told> {
 }
 
 async function refusal(command: readonly string[], accounts: string): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), "midge-compare-"));
-  writeFileSync(join(folder, "t.conf"), `accounts {\n${accounts}\n}\n`);
+  const directory = mkdtempSync(join(tmpdir(), "midge-compare-"));
+  writeFileSync(join(directory, "t.conf"), `accounts {\n${accounts}\n}\n`);
   const child = Bun.spawn([...command, "-t", "-c", "t.conf"], {
-    cwd: folder,
+    cwd: directory,
     stdio: ["ignore", "ignore", "pipe"],
   });
   const text = await new Response(child.stderr).text();
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
   // The program's own name stands before the first colon, the place before the words.
   return text
     .replace(/^[^:]*: /, "")

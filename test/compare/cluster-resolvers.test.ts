@@ -25,7 +25,7 @@ interface Answer {
 class Pair {
   readonly operator: TestOperator = new TestOperator();
   readonly #mix: string;
-  readonly #folder: string = mkdtempSync(join(home, "pair-"));
+  readonly #directory: string = mkdtempSync(join(home, "pair-"));
 
   constructor(mix: string) {
     this.#mix = mix;
@@ -34,9 +34,9 @@ class Pair {
   /** The second one dials the first. */
   async start(index: number, resolver: string, first?: ServerProcess): Promise<ServerProcess> {
     const command = this.#mix[index] === "m" ? serverCommand() : referenceCommand;
-    const folder = join(this.#folder, String(index));
+    const directory = join(this.#directory, String(index));
     const routes = first === undefined ? "" : `routes: ["nats://127.0.0.1:${first.clusterPort}"]`;
-    const accounts = this.operator.config({}, resolver.replace("{", `{ dir: "${folder}",`));
+    const accounts = this.operator.config({}, resolver.replace("{", `{ dir: "${directory}",`));
     const cluster = `cluster { name: mesh, listen: "127.0.0.1:-1", ${routes} }`;
     const config = `server_name: s${index}\n${cluster}\n${accounts}`;
     const server = await ServerProcess.start({ command, config, monitoring: true });

@@ -20,7 +20,7 @@ function startMix(mix: string): Promise<ServerMesh> {
   );
 }
 
-class Talk implements AsyncDisposable {
+class ReplicaMessage implements AsyncDisposable {
   readonly mesh: ServerMesh;
   readonly clients: readonly NatsConnection[];
 
@@ -29,10 +29,10 @@ class Talk implements AsyncDisposable {
     this.clients = clients;
   }
 
-  static async start(mix: string): Promise<Talk> {
+  static async start(mix: string): Promise<ReplicaMessage> {
     const mesh = await startMix(mix);
     const clients = mesh.servers.map(({ port }) => connect({ port, ignoreClusterUpdates: true }));
-    return new Talk(mesh, await Promise.all(clients));
+    return new ReplicaMessage(mesh, await Promise.all(clients));
   }
 
   at(index: number): NatsConnection {
@@ -63,7 +63,7 @@ class Talk implements AsyncDisposable {
 
 describe(`a cluster is like one server${skipNote}`, () => {
   test.each(mixes)("%s", async (mix) => {
-    await using talk = await Talk.start(mix);
+    await using talk = await ReplicaMessage.start(mix);
     await passesPublishes(talk);
     await sharesQueueGroups(talk);
     await answersRequests(talk);
@@ -71,7 +71,7 @@ describe(`a cluster is like one server${skipNote}`, () => {
 });
 
 /** From each server to each, once and in order. */
-async function passesPublishes(talk: Talk): Promise<void> {
+async function passesPublishes(talk: ReplicaMessage): Promise<void> {
   const heard = await Promise.all(talk.clients.map((_, index) => talk.subscribe(index, "news.*")));
   for (const [index, client] of talk.clients.entries()) {
     const sent = Array.from({ length: messages }, (_, count) => `${index}-${count}`);
@@ -86,7 +86,7 @@ async function passesPublishes(talk: Talk): Promise<void> {
 }
 
 /** Every message reaches one member, wherever it is; each server has some. */
-async function sharesQueueGroups(talk: Talk): Promise<void> {
+async function sharesQueueGroups(talk: ReplicaMessage): Promise<void> {
   const heard: string[][] = [];
   for (const index of talk.clients.keys()) {
     heard.push(await talk.subscribe(index, "work", "crew"));
@@ -103,7 +103,7 @@ async function sharesQueueGroups(talk: Talk): Promise<void> {
   expect(heard.flat().sort()).toEqual(sent.sort());
 }
 
-async function answersRequests(talk: Talk): Promise<void> {
+async function answersRequests(talk: ReplicaMessage): Promise<void> {
   const last = talk.clients.length - 1;
   talk.at(last).subscribe("ask", {
     callback: (_error, message) => {

@@ -101,12 +101,12 @@ function readThere(): string {
 }
 
 function compare(): number {
-  const folder = mkdtempSync(join(tmpdir(), "midge-config-"));
+  const directory = mkdtempSync(join(tmpdir(), "midge-config-"));
   const before = process.cwd();
   const tally = new Map<string, number>();
   let differing = 0;
   try {
-    process.chdir(folder);
+    process.chdir(directory);
     for (const [path, text] of Object.entries(files)) {
       mkdirSync(dirname(path), { recursive: true });
       writeFileSync(path, text);
@@ -126,7 +126,7 @@ function compare(): number {
     }
   } finally {
     process.chdir(before);
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
   for (const [reason, count] of tally) {
     process.stdout.write(`${String(count).padStart(6)}  ${reason}\n`);

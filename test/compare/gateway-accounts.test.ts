@@ -13,7 +13,7 @@ import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
 const mixes = hasReference ? ["mm", "mr", "rm"] : ["mm"];
 
-function startRegions(mix: string, ...configs: readonly string[]): Promise<Supercluster> {
+function startClusters(mix: string, ...configs: readonly string[]): Promise<Supercluster> {
   return Supercluster.start(
     ["east", "west"].map((name, index) => ({
       name,
@@ -60,7 +60,7 @@ describe(`accounts between regions${skipNote}`, () => {
     const account = operator.account("A");
     const resolver = '{ type: full, dir: "tokens" }';
     const known = operator.config({ [account.id]: account.token() }, resolver);
-    await using all = await startRegions(mix, known, operator.config({}, resolver));
+    await using all = await startClusters(mix, known, operator.config({}, resolver));
     const clients = await Promise.all(
       ["east", "west"].map((region) =>
         waitUntil("the account", () =>
@@ -75,7 +75,7 @@ describe(`accounts between regions${skipNote}`, () => {
   });
 
   test.each(mixes)("services and streams cross, also those that a reload adds: %s", async (mix) => {
-    await using all = await startRegions(mix, offers(askExport, askImport));
+    await using all = await startClusters(mix, offers(askExport, askImport));
     const [east, west] = [all.at("east"), all.at("west")];
     const clients = await Promise.all([
       byName(east, "a"),
@@ -87,7 +87,7 @@ describe(`accounts between regions${skipNote}`, () => {
     await untilAnswered(eastB, westA, "ask");
     await untilAnswered(westB, eastA, "ask");
     for (const server of [east, west]) {
-      const file = join(server.folder, "server.conf");
+      const file = join(server.directory, "server.conf");
       const before = await Bun.file(file).text();
       const more = offers(
         `${askExport}, { service: more }, { stream: "feed.>" }`,
@@ -107,7 +107,7 @@ describe(`accounts between regions${skipNote}`, () => {
       return heard.length > 0;
     });
     expect(heard[0]).toBe("news");
-    const file = join(west.folder, "server.conf");
+    const file = join(west.directory, "server.conf");
     const other = (await Bun.file(file).text()).replace(
       "gateway {",
       "gateway { connect_retries: 9,",

@@ -16,7 +16,7 @@ const mixes: readonly string[] = hasReference
 const messages = 40;
 const names = ["east", "west", "south"];
 
-class Talk implements AsyncDisposable {
+class ReplicaMessage implements AsyncDisposable {
   readonly all: Supercluster;
   /** By cluster. */
   readonly clients: readonly (readonly NatsConnection[])[];
@@ -26,7 +26,7 @@ class Talk implements AsyncDisposable {
     this.clients = clients;
   }
 
-  static async start(mix: string): Promise<Talk> {
+  static async start(mix: string): Promise<ReplicaMessage> {
     const regions = mix.split(" ").map((letters, index) => ({
       name: names[index] ?? "",
       commands: Array.from(letters, (letter) =>
@@ -37,7 +37,7 @@ class Talk implements AsyncDisposable {
     const clients = [...all.regions.values()].map((servers) =>
       Promise.all(servers.map(({ port }) => connect({ port, ignoreClusterUpdates: true }))),
     );
-    return new Talk(all, await Promise.all(clients));
+    return new ReplicaMessage(all, await Promise.all(clients));
   }
 
   get everybody(): readonly NatsConnection[] {
@@ -73,7 +73,7 @@ describe(`a supercluster is like one server${skipNote}`, () => {
   test.each(mixes)(
     "%s",
     async (mix) => {
-      await using talk = await Talk.start(mix);
+      await using talk = await ReplicaMessage.start(mix);
       const { everybody, clients } = talk;
       const news = everybody.map((client) => listen(client, "news.*"));
       const crews = clients.map((ofCluster) =>
@@ -111,7 +111,10 @@ async function passesPublishes(
 }
 
 /** One member has it, in the publisher's cluster; when nobody is left there, in another. */
-async function staysNear(talk: Talk, crews: readonly (readonly string[][])[]): Promise<void> {
+async function staysNear(
+  talk: ReplicaMessage,
+  crews: readonly (readonly string[][])[],
+): Promise<void> {
   for (const [index, ofCluster] of talk.clients.entries()) {
     const sent = Array.from({ length: messages }, (_, count) => `${index}-${count}`);
     for (const text of sent) {

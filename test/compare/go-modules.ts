@@ -3,8 +3,8 @@
 export const hasGo: boolean = Bun.which("go") !== null;
 
 /** What it wrote, also when it ended badly but said something. Throws when it said nothing. */
-export function go(folder: string, words: readonly string[]): string {
-  const { exitCode, stdout, stderr } = Bun.spawnSync(["go", ...words], { cwd: folder });
+export function go(directory: string, words: readonly string[]): string {
+  const { exitCode, stdout, stderr } = Bun.spawnSync(["go", ...words], { cwd: directory });
   const text = stdout.toString();
   if (exitCode !== 0 && text === "") {
     throw new Error(`go ${words[0]}: ${stderr}`);
@@ -13,7 +13,7 @@ export function go(folder: string, words: readonly string[]): string {
 }
 
 /** The folder that has its files, which are not to be changed there. */
-export function moduleFolder(folder: string, module: string, version: string): string {
-  const { Dir } = JSON.parse(go(folder, ["mod", "download", "-json", `${module}@${version}`]));
+export function moduleDirectory(directory: string, module: string, version: string): string {
+  const { Dir } = JSON.parse(go(directory, ["mod", "download", "-json", `${module}@${version}`]));
   return Dir;
 }

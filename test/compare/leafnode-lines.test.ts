@@ -25,7 +25,7 @@ leafnodes { listen: "127.0.0.1:-1", compression: off, min_version: "2.9.0" }`;
 const known = { version: "2.12.0", name: "leaf", cluster: "LC", headers: true, protocol: 1 };
 const login = { ...known, user: "a", pass: "a", remote_account: "L" };
 
-interface Talk {
+interface ReplicaMessage {
   readonly name: string;
   /** Null sends none. */
   readonly connect: object | null;
@@ -35,7 +35,7 @@ interface Talk {
   readonly publishes?: string;
 }
 
-const talks: readonly Talk[] = [
+const talks: readonly ReplicaMessage[] = [
   { name: "a user", connect: login },
   { name: "no user", connect: known },
   { name: "a wrong password", connect: { ...login, pass: "b" } },
@@ -137,7 +137,7 @@ function infoOf(json: string): string {
   return JSON.stringify({ ...fields, may, shall });
 }
 
-async function transcript(server: ServerProcess, talk: Talk): Promise<string> {
+async function transcript(server: ServerProcess, talk: ReplicaMessage): Promise<string> {
   using client = await RawClient.open(server.port, { user: "a", pass: "a" });
   client.send(talk.client ?? "");
   await client.roundTrip();

@@ -54,7 +54,7 @@ describe.skipIf(!hasReference)(`streams across a leaf node's link${skipNote}`, (
         await toHub.publish("s.2", String(index));
         await toLeaf.publish("t.2", String(index));
       }
-      line.mend();
+      line.repair();
       await untilHas(leaf, "COPY", 101);
       await untilHas(hub, "GATHERED", 101);
     }, 60_000);

@@ -124,7 +124,7 @@ describe.skipIf(!hasReference)(`encrypted gateways${skipNote}`, () => {
       config: gatewayConfig("west", memberTls, port),
     });
     await waitUntil("a refusal", () => second.log().includes("TLS gateway handshake error: "));
-    const path = `${second.folder}/server.conf`;
+    const path = `${second.directory}/server.conf`;
     const text = await Bun.file(path).text();
     await Bun.write(path, text.replace("tls {", "tls { insecure: true,"));
     second.signal("SIGHUP");

@@ -5,7 +5,7 @@ import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ServerProcess } from "../support/server-process.ts";
-import { go, hasGo, moduleFolder } from "./go-modules.ts";
+import { go, hasGo, moduleDirectory } from "./go-modules.ts";
 
 interface Project {
   readonly module: string;
@@ -33,11 +33,13 @@ interface TestEvent {
 }
 
 function play(name: string, { module, version, test }: Project): boolean {
-  const folder = mkdtempSync(join(tmpdir(), "midge-neighbour-"));
+  const directory = mkdtempSync(join(tmpdir(), "midge-neighbour-"));
   try {
-    cpSync(moduleFolder(folder, module, version), join(folder, "module"), { recursive: true });
-    Bun.spawnSync(["chmod", "-R", "u+w", folder]);
-    const events = go(join(folder, "module"), [
+    cpSync(moduleDirectory(directory, module, version), join(directory, "module"), {
+      recursive: true,
+    });
+    Bun.spawnSync(["chmod", "-R", "u+w", directory]);
+    const events = go(join(directory, "module"), [
       "test",
       "-json",
       "-count=1",
@@ -55,7 +57,7 @@ function play(name: string, { module, version, test }: Project): boolean {
     process.stdout.write(failed.map((one) => `  ${one}\n`).join(""));
     return failed.length === 0 && passed.length > 0;
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }
 

@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { serverCommand } from "../support/server-process.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
-let folder: string;
+let directory: string;
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-compare-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-compare-"));
 });
 
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 interface End {
@@ -25,7 +25,7 @@ interface End {
 
 async function run(command: readonly string[], flags: readonly string[]): Promise<End> {
   const child = Bun.spawn([...command, ...flags], {
-    cwd: folder,
+    cwd: directory,
     stdio: ["ignore", "pipe", "pipe"],
     timeout: 4000,
     killSignal: "SIGKILL",
@@ -114,7 +114,7 @@ describe.skipIf(!hasReference)(`the command line${skipNote}`, () => {
   for (const flags of commandLines) {
     test(flags.join(" "), async () => {
       for (const [name, text] of Object.entries(configs)) {
-        writeFileSync(join(folder, name), text);
+        writeFileSync(join(directory, name), text);
       }
       const [mine, theirs] = await Promise.all([
         run(serverCommand(), flags),

@@ -11,7 +11,7 @@ import { backUp, restore } from "../support/jetstream/backup-client.ts";
 import { ServerMesh } from "../support/server-mesh.ts";
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
-import { hasGo, moduleFolder } from "./go-modules.ts";
+import { hasGo, moduleDirectory } from "./go-modules.ts";
 import { type ApiRequest, requestGroups } from "./jetstream-requests.ts";
 import { stir } from "./stir.ts";
 
@@ -48,14 +48,14 @@ const following = /^ must (have required property 'error'|match exactly one .*nu
 
 /** Validates, and remembers what was wrong with which type. */
 class Judge {
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #ajv = new Ajv({ strict: false, validateFormats: false, allErrors: true });
   readonly #schemas = new Map<string, ValidateFunction | null>();
   readonly seen = new Map<string, number>();
   readonly faults = new Map<string, string>();
 
-  constructor(folder: string) {
-    this.#folder = folder;
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   judge(text: string, where: string, type?: string): void {
@@ -91,7 +91,10 @@ class Judge {
     if (known !== undefined) {
       return known;
     }
-    const path = join(this.#folder, `${name.slice("io.nats.".length).replaceAll(".", "/")}.json`);
+    const path = join(
+      this.#directory,
+      `${name.slice("io.nats.".length).replaceAll(".", "/")}.json`,
+    );
     const schema = existsSync(path)
       ? this.#ajv.compile(JSON.parse(readFileSync(path, "utf8")))
       : null;
@@ -258,8 +261,8 @@ async function main(): Promise<number> {
     say("skipped: Go is not installed, which fetches the schemas");
     return 0;
   }
-  const folder = moduleFolder(tmpdir(), "github.com/nats-io/jsm.go", "v0.5.2");
-  const judge = new Judge(join(folder, "schemas"));
+  const directory = moduleDirectory(tmpdir(), "github.com/nats-io/jsm.go", "v0.5.2");
+  const judge = new Judge(join(directory, "schemas"));
   await playSingle(judge);
   await playCluster(judge);
   for (const [fault, example] of judge.faults) {

@@ -15,7 +15,7 @@ import { RouteProxy, Ways } from "./route-proxy.ts";
 const names = ["one", "two", "three"] as const;
 const stream = "S";
 const consumer = "C";
-const patienceMillis = 60_000;
+const timeoutMillis = 60_000;
 const burst = 50;
 
 /** An acknowledgement that took longer is told of. */
@@ -43,7 +43,7 @@ export class ClusterWorld implements AsyncDisposable {
   readonly faults: string[] = [];
   readonly history: string[] = [];
   readonly #dice: Dice;
-  readonly #folder: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
+  readonly #directory: string = mkdtempSync(join(tmpdir(), "midge-cluster-"));
   readonly #held: HeldPorts = new HeldPorts();
   readonly #ports: readonly Ports[] = names.map(() => ({
     client: this.#held.take(),
@@ -134,7 +134,7 @@ export class ClusterWorld implements AsyncDisposable {
     for (const proxy of this.#proxies) {
       await proxy[Symbol.asyncDispose]();
     }
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   // --- servers
@@ -148,18 +148,18 @@ export class ClusterWorld implements AsyncDisposable {
       port: ports?.client ?? 0,
       command,
       monitoring: true,
-      limitMillis: patienceMillis,
+      limitMillis: timeoutMillis,
       config: `
         server_name: ${names[at]}
         cluster { name: c, listen: "127.0.0.1:${ports?.cluster}", advertise: "${own}", routes: [${urls}] }
-        jetstream { store_dir: "${this.#folder}/${names[at]}" }`,
+        jetstream { store_dir: "${this.#directory}/${names[at]}" }`,
     });
   }
 
   async #end(at: number, signal: "SIGKILL" | "SIGTERM"): Promise<void> {
     const server = this.#servers[at];
     server?.signal(signal);
-    await server?.exited(patienceMillis);
+    await server?.exited(timeoutMillis);
     await server?.[Symbol.asyncDispose]();
     this.#servers[at] = null;
   }
@@ -201,7 +201,7 @@ export class ClusterWorld implements AsyncDisposable {
       await this.#start(at);
       const isHealthy = async (): Promise<boolean> =>
         (await this.#servers[at]?.page("/healthz"))?.["status"] === "ok";
-      await waitUntil(`${name} to be healthy`, isHealthy, patienceMillis);
+      await waitUntil(`${name} to be healthy`, isHealthy, timeoutMillis);
       await this.#serveFrom((at + 1) % names.length);
       await this.#serveFrom(at);
     }
@@ -220,7 +220,7 @@ export class ClusterWorld implements AsyncDisposable {
     });
     await client.close();
     const wanted = this.acknowledged + 2 * burst;
-    await waitUntil("acknowledgements", () => this.acknowledged >= wanted, patienceMillis);
+    await waitUntil("acknowledgements", () => this.acknowledged >= wanted, timeoutMillis);
     for (const { client: port } of this.#ports) {
       const reader = await again(() => connect({ servers: `127.0.0.1:${port}` }));
       await again(async () => {
@@ -286,7 +286,7 @@ export class ClusterWorld implements AsyncDisposable {
         const replicas = info?.cluster?.replicas ?? [];
         return replicas.length === names.length - 1 && replicas.every(({ current }) => current);
       },
-      patienceMillis,
+      timeoutMillis,
     );
     await client.close();
   }
@@ -354,7 +354,7 @@ export class ClusterWorld implements AsyncDisposable {
     const found = await again(() => jetstream(client).consumers.get(stream, consumer));
     const end = { millis: 0 };
     const isMore = (): boolean => {
-      end.millis ||= this.#isAllPublished ? performance.now() + patienceMillis : 0;
+      end.millis ||= this.#isAllPublished ? performance.now() + timeoutMillis : 0;
       const isComplete = this.#isAllPublished && this.#missing().length === 0;
       return !isComplete && (end.millis === 0 || performance.now() < end.millis);
     };
@@ -443,7 +443,7 @@ function adviceOf(text: string): string {
 
 /** Until it is done. */
 async function again<T>(work: () => Promise<T>): Promise<T> {
-  const end = performance.now() + patienceMillis;
+  const end = performance.now() + timeoutMillis;
   for (;;) {
     try {
       return await work();

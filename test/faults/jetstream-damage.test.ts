@@ -38,13 +38,13 @@ async function afterDamage(
   const flags = ["-js", "-sd", store];
   try {
     await filled(store);
-    const folder = join(store, "jetstream", "$G", "streams", ...path.slice(0, -1));
-    const [file] = readdirSync(folder).filter((name) => name.startsWith(path.at(-1) ?? ""));
-    damage(join(folder, file ?? ""));
+    const directory = join(store, "jetstream", "$G", "streams", ...path.slice(0, -1));
+    const [file] = readdirSync(directory).filter((name) => name.startsWith(path.at(-1) ?? ""));
+    damage(join(directory, file ?? ""));
     await using server = await ServerProcess.start({ flags, monitoring: true });
     using js = await RawJetStream.open(server.port);
     await look(js, server);
-    expect(existsSync(join(folder, file ?? ""))).toBe(true);
+    expect(existsSync(join(directory, file ?? ""))).toBe(true);
   } finally {
     rmSync(store, { recursive: true, force: true });
   }

@@ -112,8 +112,8 @@ function expectWholeBatches(stored: readonly Stored[], acknowledged: ReadonlyMap
 }
 
 test("copies end up as their origins when the server is killed, again and again", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "midge-kill-copies-"));
-  const config = `jetstream { store_dir: "${folder}" }\n`;
+  const directory = mkdtempSync(join(tmpdir(), "midge-kill-copies-"));
+  const config = `jetstream { store_dir: "${directory}" }\n`;
   const run = new Run();
   try {
     for (let round = 0; round < kills; round++) {
@@ -154,7 +154,7 @@ test("copies end up as their origins when the server is killed, again and again"
     expect(run.work.filter((body) => !done.includes(body))).toEqual([]);
     expect(run.batches.size).toBeGreaterThan(10);
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 }, 60_000);
 

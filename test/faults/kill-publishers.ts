@@ -28,11 +28,11 @@ export async function publishBursts(
   round: Round,
   ledger: StreamLedger,
   prefix: string,
-  most: number,
+  max: number,
 ): Promise<void> {
   const { dice } = round;
   while (!round.isOver) {
-    const size = dice.between(1, most);
+    const size = dice.between(1, max);
     // Every other burst is on one subject: it is stored as a run.
     const only = dice.onceIn(2) ? dice.below(12) : null;
     await Promise.all(

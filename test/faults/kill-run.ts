@@ -66,7 +66,7 @@ const pageBytes = 4096;
 class KillRun {
   readonly #options: KillOptions;
   readonly #world: World;
-  readonly #folder: string = mkdtempSync(join(tmpdir(), "midge-kill-"));
+  readonly #directory: string = mkdtempSync(join(tmpdir(), "midge-kill-"));
   readonly #flags: readonly string[];
   readonly #complaints: string[] = [];
   #server: ServerProcess | null = null;
@@ -81,9 +81,9 @@ class KillRun {
   constructor(options: KillOptions) {
     this.#options = options;
     this.#world = new World(new Dice(options.seed), options.isSealed);
-    const config = join(this.#folder, "kill.conf");
+    const config = join(this.#directory, "kill.conf");
     const key = options.isSealed ? ', cipher: aes, key: "of all"' : "";
-    writeFileSync(config, `jetstream { store_dir: "${join(this.#folder, "store")}"${key} }\n`);
+    writeFileSync(config, `jetstream { store_dir: "${join(this.#directory, "store")}"${key} }\n`);
     this.#flags = ["-c", config];
   }
 
@@ -126,7 +126,7 @@ class KillRun {
 
   async close(): Promise<void> {
     await this.#buryServer();
-    rmSync(this.#folder, { recursive: true, force: true });
+    rmSync(this.#directory, { recursive: true, force: true });
   }
 
   /** The running server, started when there is none. */
@@ -214,7 +214,7 @@ class KillRun {
     const flags = ["-a", "127.0.0.1", "-p", String(this.#port), ...this.#flags];
     const child = Bun.spawn([...serverCommand(), ...flags], {
       stdio: ["ignore", "ignore", "ignore"],
-      cwd: this.#folder,
+      cwd: this.#directory,
     });
     await Bun.sleep(this.#world.dice.between(50, 500));
     child.kill("SIGKILL");
@@ -253,7 +253,7 @@ class KillRun {
   }
 
   #filesOfWholePages(): ReadonlySet<string> {
-    const store = join(this.#folder, "store");
+    const store = join(this.#directory, "store");
     const paths = readdirSync(store, { recursive: true }).map((name) => join(store, String(name)));
     return new Set(paths.filter((path) => statSync(path).size % pageBytes === 0));
   }

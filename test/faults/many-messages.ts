@@ -21,8 +21,8 @@ function argument(name: string, otherwise: number): number {
 
 const messages: number = Math.ceil(argument("messages", 100_000_000) / perWindow) * perWindow;
 const size: number = argument("size", 16);
-const folder: string = mkdtempSync(join(tmpdir(), "midge-many-"));
-const flags: readonly string[] = ["-js", "-sd", join(folder, "store")];
+const directory: string = mkdtempSync(join(tmpdir(), "midge-many-"));
+const flags: readonly string[] = ["-js", "-sd", join(directory, "store")];
 
 function say(line: string): void {
   process.stdout.write(`${line}\n`);
@@ -123,15 +123,15 @@ async function makeStream(server: ServerProcess): Promise<void> {
 const faults: string[] = [];
 
 /** Starts on what the last process left, and looks whether all is there. */
-async function restart(after: string, least: number): Promise<ServerProcess> {
+async function restart(after: string, min: number): Promise<ServerProcess> {
   const { server, seconds } = await start();
   const found = await count(server);
   const mebibytes = Math.round(server.memoryBytes() / 1024 / 1024);
   say(
     `after ${after}: healthy in ${seconds.toFixed(2)} s, ${found} messages, ${mebibytes} MiB resident`,
   );
-  if (found < least) {
-    faults.push(`after ${after}: ${found} messages, and ${least} were acknowledged`);
+  if (found < min) {
+    faults.push(`after ${after}: ${found} messages, and ${min} were acknowledged`);
   }
   return server;
 }
@@ -176,7 +176,7 @@ async function run(): Promise<void> {
 try {
   await run();
 } finally {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 }
 say(faults.length === 0 ? "no fault" : faults.join("\n"));
 process.exit(faults.length === 0 ? 0 : 1);

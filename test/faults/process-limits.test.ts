@@ -10,20 +10,20 @@ import { RawClient } from "../support/raw-client.ts";
 import { runProgram, ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
-let folder: string;
+let directory: string;
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-limits-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-limits-"));
 });
 
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 describe("at start", () => {
   test("a port in use is named, and the exit code is 1", async () => {
     await using server = await ServerProcess.start();
-    const result = await runProgram(["-a", "127.0.0.1", "-p", String(server.port)], folder);
+    const result = await runProgram(["-a", "127.0.0.1", "-p", String(server.port)], directory);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain(`[FTL] Error listening on port: 127.0.0.1:${server.port}, "`);
     expect(result.stderr).toContain("address already in use");
@@ -32,52 +32,52 @@ describe("at start", () => {
   test("a monitoring port in use ends the program with 1", async () => {
     await using server = await ServerProcess.start({ monitoring: true });
     const flags = ["-a", "127.0.0.1", "-p", "-1", "-m", String(server.monitoringPort)];
-    const result = await runProgram(flags, folder);
+    const result = await runProgram(flags, directory);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain("address already in use");
   }, 15_000);
 
   test("a missing config is named", async () => {
-    const result = await runProgram(["-c", "missing.conf"], folder);
+    const result = await runProgram(["-c", "missing.conf"], directory);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain("open missing.conf: no such file or directory");
   }, 15_000);
 
   test("a config that is a folder is named", async () => {
-    const result = await runProgram(["-c", folder], folder);
+    const result = await runProgram(["-c", directory], directory);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain("is a directory");
   }, 15_000);
 
   test("a config that may not be read is named", async () => {
     // Root may read everything; for it this says only that nothing crashes.
-    const path = join(folder, "secret.conf");
+    const path = join(directory, "secret.conf");
     writeFileSync(path, "port: -1");
     chmodSync(path, 0);
     if (process.getuid?.() === 0) {
-      expect((await runProgram(["-t", "-c", path], folder)).code).toBe(0);
+      expect((await runProgram(["-t", "-c", path], directory)).code).toBe(0);
       return;
     }
-    const result = await runProgram(["-c", path], folder);
+    const result = await runProgram(["-c", path], directory);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain("permission denied");
   }, 15_000);
 
   test("a config that is no text is refused", async () => {
-    const path = join(folder, "binary.conf");
+    const path = join(directory, "binary.conf");
     writeFileSync(
       path,
       Uint8Array.from({ length: 4096 }, (_, at) => (at * 37) & 0xff),
     );
-    const result = await runProgram(["-c", path], folder);
+    const result = await runProgram(["-c", path], directory);
     expect(result.code).toBe(1);
     expect(result.stderr.length).toBeGreaterThan(0);
   }, 15_000);
 
   test("a parse error names its line", async () => {
-    const path = join(folder, "broken.conf");
+    const path = join(directory, "broken.conf");
     writeFileSync(path, "port: -1\naccounts {\n  A: {\n");
-    const result = await runProgram(["-c", path], folder);
+    const result = await runProgram(["-c", path], directory);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain("Parse error on line 4");
   }, 15_000);

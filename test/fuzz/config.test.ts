@@ -5,7 +5,7 @@ import fc from "fast-check";
 import { ConfigError } from "../../src/config/config-error.ts";
 import { type ConfigPorts, loadOptions } from "../../src/config/load.ts";
 import { checkConfig } from "../../src/config/report/check.ts";
-import { shownConfig } from "../../src/config/report/show.ts";
+import { formatConfig } from "../../src/config/report/show.ts";
 import { validateOptions } from "../../src/config/validate.ts";
 import { fileName, memoryPorts } from "../unit/config/loading.ts";
 
@@ -162,9 +162,9 @@ describe("whatever the text", () => {
       fc.property(fc.oneof(soup, block), (text) => {
         const isTaken = outcome(text) === null;
         const flags = { config: fileName };
-        const { remarks } = checkConfig(flags, portsFor(text));
-        expect(remarks.every(({ severity }) => severity !== "error")).toBe(isTaken);
-        expect(refusalOf(() => shownConfig(flags, portsFor(text))) === null).toBe(isTaken);
+        const { remarks: diagnostics } = checkConfig(flags, portsFor(text));
+        expect(diagnostics.every(({ severity }) => severity !== "error")).toBe(isTaken);
+        expect(refusalOf(() => formatConfig(flags, portsFor(text))) === null).toBe(isTaken);
       }),
       { numRuns: Math.ceil(runs / 5) },
     );

@@ -14,7 +14,7 @@ import { SimulatedRandom } from "../simulation/host/simulated-random.ts";
 
 const rounds = Number(process.env["MIDGE_FUZZ_RUNS"] ?? 5000);
 const seed = Number(process.env["FUZZ_SEED"] ?? 1);
-const letterMost = 20;
+const maxLetter = 20;
 
 function bytesOf(message: Message): Uint8Array {
   const writer = new VarintWriter();
@@ -88,11 +88,11 @@ class AnyMessage {
     const entries: Entry[] = [];
     for (let left = this.#random.below(4); left > 0; left--) {
       const index = previousIndex + entries.length + 1;
-      const least = entries.at(-1)?.term ?? previousTerm;
+      const min = entries.at(-1)?.term ?? previousTerm;
       const kind = this.#random.pick([entryKind.first, entryKind.data, entryKind.members]);
       const data = kind === entryKind.first ? noBytes : this.#random.bytes(this.#random.below(9));
       const bytes = kind === entryKind.members ? encodeMembers(this.#members()) : data;
-      entries.push({ index, term: Math.min(term, least + this.#random.below(2)), kind, bytes });
+      entries.push({ index, term: Math.min(term, min + this.#random.below(2)), kind, bytes });
     }
     return entries;
   }
@@ -118,11 +118,11 @@ function annoy(node: RaftNode, messages: AnyMessage, random: SimulatedRandom): v
     node.receive(random.pick(["2", "3"]) as MemberId, message);
     node.tick();
   }
-  for (const duty of node.takeDuties()) {
-    if (duty.kind === "store" && random.isOne(2)) {
-      node.stored(duty.changes.change);
-    } else if (duty.kind === "send") {
-      expect(readMessage(bytesOf(duty.message))).toEqual(duty.message);
+  for (const action of node.takeActions()) {
+    if (action.kind === "store" && random.isOne(2)) {
+      node.stored(action.changes.change);
+    } else if (action.kind === "send") {
+      expect(readMessage(bytesOf(action.message))).toEqual(action.message);
     }
   }
 }
@@ -131,10 +131,10 @@ test("no bytes break a member", () => {
   const random = new SimulatedRandom(seed);
   const messages = new AnyMessage(random);
   const members: Members = { voters: ["1", "2", "3"] as MemberId[], leaving: [], learners: [] };
-  for (let round = 0; round < rounds / letterMost; round++) {
+  for (let round = 0; round < rounds / maxLetter; round++) {
     const log = new RaftLog({ index: 0, term: 0, members });
     const node = new RaftNode("1" as MemberId, { state: noState, log }, random);
-    for (let left = letterMost; left > 0; left--) {
+    for (let left = maxLetter; left > 0; left--) {
       annoy(node, messages, random);
     }
   }

@@ -17,7 +17,7 @@ const other = "other-1" as MemberId;
 
 function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
   const address = { group: "one", from: other, to };
-  const [copy, piece] = [random.below(3), random.below(3)];
+  const [snapshot, piece] = [random.below(3), random.below(3)];
   const members = { voters: [other, to], leaving: [], learners: [] };
   const marker = { index: random.below(9), term: random.below(4), members };
   const term = random.below(9);
@@ -35,13 +35,13 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
       ...address,
       message: { kind: "askVote", term, lastIndex: term, lastTerm: term, isWanted: true },
     },
-    { kind: "askReadIndex", ...address, id: copy, term, index: 0 },
-    { kind: "readIndex", ...address, id: copy, term, index: piece },
-    { kind: "askPiece", ...address, copy, piece },
+    { kind: "askReadIndex", ...address, id: snapshot, term, index: 0 },
+    { kind: "readIndex", ...address, id: snapshot, term, index: piece },
+    { kind: "askPiece", ...address, snapshotId: snapshot, piece },
     {
       kind: "piece",
       ...address,
-      copy,
+      snapshotId: snapshot,
       piece,
       isLast: false,
       marker,
@@ -76,7 +76,7 @@ test("no frame breaks a server", () => {
     },
     send: () => undefined,
   };
-  const replicator = new Replicator({ storage, folder: "/raft", sealer: null, transport });
+  const replicator = new Replicator({ storage, directory: "/raft", sealer: null, transport });
   replicator.start();
   const id = replicator.newReplica();
   replicator.begin("one", id, [id, other], new KeyValueState(storage, "/state", "one"));

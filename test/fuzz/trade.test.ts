@@ -7,7 +7,7 @@ import fc from "fast-check";
 import { Authenticator } from "../../src/auth/authenticator.ts";
 import { readAccountClaims } from "../../src/auth/jwt/account-claims.ts";
 import { definitionAt } from "../../src/auth/jwt/account-definition.ts";
-import { decodeToken, type Token } from "../../src/auth/jwt/token.ts";
+import { decodeJwt, type Jwt } from "../../src/auth/jwt/token.ts";
 import { encodeNkeySeed } from "../../src/auth/nkey.ts";
 import type { AccountOptions } from "../../src/config/options.ts";
 import { signToken } from "../support/tokens.ts";
@@ -72,7 +72,7 @@ const world = fc.record({
 /** Without claims, which are exchanged. */
 const bare = accounts.map((keys, index) => {
   const text = signToken(keys, { kind: "account", subject: names[index] ?? "" });
-  const decoded = decodeToken(text, crypto);
+  const decoded = decodeJwt(text, crypto);
   return decoded.ok ? decoded.value : null;
 });
 const activations = new Map<string, string>();
@@ -115,7 +115,7 @@ function definitionOf(index: number, { offers, takings }: Trader): AccountOption
       ...(one.token === "none" ? {} : { token: activation(index, one) }),
     })),
   };
-  const claims = readAccountClaims({ ...(bare[index] as Token), nats }, crypto);
+  const claims = readAccountClaims({ ...(bare[index] as Jwt), nats }, crypto);
   return claims.ok ? definitionAt(claims.value, false, 1_700_000_000).options : null;
 }
 

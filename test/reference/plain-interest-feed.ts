@@ -4,7 +4,7 @@
 import { type AccountIndex, type InterestChange, interestSource } from "../../src/wasm/fabric.ts";
 
 /** As INTEREST_CHANGES_MAX of assembly/memory/layout.ts. */
-const changesMax = 65_536;
+const maxChanges = 65_536;
 
 export interface Interest extends Pick<InterestChange, "account" | "subject" | "queue" | "source"> {
   /** Leaf nodes are told apart by their cluster. */
@@ -63,7 +63,7 @@ export class PlainInterestFeed {
     const interest = { account, subject, queue, source, origin };
     const key = JSON.stringify([account, subject, queue, source, origin]);
     const before = this.#weightOf(interest);
-    if (lists.some((list) => list.size === changesMax && !list.has(key))) {
+    if (lists.some((list) => list.size === maxChanges && !list.has(key))) {
       this.#makeRoom();
     }
     change();

@@ -181,5 +181,5 @@ export function pageOf(
   const own = all.filter(({ isShadow }) => !isShadow);
   const last = own.findIndex(({ ref }) => ref === page.after?.ref);
   const first = last === -1 ? Math.max(0, page.listed - 1) : last + 1;
-  return own.slice(first, first + page.most);
+  return own.slice(first, first + page.max);
 }

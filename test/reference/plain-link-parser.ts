@@ -102,7 +102,7 @@ function withPayload(
   line: MessageLine,
   input: string,
   start: number,
-  most: number,
+  max: number,
   isLeafnode: boolean,
 ): LinkOp {
   const { headerLength, size, ...told } = line;
@@ -111,9 +111,9 @@ function withPayload(
   }
   const mayBeEnveloped =
     headerLength > 0
-      ? size - headerLength <= most && size <= most + maxEnvelopeBytes
-      : size <= most + Math.floor(most / 3) + maxEnvelopeBytes;
-  if (size > most && !(isLeafnode && mayBeEnveloped)) {
+      ? size - headerLength <= max && size <= max + maxEnvelopeBytes
+      : size <= max + Math.floor(max / 3) + maxEnvelopeBytes;
+  if (size > max && !(isLeafnode && mayBeEnveloped)) {
     return broken(parseError.payloadTooLarge);
   }
   const payload = input.slice(start, start + size);
@@ -129,7 +129,7 @@ function withPayload(
     headerLength > 0
       ? /\nNats-(?:Stream|Request-Info:)/.test(parts.headers)
       : payload.startsWith('{"type":"io.nats.jetstream.');
-  if (size > most && !isEnveloped) {
+  if (size > max && !isEnveloped) {
     return broken(parseError.payloadTooLarge);
   }
   return { kind: "message", message: { ...told, ...parts }, length: start + size + 2 };

@@ -13,7 +13,7 @@ import {
   type Links,
   type LinkTrace,
   linkKind,
-  weightMost,
+  maxWeight,
 } from "../../src/wasm/links.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import {
@@ -491,7 +491,7 @@ export class PlainLinks implements Links {
 
   subscribe(interest: LinkInterest): PlainSubscription["ref"] {
     const { link: slot, account, subject, queue, cluster } = interest;
-    const weight = Math.min(interest.weight, weightMost);
+    const weight = Math.min(interest.weight, maxWeight);
     const link = this.#linkAt(slot);
     const known = this.#find(interest);
     if (known?.link !== undefined) {

@@ -50,7 +50,7 @@ function readVerb(input: string): Verb | "incomplete" | null {
   return verbs.some((verb) => verb.startsWith(start)) ? "incomplete" : null;
 }
 
-function isBlank(character: string): boolean {
+function isWhitespace(character: string): boolean {
   return character === " " || character === "\t";
 }
 
@@ -72,12 +72,12 @@ export function readLine(input: string, maxControlLine: number): Line {
     return lineEnd < 0 ? incomplete : { kind: "line", verb, argument: "", length: lineEnd + 1 };
   }
   if (includes(verbsWithBlank, verb) && input.length > verb.length) {
-    if (!isBlank(input.charAt(verb.length))) {
+    if (!isWhitespace(input.charAt(verb.length))) {
       return broken(parseError.unknownOperation);
     }
   }
   let start = verb.length;
-  while (isBlank(input.charAt(start))) {
+  while (isWhitespace(input.charAt(start))) {
     start += 1;
   }
   const text = lineEnd < 0 ? input.slice(start) : input.slice(start, lineEnd);

@@ -131,8 +131,8 @@ export class PlainRows implements HandoffRows {
     return other < 0 ? behind.length : other;
   }
 
-  sameSubject(row: number, most: number): number {
-    const subjects = this.#rows.slice(row, row + most).map((one) => one.row.subject);
+  sameSubject(row: number, max: number): number {
+    const subjects = this.#rows.slice(row, row + max).map((one) => one.row.subject);
     const other = subjects.findIndex((subject) => subject !== subjects[0]);
     return other < 0 ? subjects.length : other;
   }

@@ -162,7 +162,7 @@ function copy(offset: number, length: number): number[] {
 export function plainEncode(bytes: Uint8Array): Uint8Array | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const keyAt = (at: number): number => Math.imul(view.getUint32(at, true), 0x9e3779b1) >>> 18;
-  const most = bytes.length - (bytes.length >>> 5);
+  const max = bytes.length - (bytes.length >>> 5);
   const known: Map<number, number> = new Map();
   const out = varint(bytes.length);
   let rest = 0;
@@ -180,7 +180,7 @@ export function plainEncode(bytes: Uint8Array): Uint8Array | null {
     }
     const distance = place - from;
     place -= alike(bytes, from - 1, place - 1, -1, place - rest);
-    if (out.length + (place - rest) + 20 > most) {
+    if (out.length + (place - rest) + 20 > max) {
       return null;
     }
     out.push(...literal(bytes.subarray(rest, place)));
@@ -194,17 +194,17 @@ export function plainEncode(bytes: Uint8Array): Uint8Array | null {
       known.set(keyAt(place - 2), place - 2);
     }
   }
-  if (out.length + (bytes.length - rest) + 10 > most) {
+  if (out.length + (bytes.length - rest) + 10 > max) {
     return null;
   }
   return Uint8Array.from([...out, ...literal(bytes.subarray(rest))]);
 }
 
 /** How many bytes are the same from both places on, stepping forwards or backwards. */
-function alike(bytes: Uint8Array, from: number, to: number, step: 1 | -1, most: number): number {
+function alike(bytes: Uint8Array, from: number, to: number, step: 1 | -1, max: number): number {
   let count = 0;
   while (
-    count < most &&
+    count < max &&
     from + count * step >= 0 &&
     bytes[from + count * step] === bytes[to + count * step]
   ) {

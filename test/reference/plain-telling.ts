@@ -155,14 +155,14 @@ export class PlainTelling {
       told.hasMore = false;
       for (const account of this.#state.accounts.keys()) {
         if (this.#concerns(told, account)) {
-          this.#tellAll(told, account);
+          this.#broadcast(told, account);
         }
       }
     }
     return false;
   }
 
-  #tellAll(told: ToldLink, account: AccountIndex): void {
+  #broadcast(told: ToldLink, account: AccountIndex): void {
     const { link } = told;
     const isApart = link.kind === linkKind.route && link.takesOrigin;
     for (const subject of this.#importedSubjects(told, account)) {

@@ -98,7 +98,7 @@ const played: readonly Played[] = kinds
   .filter(({ name }) => only?.includes(name) ?? true)
   .map((kind) => new Played(kind, firstSeed));
 let reported: number = performance.now();
-let leastBytes: number = process.memoryUsage.rss();
+let minBytes: number = process.memoryUsage.rss();
 
 function report(): void {
   tell(played.map(({ told }) => told).join("\n"));
@@ -111,9 +111,9 @@ for (let runs = 0; runs < maxRuns && performance.now() < end; runs++) {
     report();
   }
   // The collector takes what WASM memories reserve for memory in use, and would come late.
-  if (process.memoryUsage.rss() > leastBytes + grownBytes) {
+  if (process.memoryUsage.rss() > minBytes + grownBytes) {
     Bun.gc(true);
-    leastBytes = process.memoryUsage.rss();
+    minBytes = process.memoryUsage.rss();
   }
 }
 report();

@@ -6,7 +6,7 @@ import { join } from "node:path";
 function findNode(): string | null {
   const found = (process.env["PATH"] ?? "")
     .split(":")
-    .map((folder) => join(folder, "node"))
+    .map((directory) => join(directory, "node"))
     .filter((path) => existsSync(path))
     .find((path) => {
       const { stdout } = Bun.spawnSync([path, "-p", "process.versions.bun"], { stderr: "ignore" });

@@ -43,6 +43,6 @@ P0rxf8D/SgLP+D/f2g3i/8Hkwx//fydv41drpk+/xqSj/TtBAAAAAAAAAAAAAAD9H/8DKbdhUAB4AAA=
 `;
 
 /** Unpacks it into the folder, which is a `store_dir` then. */
-export async function unpackOldStore(folder: string): Promise<void> {
-  await new Bun.Archive(Buffer.from(archive, "base64")).extract(folder);
+export async function unpackOldStore(directory: string): Promise<void> {
+  await new Bun.Archive(Buffer.from(archive, "base64")).extract(directory);
 }

@@ -59,7 +59,7 @@ export class Relay implements Disposable {
     }
   }
 
-  mend(): void {
+  repair(): void {
     this.#isCut = false;
   }
 

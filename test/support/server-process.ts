@@ -55,12 +55,12 @@ export class ServerProcess implements AsyncDisposable {
   readonly monitoringPort: number;
   readonly websocketPort: number;
   readonly clusterPort: number;
-  readonly folder: string;
+  readonly directory: string;
   readonly #child: Bun.Subprocess;
 
-  private constructor(child: Bun.Subprocess, folder: string, ports: PortsFile) {
+  private constructor(child: Bun.Subprocess, directory: string, ports: PortsFile) {
     this.#child = child;
-    this.folder = folder;
+    this.directory = directory;
     this.port = portOf(ports.nats?.[0]);
     this.monitoringPort = portOf(ports.monitoring?.[0]);
     this.websocketPort = portOf(ports.websocket?.[0]);
@@ -68,25 +68,25 @@ export class ServerProcess implements AsyncDisposable {
   }
 
   static async start(options: StartOptions = {}): Promise<ServerProcess> {
-    const folder = mkdtempSync(join(tmpdir(), "midge-test-"));
-    const child = spawn(options, folder);
+    const directory = mkdtempSync(join(tmpdir(), "midge-test-"));
+    const child = spawn(options, directory);
     try {
       const ports = await waitUntil(
         "the ports file",
         () => {
           if (child.exitCode !== null) {
-            throw new Error(`the server ended with ${child.exitCode}: ${readLog(folder)}`);
+            throw new Error(`the server ended with ${child.exitCode}: ${readLog(directory)}`);
           }
-          return readPorts(folder);
+          return readPorts(directory);
         },
         options.limitMillis ?? startLimitMillis,
       );
-      return new ServerProcess(child, folder, ports);
+      return new ServerProcess(child, directory, ports);
     } catch (cause) {
       child.kill("SIGKILL");
       await child.exited;
-      const text = readLog(folder);
-      rmSync(folder, { recursive: true, force: true });
+      const text = readLog(directory);
+      rmSync(directory, { recursive: true, force: true });
       throw new Error(`the server did not start: ${text}`, { cause });
     }
   }
@@ -109,7 +109,7 @@ export class ServerProcess implements AsyncDisposable {
 
   /** All that it wrote to stderr and stdout. */
   log(): string {
-    return readLog(this.folder);
+    return readLog(this.directory);
   }
 
   signal(name: NodeJS.Signals): void {
@@ -130,10 +130,10 @@ export class ServerProcess implements AsyncDisposable {
 
   /** How many of its file descriptors are sockets. */
   openSockets(): number {
-    const folder = `/proc/${this.pid}/fd`;
-    return readdirSync(folder).filter((name) => {
+    const directory = `/proc/${this.pid}/fd`;
+    return readdirSync(directory).filter((name) => {
       try {
-        return readlinkSync(join(folder, name)).startsWith("socket:");
+        return readlinkSync(join(directory, name)).startsWith("socket:");
       } catch {
         return false;
       }
@@ -156,7 +156,7 @@ export class ServerProcess implements AsyncDisposable {
         await this.#child.exited;
       }
     }
-    rmSync(this.folder, { recursive: true, force: true });
+    rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
@@ -186,16 +186,23 @@ export async function runProgram(
   return { code, stdout, stderr };
 }
 
-function spawn(options: StartOptions, folder: string): Bun.Subprocess {
-  const flags = ["-a", "127.0.0.1", "-p", String(options.port ?? -1), "--ports_file_dir", folder];
+function spawn(options: StartOptions, directory: string): Bun.Subprocess {
+  const flags = [
+    "-a",
+    "127.0.0.1",
+    "-p",
+    String(options.port ?? -1),
+    "--ports_file_dir",
+    directory,
+  ];
   if (options.monitoring === true) {
     flags.push("-m", "-1");
   }
   for (const [name, text] of Object.entries(options.files ?? {})) {
-    writeFileSync(join(folder, name), text);
+    writeFileSync(join(directory, name), text);
   }
   if (options.config !== undefined) {
-    const path = join(folder, "server.conf");
+    const path = join(directory, "server.conf");
     writeFileSync(path, options.config);
     flags.push("-c", path);
   }
@@ -204,8 +211,12 @@ function spawn(options: StartOptions, folder: string): Bun.Subprocess {
     options.fileLimit === undefined
       ? command
       : ["/bin/sh", "-c", `ulimit -n ${options.fileLimit}; exec "$@"`, "sh", ...command];
-  const log = Bun.file(join(folder, "server.log"));
-  return Bun.spawn(limited, { stdio: ["ignore", log, log], cwd: folder, env: usersEnvironment() });
+  const log = Bun.file(join(directory, "server.log"));
+  return Bun.spawn(limited, {
+    stdio: ["ignore", log, log],
+    cwd: directory,
+    env: usersEnvironment(),
+  });
 }
 
 /** Without what `bun run test` sets for its own process. */
@@ -214,21 +225,21 @@ export function usersEnvironment(): Record<string, string | undefined> {
   return environment;
 }
 
-function readPorts(folder: string): PortsFile | null {
-  const name = readdirSync(folder).find((entry) => entry.endsWith(".ports"));
+function readPorts(directory: string): PortsFile | null {
+  const name = readdirSync(directory).find((entry) => entry.endsWith(".ports"));
   if (name === undefined) {
     return null;
   }
   try {
-    return JSON.parse(readFileSync(join(folder, name), "utf8")) as PortsFile;
+    return JSON.parse(readFileSync(join(directory, name), "utf8")) as PortsFile;
   } catch {
     return null;
   }
 }
 
-function readLog(folder: string): string {
+function readLog(directory: string): string {
   try {
-    return readFileSync(join(folder, "server.log"), "utf8");
+    return readFileSync(join(directory, "server.log"), "utf8");
   } catch {
     return "";
   }

@@ -40,7 +40,7 @@ export class Supercluster implements AsyncDisposable {
   static async start(regions: readonly Region[]): Promise<Supercluster> {
     const started: Map<string, readonly ServerProcess[]> = new Map();
     for (const region of regions) {
-      started.set(region.name, await startRegion(region, started));
+      started.set(region.name, await startMemberCluster(region, started));
     }
     const all = new Supercluster(started);
     await all.connected();
@@ -80,7 +80,7 @@ export class Supercluster implements AsyncDisposable {
   }
 }
 
-async function startRegion(
+async function startMemberCluster(
   { name, commands, config = "", gateway = "", route = "", files = {} }: Region,
   others: ReadonlyMap<string, readonly ServerProcess[]>,
 ): Promise<readonly ServerProcess[]> {

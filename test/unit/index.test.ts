@@ -30,8 +30,8 @@ describe("a server inside a program", () => {
   });
 
   test("speaks TLS with the files it is given", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "midge-embedded-"));
-    const pathOf = (name: string): string => join(folder, name);
+    const directory = mkdtempSync(join(tmpdir(), "midge-embedded-"));
+    const pathOf = (name: string): string => join(directory, name);
     for (const [name, text] of Object.entries(certificateFiles)) {
       writeFileSync(pathOf(name), text);
     }
@@ -47,7 +47,7 @@ describe("a server inside a program", () => {
         "error parsing X509 certificate/key pair: open",
       );
     } finally {
-      rmSync(folder, { recursive: true, force: true });
+      rmSync(directory, { recursive: true, force: true });
     }
   });
 
@@ -80,9 +80,9 @@ describe("a server inside a program", () => {
   });
 
   test("reads its file again, or stays as it was", async () => {
-    const folder = mkdtempSync(join(tmpdir(), "midge-embedded-"));
+    const directory = mkdtempSync(join(tmpdir(), "midge-embedded-"));
     try {
-      const configFile = join(folder, "my.conf");
+      const configFile = join(directory, "my.conf");
       writeFileSync(configFile, "max_payload: 1000");
       await using server = await createServer({ configFile, httpPort: 0 });
       const payload = async (): Promise<number> => {
@@ -100,7 +100,7 @@ describe("a server inside a program", () => {
       await server.reloadGradually();
       expect(await payload()).toBe(4000);
     } finally {
-      rmSync(folder, { recursive: true });
+      rmSync(directory, { recursive: true });
     }
   });
 

@@ -12,11 +12,11 @@ import type { Random } from "../../ports/random.ts";
 import type { PeerCertificate } from "../../ports/tls.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { headerBlock } from "../../protocol/headers.ts";
-import { decodeTokenOf, type Token, timeFault, tokenBeginning } from "../jwt/token.ts";
+import { decodeJwtOf, type Jwt, jwtPrefix, timeError } from "../jwt/token.ts";
 import { readUserClaims, type UserClaims } from "../jwt/user-claims.ts";
 import { encodePublicNkey } from "../nkey.ts";
 import type { ServerIdentity } from "../server-identity.ts";
-import { isLeafnode, type TransportFacts } from "../transport-facts.ts";
+import { isLeafnode, type TransportInfo } from "../transport-facts.ts";
 import { CurveBox } from "./curve-box.ts";
 import { signClaims } from "./sign-claims.ts";
 
@@ -36,7 +36,7 @@ export interface CalloutTransport {
   request(account: string, body: Uint8Array, headers: Uint8Array): Promise<Uint8Array | null>;
 }
 
-export interface CalloutQuestion {
+export interface CalloutRequest {
   /** Where the service listens. */
   readonly account: string;
   /** Whom the request is for: the key that signs for the account. */
@@ -44,16 +44,16 @@ export interface CalloutQuestion {
   /** The service's key; "" asks in the clear. */
   readonly xkey: string;
   readonly request: ConnectOptions;
-  readonly client: TransportFacts;
+  readonly client: TransportInfo;
   /** As it is shown. */
   readonly user: string;
   readonly userName: string;
   readonly userTags: readonly string[];
 }
 
-export interface CalloutAnswer {
+export interface CalloutResponse {
   /** The token around the user's. */
-  readonly token: Token;
+  readonly token: Jwt;
   readonly isSealed: boolean;
   readonly user: UserClaims;
 }
@@ -82,7 +82,7 @@ export class CalloutService {
   }
 
   /** The refusal is for the log. */
-  async ask(question: CalloutQuestion): Promise<Result<CalloutAnswer, string>> {
+  async ask(question: CalloutRequest): Promise<Result<CalloutResponse, string>> {
     const { crypto, random } = this.#deps;
     const transport = this.#deps.transport();
     if (transport === null) {
@@ -90,7 +90,7 @@ export class CalloutService {
     }
     // Nobody can use an answer again: the user it speaks of exists only for this question.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
-    const plain = encoder.encode(this.#requestToken(question, userKey, transport));
+    const plain = encoder.encode(this.#requestJwt(question, userKey, transport));
     const isSealed = question.xkey !== "";
     const body = isSealed ? this.#box.seal(plain, question.xkey) : plain;
     if (body === null) {
@@ -105,7 +105,7 @@ export class CalloutService {
       : this.#read(reply, question, userKey);
   }
 
-  #requestToken(question: CalloutQuestion, userKey: string, transport: CalloutTransport): string {
+  #requestJwt(question: CalloutRequest, userKey: string, transport: CalloutTransport): string {
     const { identity, crypto } = this.#deps;
     const { client, request, xkey } = question;
     const { server, timeoutMillis } = transport;
@@ -139,7 +139,7 @@ export class CalloutService {
           nonce: request.signature === "" ? undefined : client.nonce,
         },
         connect_opts: connectOptions(request),
-        client_tls: client.tls ? tlsFacts(client.tls, client.certificate) : undefined,
+        client_tls: client.tls ? tlsDetails(client.tls, client.certificate) : undefined,
         type: "authorization_request",
         version: 2,
       },
@@ -148,45 +148,44 @@ export class CalloutService {
 
   #read(
     reply: Uint8Array,
-    { account, xkey }: CalloutQuestion,
+    { account, xkey }: CalloutRequest,
     userKey: string,
-  ): Result<CalloutAnswer, string> {
+  ): Result<CalloutResponse, string> {
     if (reply.length === 0) {
       return refused(`Auth callout violation: "no reason supplied" on account "${account}"`);
     }
-    const isSealed =
-      xkey !== "" && !decoder.decode(reply.subarray(0, 3)).startsWith(tokenBeginning);
+    const isSealed = xkey !== "" && !decoder.decode(reply.subarray(0, 3)).startsWith(jwtPrefix);
     const plain = isSealed ? this.#box.open(reply, xkey) : reply;
     if (plain === null) {
       return refused(`Error decrypting auth callout response on account "${account}"`);
     }
     const { crypto, identity } = this.#deps;
-    const response = decodeTokenOf("authorization_response", decoder.decode(plain), crypto);
+    const response = decodeJwtOf("authorization_response", decoder.decode(plain), crypto);
     if (!response.ok) {
       return refused(`Auth callout response not valid: ${response.refusal}`);
     }
-    const token = response.value;
-    const fault = responseFault(token, userKey, identity.id) ?? timeFault(token, this.#nowSeconds);
-    if (fault !== null) {
-      return refused(`Auth callout violation: ${fault}`);
+    const jwt = response.value;
+    const error = responseError(jwt, userKey, identity.id) ?? timeError(jwt, this.#nowSeconds);
+    if (error !== null) {
+      return refused(`Auth callout violation: ${error}`);
     }
-    const text = token.nats["jwt"];
+    const text = jwt.nats["jwt"];
     const user = this.#readUser(typeof text === "string" ? text : "", userKey);
     return user.ok
-      ? accepted({ token, isSealed, user: user.value })
+      ? accepted({ token: jwt, isSealed, user: user.value })
       : refused(`Error validating user JWT: ${user.refusal}`);
   }
 
   #readUser(text: string, userKey: string): Result<UserClaims, string> {
-    const token = decodeTokenOf("user", text, this.#deps.crypto);
-    if (!token.ok) {
-      return token;
+    const jwt = decodeJwtOf("user", text, this.#deps.crypto);
+    if (!jwt.ok) {
+      return jwt;
     }
-    const fault =
-      token.value.subject === userKey
-        ? timeFault(token.value, this.#nowSeconds)
+    const error =
+      jwt.value.subject === userKey
+        ? timeError(jwt.value, this.#nowSeconds)
         : "the JWT is for a different user than expected";
-    return fault === null ? readUserClaims(token.value) : refused(fault);
+    return error === null ? readUserClaims(jwt.value) : refused(error);
   }
 
   get #nowSeconds(): number {
@@ -194,8 +193,8 @@ export class CalloutService {
   }
 }
 
-function responseFault(
-  { subject, audience: server, nats }: Token,
+function responseError(
+  { subject, audience: server, nats }: Jwt,
   userKey: string,
   serverId: string,
 ): string | null {
@@ -228,8 +227,8 @@ function connectOptions(request: ConnectOptions): unknown {
 }
 
 /** A certificate that nobody verified is given by itself. */
-function tlsFacts(
-  { version, cipher, verifiedChain }: NonNullable<TransportFacts["tls"]>,
+function tlsDetails(
+  { version, cipher, verifiedChain }: NonNullable<TransportInfo["tls"]>,
   certificate: PeerCertificate | null,
 ): unknown {
   const chain = verifiedChain().map(pemOf);

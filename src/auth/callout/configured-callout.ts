@@ -5,15 +5,15 @@ import type { AuthCalloutOptions } from "../../config/auth-callout-options.ts";
 import type { PermissionOptions } from "../../config/options.ts";
 import { sameValue } from "../../config/same-value.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
-import { type Claim, claimOf, shownUser } from "../claim.ts";
+import { type Claim, claimOf, displayUser } from "../claim.ts";
 import type { Identity } from "../identity.ts";
-import { calloutProof, identityOfToken } from "../jwt/token-identity.ts";
-import type { TransportFacts } from "../transport-facts.ts";
+import { calloutProof, identityOfJwt } from "../jwt/token-identity.ts";
+import type { TransportInfo } from "../transport-facts.ts";
 import { globalAccount } from "../user-list.ts";
 import type { CalloutService } from "./callout-service.ts";
 import { withoutAsking } from "./callout-subject.ts";
 
-export interface CalloutParts {
+export interface ConfiguredCalloutDeps {
   readonly service: CalloutService;
   readonly nowMillis: () => number;
   /** Undefined when there is no such account. */
@@ -23,11 +23,11 @@ export interface CalloutParts {
 
 export class ConfiguredCallout {
   readonly #options: AuthCalloutOptions;
-  readonly #parts: CalloutParts;
+  readonly #deps: ConfiguredCalloutDeps;
 
-  constructor(options: AuthCalloutOptions, parts: CalloutParts) {
+  constructor(options: AuthCalloutOptions, deps: ConfiguredCalloutDeps) {
     this.#options = options;
-    this.#parts = parts;
+    this.#deps = deps;
   }
 
   /** The account in which the service listens. */
@@ -52,30 +52,33 @@ export class ConfiguredCallout {
   /** Who needs not be asked about. */
   restricted(identity: Identity): Identity {
     const { account, users } = this.#options;
-    const { claim, token } = identity;
-    const isService = token?.isByCallout !== true && users.includes(claim.name);
+    const { claim, token: jwt } = identity;
+    const isService = jwt?.isByCallout !== true && users.includes(claim.name);
     return identity.account === account ? withoutAsking(identity, isService) : identity;
   }
 
   /** The refusal is for debug lines; the log has a warning already. */
-  async ask(request: ConnectOptions, client: TransportFacts): Promise<Result<Identity, string>> {
-    const judged = await this.#judge(request, client);
-    if (!judged.ok) {
-      this.#parts.warn(judged.refusal);
+  async ask(request: ConnectOptions, client: TransportInfo): Promise<Result<Identity, string>> {
+    const validated = await this.#authenticate(request, client);
+    if (!validated.ok) {
+      this.#deps.warn(validated.refusal);
     }
-    return judged;
+    return validated;
   }
 
-  async #judge(request: ConnectOptions, client: TransportFacts): Promise<Result<Identity, string>> {
+  async #authenticate(
+    request: ConnectOptions,
+    client: TransportInfo,
+  ): Promise<Result<Identity, string>> {
     const { account, issuer, xkey } = this.#options;
     const claimed = claimOf(request);
-    const answer = await this.#parts.service.ask({
+    const answer = await this.#deps.service.ask({
       account,
       issuer,
       xkey: xkey ?? "",
       request,
       client,
-      user: shownUser(claimed),
+      user: displayUser(claimed),
       userName: "",
       userTags: [],
     });
@@ -86,7 +89,7 @@ export class ConfiguredCallout {
     if (user.issuer !== issuer || user.account !== issuer) {
       return refused(`wrong issuer for auth callout response on account "${account}"`);
     }
-    const defaultPermissions = this.#parts.defaultPermissionsOf(user.audience);
+    const defaultPermissions = this.#deps.defaultPermissionsOf(user.audience);
     if (defaultPermissions === undefined) {
       return refused(`no valid account "${user.audience}" for auth callout response`);
     }
@@ -101,7 +104,7 @@ export class ConfiguredCallout {
       isByCallout: true,
       proof: calloutProof(request),
     };
-    const identity = identityOfToken(granted, client, this.#parts.nowMillis());
+    const identity = identityOfJwt(granted, client, this.#deps.nowMillis());
     return identity.ok ? accepted(this.restricted(identity.value)) : identity;
   }
 }

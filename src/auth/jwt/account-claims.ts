@@ -11,10 +11,10 @@ import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
 import { withoutPlaceholders } from "../../subjects/transform.ts";
 import { isPublicNkey } from "../nkey.ts";
 import { readJetStreamLimits } from "./account-limits.ts";
-import { ClaimFindings, nameSet, readRevocations } from "./claim-reader.ts";
+import { ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";
 import { type ClaimedExport, readExport } from "./export-claims.ts";
 import { type ClaimedImport, readImport } from "./import-claims.ts";
-import type { Token } from "./token.ts";
+import type { Jwt } from "./token.ts";
 import { permissionsOf, readGrants, readPermissions, type UserGrants } from "./user-grants.ts";
 
 /** When the account asks a service of its own who its users are. */
@@ -62,64 +62,64 @@ const limitFields = nameSet(
 const none = -1;
 
 /** The refusal lists the faults. */
-export function readAccountClaims(token: Token, crypto: Crypto): Result<AccountClaims, string> {
-  return guardedRead(() => accountClaimsIn(token, crypto));
+export function readAccountClaims(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string> {
+  return guardedRead(() => accountClaimsIn(jwt, crypto));
 }
 
-function accountClaimsIn(token: Token, crypto: Crypto): Result<AccountClaims, string> {
-  const findings = new ClaimFindings();
-  const { nats, subject } = token;
+function accountClaimsIn(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string> {
+  const diagnostics = new ClaimDiagnostics();
+  const { nats, subject } = jwt;
   const fields = new Fields(nats);
   const limits = fields.object("limits") ?? {};
-  const exports = findings.objects(fields, "exports").map((one) => readExport(one, findings));
-  const imports = findings
+  const exports = diagnostics.objects(fields, "exports").map((one) => readExport(one, diagnostics));
+  const imports = diagnostics
     .objects(fields, "imports")
-    .map((one) => readImport(one, { importer: subject, crypto, findings }));
-  const limited = readLimits(limits, { exports, imports }, findings);
+    .map((one) => readImport(one, { importer: subject, crypto, diagnostics }));
+  const limited = readLimits(limits, { exports, imports }, diagnostics);
   const claims: AccountClaims = {
     subject,
-    issuer: token.issuer,
-    id: token.id,
-    name: token.name,
-    tags: token.tags,
-    issuedAt: token.issuedAt,
-    expires: token.expires,
-    signingKeys: readSigningKeys(fields.array("signing_keys"), findings),
-    revocations: readRevocations(fields.object("revocations"), findings),
+    issuer: jwt.issuer,
+    id: jwt.id,
+    name: jwt.name,
+    tags: jwt.tags,
+    issuedAt: jwt.issuedAt,
+    expires: jwt.expires,
+    signingKeys: readSigningKeys(fields.array("signing_keys"), diagnostics),
+    revocations: readRevocations(fields.object("revocations"), diagnostics),
     refusesBearers: limited.refusesBearers,
-    authorization: readAuthorization(fields.object("authorization"), findings),
+    authorization: readAuthorization(fields.object("authorization"), diagnostics),
     exports,
     imports,
     fixed: {
       limits: limited.limits,
-      mappings: readMappings(fields.object("mappings"), findings),
-      defaultPermissions: defaultPermissionsIn(fields.object("default_permissions"), findings),
-      messageTrace: readTrace(fields.object("trace"), findings),
+      mappings: readMappings(fields.object("mappings"), diagnostics),
+      defaultPermissions: defaultPermissionsIn(fields.object("default_permissions"), diagnostics),
+      messageTrace: readTrace(fields.object("trace"), diagnostics),
       jetStream:
-        token.version === 1
+        jwt.version === 1
           ? null
-          : readJetStreamLimits(limits, fields.string("cluster_traffic", ""), findings),
+          : readJetStreamLimits(limits, fields.string("cluster_traffic", ""), diagnostics),
     },
     unknown: [],
   };
   if (!isPublicNkey(subject, "account")) {
-    findings.fault("subject is not an account public key");
+    diagnostics.error("subject is not an account public key");
   }
-  checkOverlaps(exports, imports, findings);
-  findings.finish(nats, fields, accountFields);
-  return findings.faults.length > 0
-    ? refused(findings.faults.join("; "))
-    : accepted({ ...claims, unknown: [...findings.unknown] });
+  checkOverlaps(exports, imports, diagnostics);
+  diagnostics.finish(nats, fields, accountFields);
+  return diagnostics.errors.length > 0
+    ? refused(diagnostics.errors.join("; "))
+    : accepted({ ...claims, unknown: [...diagnostics.unknown] });
 }
 
 function readLimits(
   object: JsonObject,
-  traded: Pick<AccountClaims, "exports" | "imports">,
-  findings: ClaimFindings,
+  wired: Pick<AccountClaims, "exports" | "imports">,
+  diagnostics: ClaimDiagnostics,
 ): Pick<AccountClaims, "refusesBearers"> & Pick<AccountOptions, "limits"> {
   const fields = new Fields(object);
-  const mostImports = fields.integer("imports", 0);
-  const mostExports = fields.integer("exports", 0);
+  const maxImports = fields.integer("imports", 0);
+  const maxExports = fields.integer("exports", 0);
   const limited = {
     refusesBearers: fields.boolean("disallow_bearer", false),
     limits: {
@@ -129,42 +129,42 @@ function readLimits(
       maxLeafnodes: fields.integer("leaf", 0),
     },
   };
-  if (mostImports !== none && traded.imports.length > mostImports) {
-    findings.fault("the account contains more imports than allowed by the operator");
+  if (maxImports !== none && wired.imports.length > maxImports) {
+    diagnostics.error("the account contains more imports than allowed by the operator");
   }
-  if (mostExports !== none && traded.exports.length > mostExports) {
-    findings.fault("the account contains more exports than allowed by the operator");
+  if (maxExports !== none && wired.exports.length > maxExports) {
+    diagnostics.error("the account contains more exports than allowed by the operator");
   }
-  const mayUseWildcards = mostExports === none || fields.boolean("wildcards", false);
-  if (!mayUseWildcards && traded.exports.some(({ option }) => hasWildcard(option.subject))) {
-    findings.fault("the account contains wildcard exports that are not allowed by the operator");
+  const mayUseWildcards = maxExports === none || fields.boolean("wildcards", false);
+  if (!mayUseWildcards && wired.exports.some(({ option }) => hasWildcard(option.subject))) {
+    diagnostics.error("the account contains wildcard exports that are not allowed by the operator");
   }
   if (fields.integer("data", none) > 0) {
-    findings.unknown.add("limits.data");
+    diagnostics.unknown.add("limits.data");
   }
-  findings.finish(object, fields, limitFields);
+  diagnostics.finish(object, fields, limitFields);
   return limited;
 }
 
 /** Keys as text, or with the role they stand for. */
 function readSigningKeys(
   entries: readonly unknown[],
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): AccountClaims["signingKeys"] {
   const keys = new Map<string, UserGrants | null>();
   for (const entry of entries) {
     const scope = typeof entry === "object" && entry !== null ? new Fields({ ...entry }) : null;
     const key = typeof entry === "string" ? entry : (scope?.string("key", "") ?? "");
     if (!isPublicNkey(key, "account")) {
-      findings.fault(`${JSON.stringify(key.slice(0, 64))} is not a valid account signing key`);
+      diagnostics.error(`${JSON.stringify(key.slice(0, 64))} is not a valid account signing key`);
     }
     if (scope !== null && scope.string("kind", "") !== "user_scope") {
-      findings.fault("unknown signing key scope");
+      diagnostics.error("unknown signing key scope");
     }
     const template = scope === null ? null : (scope.object("template") ?? {});
-    keys.set(key, template === null ? null : readGrants(template, none, findings));
+    keys.set(key, template === null ? null : readGrants(template, none, diagnostics));
     if (scope !== null && scope.problem !== null) {
-      findings.fault(scope.problem);
+      diagnostics.error(scope.problem);
     }
   }
   return keys;
@@ -172,81 +172,84 @@ function readSigningKeys(
 
 function readAuthorization(
   object: JsonObject | null,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): ExternalAuthorization | null {
   const fields = new Fields(object ?? {});
   const users = fields.strings("auth_users");
   const accounts = fields.strings("allowed_accounts");
   const xkey = fields.string("xkey", "");
-  findings.finish(object ?? {}, fields, nameSet("auth_users allowed_accounts xkey"));
+  diagnostics.finish(object ?? {}, fields, nameSet("auth_users allowed_accounts xkey"));
   if (accounts.length > 0 && users.length === 0) {
-    findings.fault("External authorization cannot have accounts without users specified");
+    diagnostics.error("External authorization cannot have accounts without users specified");
   }
   if (!users.every((user) => isPublicNkey(user, "user"))) {
-    findings.fault("an AuthUser is not a valid user public key");
+    diagnostics.error("an AuthUser is not a valid user public key");
   }
   const isAny = accounts.length === 1 && accounts[0] === "*";
   if (!isAny && !accounts.every((account) => isPublicNkey(account, "account"))) {
-    findings.fault("AllowedAccounts can only be a list of accounts or *");
+    diagnostics.error("AllowedAccounts can only be a list of accounts or *");
   }
   if (xkey !== "" && !isPublicNkey(xkey, "curve")) {
-    findings.fault("XKey is not a valid public xkey");
+    diagnostics.error("XKey is not a valid public xkey");
   }
   return users.length === 0 ? null : { users, accounts, xkey };
 }
 
 function readMappings(
   object: JsonObject | null,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): readonly MappingOptions[] {
   const all = new Fields(object ?? {});
   const mappings = Object.keys(object ?? {}).map((source) => ({
     source,
-    destinations: findings.objects(all, source).map((entry) => {
+    destinations: diagnostics.objects(all, source).map((entry) => {
       const fields = new Fields(entry);
       const destination = {
         destination: fields.string("subject", ""),
         weight: fields.integer("weight", 0) || 100,
         cluster: fields.string("cluster", "") || null,
       };
-      findings.finish(entry, fields, nameSet("subject weight cluster"));
+      diagnostics.finish(entry, fields, nameSet("subject weight cluster"));
       if (destination.weight < 0 || destination.weight > 100) {
-        findings.fault(`Mapping ${JSON.stringify(source)} has a weight that exceeds 100`);
+        diagnostics.error(`Mapping ${JSON.stringify(source)} has a weight that exceeds 100`);
       }
       return destination;
     }),
   }));
   if (all.problem !== null) {
-    findings.fault(all.problem);
+    diagnostics.error(all.problem);
   }
   return mappings;
 }
 
 function defaultPermissionsIn(
   object: JsonObject | null,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): AccountOptions["defaultPermissions"] {
   const fields = new Fields(object ?? {});
-  const read = readPermissions(fields, findings);
-  findings.finish(object ?? {}, fields, nameSet("pub sub resp"));
-  findings.checkSubjects([...read.publish.allow, ...read.publish.deny]);
-  findings.checkSubjects([...read.subscribe.allow, ...read.subscribe.deny], true);
+  const read = readPermissions(fields, diagnostics);
+  diagnostics.finish(object ?? {}, fields, nameSet("pub sub resp"));
+  diagnostics.checkSubjects([...read.publish.allow, ...read.publish.deny]);
+  diagnostics.checkSubjects([...read.subscribe.allow, ...read.subscribe.deny], true);
   return permissionsOf(read);
 }
 
-function readTrace(object: JsonObject | null, findings: ClaimFindings): MessageTraceOptions | null {
+function readTrace(
+  object: JsonObject | null,
+  diagnostics: ClaimDiagnostics,
+): MessageTraceOptions | null {
   if (object === null) {
     return null;
   }
   const fields = new Fields(object);
   const destination = fields.string("dest", "");
   const sampling = fields.integer("sampling", 0);
-  findings.finish(object, fields, nameSet("dest sampling"));
+  diagnostics.finish(object, fields, nameSet("dest sampling"));
   if (!isValidLiteral(destination)) {
-    findings.fault("the account Trace.Destination is not a valid publish subject");
+    diagnostics.error("the account Trace.Destination is not a valid publish subject");
   }
   if (sampling < 0 || sampling > 100) {
-    findings.fault("the account Trace.Sampling is not valid, should be in the range [1..100]");
+    diagnostics.error("the account Trace.Sampling is not valid, should be in the range [1..100]");
   }
   return { destination, sampling: sampling || 100 };
 }
@@ -254,13 +257,13 @@ function readTrace(object: JsonObject | null, findings: ClaimFindings): MessageT
 function checkOverlaps(
   exports: readonly ClaimedExport[],
   imports: readonly ClaimedImport[],
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): void {
   for (const kind of ["stream", "service"]) {
     const offers = exports.filter(({ option }) => option.kind === kind);
     const covered = coveredAmong(offers.map(({ option }) => option.subject));
     if (covered !== null) {
-      findings.fault(`${kind} export subject ${JSON.stringify(covered)} is already exported`);
+      diagnostics.error(`${kind} export subject ${JSON.stringify(covered)} is already exported`);
     }
   }
   const services = imports.map(({ option }) => option).filter(({ kind }) => kind === "service");
@@ -269,7 +272,7 @@ function checkOverlaps(
     const covered = coveredAmong(names);
     if (covered !== null) {
       const what = `${JSON.stringify(covered)} in account ${JSON.stringify(account)}`;
-      findings.fault(`overlapping subject namespace for ${what}`);
+      diagnostics.error(`overlapping subject namespace for ${what}`);
     }
   }
 }

@@ -2,7 +2,7 @@
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import type { AccountJetStreamOptions, JetStreamLimitOptions } from "../../config/options.ts";
-import type { ClaimFindings } from "./claim-reader.ts";
+import type { ClaimDiagnostics } from "./claim-reader.ts";
 
 const noneOfItsOwn: JetStreamLimitOptions = {
   maxMemory: 0,
@@ -19,28 +19,28 @@ const noneOfItsOwn: JetStreamLimitOptions = {
 export function readJetStreamLimits(
   limits: JsonObject,
   traffic: string,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): AccountJetStreamOptions | null {
   if (!["", "system", "owner"].includes(traffic)) {
-    findings.fault(`unknown cluster traffic option: ${JSON.stringify(traffic.slice(0, 64))}`);
+    diagnostics.error(`unknown cluster traffic option: ${JSON.stringify(traffic.slice(0, 64))}`);
   }
   const clusterTraffic = traffic === "owner" ? "owner" : "system";
-  const own = limitsIn(limits, findings);
+  const own = limitsIn(limits, diagnostics);
   const fields = new Fields(limits);
   const tiered = fields.object("tiered_limits") ?? {};
   const byName = new Fields(tiered);
   const tiers = Object.fromEntries(
-    Object.keys(tiered).map((name) => [name, limitsIn(byName.object(name) ?? {}, findings)]),
+    Object.keys(tiered).map((name) => [name, limitsIn(byName.object(name) ?? {}, diagnostics)]),
   );
   const problem = fields.problem ?? byName.problem;
   if (problem !== null) {
-    findings.fault(problem);
+    diagnostics.error(problem);
   }
   if (Object.keys(tiers).length === 0) {
     return isAnything(own) ? { ...own, clusterTraffic } : null;
   }
   if (isAnything(own)) {
-    findings.fault("JetStream Limits and tiered JetStream Limits are mutually exclusive");
+    diagnostics.error("JetStream Limits and tiered JetStream Limits are mutually exclusive");
   }
   return Object.values(tiers).some(isAnything) ? { ...noneOfItsOwn, clusterTraffic, tiers } : null;
 }
@@ -49,7 +49,7 @@ function isAnything({ maxMemory, maxStore }: JetStreamLimitOptions): boolean {
   return maxMemory !== 0 || maxStore !== 0;
 }
 
-function limitsIn(object: JsonObject, findings: ClaimFindings): JetStreamLimitOptions {
+function limitsIn(object: JsonObject, diagnostics: ClaimDiagnostics): JetStreamLimitOptions {
   const fields = new Fields(object);
   const limitOf = (name: string): number => {
     const value = fields.integer(name, 0);
@@ -66,7 +66,7 @@ function limitsIn(object: JsonObject, findings: ClaimFindings): JetStreamLimitOp
     maxBytesRequired: fields.boolean("max_bytes_required", false),
   };
   if (fields.problem !== null) {
-    findings.fault(fields.problem);
+    diagnostics.error(fields.problem);
   }
   return options;
 }

@@ -2,18 +2,18 @@
 // knows are kept by name, so that whoever grants something on the strength of the token can say that they have no effect.
 
 import { type Fields, isJsonObject, type JsonObject } from "../../base/decode.ts";
-import { subjectFault } from "../../config/sections/permissions.ts";
+import { subjectError } from "../../config/sections/permissions.ts";
 
 /** Of one token, so many faults are worth telling. */
-const faultsMax = 20;
+const maxErrors = 20;
 
-export class ClaimFindings {
-  readonly faults: string[] = [];
+export class ClaimDiagnostics {
+  readonly errors: string[] = [];
   readonly unknown: Set<string> = new Set();
 
-  fault(text: string): void {
-    if (this.faults.length < faultsMax) {
-      this.faults.push(text);
+  error(text: string): void {
+    if (this.errors.length < maxErrors) {
+      this.errors.push(text);
     }
   }
 
@@ -21,7 +21,7 @@ export class ClaimFindings {
   objects(fields: Fields, name: string): readonly JsonObject[] {
     const entries = fields.array(name);
     if (!entries.every(isJsonObject)) {
-      this.fault(`${name} must contain objects`);
+      this.error(`${name} must contain objects`);
     }
     return entries.filter(isJsonObject);
   }
@@ -29,7 +29,7 @@ export class ClaimFindings {
   /** Takes what the fields found wrong, and the names that are not `known`. */
   finish(object: JsonObject, fields: Fields, known: ReadonlySet<string>): void {
     if (fields.problem !== null) {
-      this.fault(fields.problem);
+      this.error(fields.problem);
     }
     for (const name of Object.keys(object)) {
       if (!known.has(name.toLowerCase())) {
@@ -41,9 +41,9 @@ export class ClaimFindings {
   /** A queue may stand behind a subject where `takesQueues`. */
   checkSubjects(subjects: readonly string[], takesQueues = false): void {
     for (const subject of subjects) {
-      const fault = subjectFault(subject, takesQueues);
-      if (fault !== null) {
-        this.fault(fault);
+      const error = subjectError(subject, takesQueues);
+      if (error !== null) {
+        this.error(error);
       }
     }
   }
@@ -56,14 +56,14 @@ export function nameSet(names: string): ReadonlySet<string> {
 /** The time of each revocation in seconds, by public key or `*`. */
 export function readRevocations(
   object: JsonObject | null,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): ReadonlyMap<string, number> {
   const revocations = new Map<string, number>();
   for (const [key, seconds] of Object.entries(object ?? {})) {
     if (typeof seconds === "number" && Number.isFinite(seconds)) {
       revocations.set(key, seconds);
     } else {
-      findings.fault("revocations must be timestamps");
+      diagnostics.error("revocations must be timestamps");
     }
   }
   return revocations;

@@ -5,7 +5,7 @@ import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ExportOptions, LatencyOptions } from "../../config/options.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { anyToken, tokenAt } from "../../subjects/tokens.ts";
-import { type ClaimFindings, nameSet, readRevocations } from "./claim-reader.ts";
+import { type ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";
 
 export interface ClaimedExport {
   readonly option: ExportOptions;
@@ -26,9 +26,9 @@ const responseTypes: Readonly<Record<string, ExportOptions["responseType"]>> = {
   Chunked: "chunked",
 };
 
-export function readExport(object: JsonObject, findings: ClaimFindings): ClaimedExport {
+export function readExport(object: JsonObject, diagnostics: ClaimDiagnostics): ClaimedExport {
   const fields = new Fields(object);
-  const kind = kindIn(fields, findings);
+  const kind = kindIn(fields, diagnostics);
   const subject = fields.string("subject", "");
   const responseType = fields.string("response_type", "");
   const threshold = fields.number("response_threshold", 0);
@@ -40,29 +40,31 @@ export function readExport(object: JsonObject, findings: ClaimFindings): Claimed
     accountTokenPosition: fields.integer("account_token_position", 0),
     responseType: responseTypes[responseType] ?? "single",
     thresholdMillis: threshold === 0 ? null : threshold / nanosPerMilli,
-    latency: latency === null ? null : readLatency(latency, findings),
+    latency: latency === null ? null : readLatency(latency, diagnostics),
     allowTrace: fields.boolean("allow_trace", false),
   };
   const needsActivation = fields.boolean("token_req", false);
-  const revocations = Object.fromEntries(readRevocations(fields.object("revocations"), findings));
-  findings.checkSubjects([subject]);
-  const fault = exportFault(option, responseType);
-  if (fault !== null) {
-    findings.fault(fault);
+  const revocations = Object.fromEntries(
+    readRevocations(fields.object("revocations"), diagnostics),
+  );
+  diagnostics.checkSubjects([subject]);
+  const error = exportError(option, responseType);
+  if (error !== null) {
+    diagnostics.error(error);
   }
-  findings.finish(object, fields, exportFields);
+  diagnostics.finish(object, fields, exportFields);
   return { option, needsActivation, revocations };
 }
 
-export function kindIn(fields: Fields, findings: ClaimFindings): ExportOptions["kind"] {
+export function kindIn(fields: Fields, diagnostics: ClaimDiagnostics): ExportOptions["kind"] {
   const kind = fields.string("type", "");
   if (kind !== "stream" && kind !== "service") {
-    findings.fault(`unknown export type ${JSON.stringify(kind.slice(0, 64))}`);
+    diagnostics.error(`unknown export type ${JSON.stringify(kind.slice(0, 64))}`);
   }
   return kind === "service" ? kind : "stream";
 }
 
-function exportFault(option: ExportOptions, responseType: string): string | null {
+function exportError(option: ExportOptions, responseType: string): string | null {
   const { kind, subject, accountTokenPosition: position } = option;
   if (!Object.hasOwn(responseTypes, responseType) || (kind === "stream" && responseType !== "")) {
     return `invalid response type for ${kind}: ${JSON.stringify(responseType.slice(0, 64))}`;
@@ -80,7 +82,7 @@ function exportFault(option: ExportOptions, responseType: string): string | null
   return isPlaced ? null : `Account Token Position ${position} must match a * in: ${subject}`;
 }
 
-function readLatency(object: JsonObject, findings: ClaimFindings): LatencyOptions {
+function readLatency(object: JsonObject, diagnostics: ClaimDiagnostics): LatencyOptions {
   const fields = new Fields(object);
   const rate = object["sampling"];
   const isByHeaders =
@@ -89,13 +91,13 @@ function readLatency(object: JsonObject, findings: ClaimFindings): LatencyOption
     (typeof rate === "string" && rate.toLowerCase() === "headers");
   const sampling = isByHeaders ? "headers" : fields.integer("sampling", 0);
   const subject = fields.string("results", "");
-  findings.checkSubjects([subject]);
+  diagnostics.checkSubjects([subject]);
   if (hasWildcard(subject)) {
-    findings.fault("results subject can not contain wildcards");
+    diagnostics.error("results subject can not contain wildcards");
   }
   if (sampling !== "headers" && (sampling < 1 || sampling > 100)) {
-    findings.fault("sampling percentage needs to be between 1-100");
+    diagnostics.error("sampling percentage needs to be between 1-100");
   }
-  findings.finish(object, fields, nameSet("sampling results"));
+  diagnostics.finish(object, fields, nameSet("sampling results"));
   return { sampling, subject };
 }

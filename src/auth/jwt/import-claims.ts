@@ -4,9 +4,9 @@ import { Fields, type JsonObject } from "../../base/decode.ts";
 import type { ActivationOptions, ImportOptions } from "../../config/options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { isSubset } from "../../subjects/overlap.ts";
-import { type ClaimFindings, nameSet } from "./claim-reader.ts";
+import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 import { kindIn } from "./export-claims.ts";
-import { decodeTokenOf, type Token } from "./token.ts";
+import { decodeJwtOf, type Jwt } from "./token.ts";
 
 export interface ClaimedImport {
   readonly option: ImportOptions;
@@ -19,15 +19,15 @@ export interface ClaimedImport {
 export interface ImportContext {
   readonly importer: string;
   readonly crypto: Crypto;
-  readonly findings: ClaimFindings;
+  readonly diagnostics: ClaimDiagnostics;
 }
 
 const importFields = nameSet("name subject account token to local_subject type share allow_trace");
 
 export function readImport(object: JsonObject, context: ImportContext): ClaimedImport {
-  const { findings } = context;
+  const { diagnostics } = context;
   const fields = new Fields(object);
-  const kind = kindIn(fields, findings);
+  const kind = kindIn(fields, diagnostics);
   const subject = fields.string("subject", "");
   const local = fields.string("local_subject", "");
   const former = fields.string("to", "");
@@ -43,25 +43,23 @@ export function readImport(object: JsonObject, context: ImportContext): ClaimedI
     allowTrace: fields.boolean("allow_trace", false),
   };
   const text = fields.string("token", "");
-  findings.checkSubjects([subject]);
-  const fault = importFault(option, local !== "" && former !== "");
-  if (fault !== null) {
-    findings.fault(fault);
+  diagnostics.checkSubjects([subject]);
+  const error = importError(option, local !== "" && former !== "");
+  if (error !== null) {
+    diagnostics.error(error);
   }
-  findings.finish(object, fields, importFields);
-  const token = text === "" ? null : activationIn(text, option, context);
+  diagnostics.finish(object, fields, importFields);
+  const jwt = text === "" ? null : activationIn(text, option, context);
   return {
     option,
     activation:
-      token === null
-        ? null
-        : { signer: token.issuer, importer: token.subject, issuedAt: token.issuedAt },
-    expires: token?.expires ?? 0,
-    notBefore: token?.notBefore ?? 0,
+      jwt === null ? null : { signer: jwt.issuer, importer: jwt.subject, issuedAt: jwt.issuedAt },
+    expires: jwt?.expires ?? 0,
+    notBefore: jwt?.notBefore ?? 0,
   };
 }
 
-function importFault(option: ImportOptions, isNamedTwice: boolean): string | null {
+function importError(option: ImportOptions, isNamedTwice: boolean): string | null {
   if (option.account === "") {
     return "account to import from is not specified";
   }
@@ -77,30 +75,30 @@ function importFault(option: ImportOptions, isNamedTwice: boolean): string | nul
 }
 
 /** Null with a fault when it does not speak of this import. */
-function activationIn(text: string, option: ImportOptions, context: ImportContext): Token | null {
-  const { importer, crypto, findings } = context;
+function activationIn(text: string, option: ImportOptions, context: ImportContext): Jwt | null {
+  const { importer, crypto, diagnostics } = context;
   const quoted = JSON.stringify(option.subject);
-  const decoded = decodeTokenOf("activation", text, crypto);
+  const decoded = decodeJwtOf("activation", text, crypto);
   if (!decoded.ok) {
-    findings.fault(`import ${quoted} contains an invalid activation token`);
+    diagnostics.error(`import ${quoted} contains an invalid activation token`);
     return null;
   }
-  const token = decoded.value;
-  const fields = new Fields(token.nats);
+  const jwt = decoded.value;
+  const fields = new Fields(jwt.nats);
   const pattern = fields.string("subject", "");
   // Its kind is the type of the token in the second version.
-  const kind = fields.string(token.version === 1 ? "type" : "kind", "");
-  if (token.issuer !== option.account && token.issuerAccount !== option.account) {
-    findings.fault(`activation token doesn't match account for import ${quoted}`);
+  const kind = fields.string(jwt.version === 1 ? "type" : "kind", "");
+  if (jwt.issuer !== option.account && jwt.issuerAccount !== option.account) {
+    diagnostics.error(`activation token doesn't match account for import ${quoted}`);
   }
-  if (token.subject !== importer) {
-    findings.fault(`activation token doesn't match account it is being included in, ${quoted}`);
+  if (jwt.subject !== importer) {
+    diagnostics.error(`activation token doesn't match account it is being included in, ${quoted}`);
   }
   if (kind !== option.kind) {
-    findings.fault(`mismatch between the token's import type and that of import ${quoted}`);
+    diagnostics.error(`mismatch between the token's import type and that of import ${quoted}`);
   }
   if (pattern === "" || !isSubset(option.subject, pattern)) {
-    findings.fault(`activation token import subject doesn't match import ${quoted}`);
+    diagnostics.error(`activation token import subject doesn't match import ${quoted}`);
   }
-  return token;
+  return jwt;
 }

@@ -2,13 +2,13 @@
 // the account's token says. An expression with several values makes one subject for each.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
-import { subjectFault } from "../../config/sections/permissions.ts";
+import { subjectError } from "../../config/sections/permissions.ts";
 import type { AccountClaims } from "./account-claims.ts";
 import type { UserClaims } from "./user-claims.ts";
 import type { SubjectGrants, UserGrants } from "./user-grants.ts";
 
 /** Subjects that one list may become. */
-export const expansionMost = 4096;
+export const maxExpansion = 4096;
 
 const expression = /\{\{([^{}]+)\}\}/g;
 const tagForm = /^(account-)?tag\((.*)\)$/i;
@@ -94,12 +94,12 @@ function expanded(
       if (values === null) {
         return refused(`template operation in ${JSON.stringify(pattern)} is not defined`);
       }
-      if (subjects.length + made.length * values.length > expansionMost) {
-        return refused(`template expansion exceeds limit: ${expansionMost}`);
+      if (subjects.length + made.length * values.length > maxExpansion) {
+        return refused(`template expansion exceeds limit: ${maxExpansion}`);
       }
       made = made.flatMap((subject) => values.map((value) => subject.replace(whole, () => value)));
     }
-    const valid = made.filter((subject) => subjectFault(subject, takesQueues) === null);
+    const valid = made.filter((subject) => subjectError(subject, takesQueues) === null);
     if (isDenied && (valid.length < made.length || made.length === 0)) {
       return refused(`generated invalid subject from ${JSON.stringify(pattern)}`);
     }

@@ -1,34 +1,34 @@
 // Tokens that were read and found signed lately. Many connections show the same one, and most come back with it: checking a
 // signature takes longer than all else about a token.
 
-import type { Token } from "./token.ts";
+import type { Jwt } from "./token.ts";
 
-export const recentTokensMax = 1024;
+export const maxCachedJwts = 1024;
 /** Longer ones are read anew each time. */
-const lengthMax: number = 8 * 1024;
+const maxLength: number = 8 * 1024;
 
-export class RecentTokens {
+export class JwtCache {
   /** The one longest unused first. */
-  readonly #tokens: Map<string, Token> = new Map();
+  readonly #jwts: Map<string, Jwt> = new Map();
 
-  find(text: string): Token | null {
-    const token = this.#tokens.get(text);
-    if (token === undefined) {
+  find(text: string): Jwt | null {
+    const jwt = this.#jwts.get(text);
+    if (jwt === undefined) {
       return null;
     }
-    this.#tokens.delete(text);
-    this.#tokens.set(text, token);
-    return token;
+    this.#jwts.delete(text);
+    this.#jwts.set(text, jwt);
+    return jwt;
   }
 
-  keep(text: string, token: Token): void {
-    if (text.length > lengthMax) {
+  keep(text: string, jwt: Jwt): void {
+    if (text.length > maxLength) {
       return;
     }
-    const [oldest] = this.#tokens.keys();
-    if (this.#tokens.size >= recentTokensMax && oldest !== undefined) {
-      this.#tokens.delete(oldest);
+    const [oldest] = this.#jwts.keys();
+    if (this.#jwts.size >= maxCachedJwts && oldest !== undefined) {
+      this.#jwts.delete(oldest);
     }
-    this.#tokens.set(text, token);
+    this.#jwts.set(text, jwt);
   }
 }

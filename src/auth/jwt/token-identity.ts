@@ -4,9 +4,9 @@ import { isInRange, parseAddressRange } from "../../base/address-range.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { ConnectionType, PermissionOptions } from "../../config/options.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
-import { type Claim, shownUser } from "../claim.ts";
+import { type Claim, displayUser } from "../claim.ts";
 import { type Identity, isConnectionTypeAllowed, type Proof } from "../identity.ts";
-import type { TransportFacts } from "../transport-facts.ts";
+import type { TransportInfo } from "../transport-facts.ts";
 import { proxyRequired } from "../trusted-proxies.ts";
 import { allowedFor } from "./connect-times.ts";
 import type { UserClaims } from "./user-claims.ts";
@@ -35,9 +35,9 @@ const knownTypes: ReadonlySet<string> = new Set<ConnectionType>([
 ]);
 
 /** The refusal is for debug lines. */
-export function identityOfToken(
+export function identityOfJwt(
   granted: GrantedUser,
-  client: TransportFacts,
+  client: TransportInfo,
   nowMillis: number,
 ): Result<Identity, string> {
   const { user, grants, claim, isByCallout } = granted;
@@ -62,7 +62,7 @@ export function identityOfToken(
     account: granted.account,
     proof: granted.proof,
     claim,
-    user: shownUser(claim),
+    user: displayUser(claim),
     nkey: isByCallout ? null : user.subject,
     permissions: permissionsOf(grants) ?? granted.defaultPermissions,
     allowedConnectionTypes: types,
@@ -77,8 +77,13 @@ export function identityOfToken(
 }
 
 /** Only the service knows what it checked. A login counts as anonymous if it contained nothing that could be a secret. */
-export function calloutProof({ password, token, signature, jwt }: ConnectOptions): Proof {
-  return password || token || signature || jwt ? "secret" : "default";
+export function calloutProof({
+  password,
+  token: parsedJwt,
+  signature,
+  jwt,
+}: ConnectOptions): Proof {
+  return password || parsedJwt || signature || jwt ? "secret" : "default";
 }
 
 /** Null when all that are named are unknown: nobody may come then, while an empty list lets everybody come. */

@@ -6,19 +6,19 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type ClosingViolation, violation } from "../../protocol/violation.ts";
-import type { CalloutAnswer, CalloutService } from "../callout/callout-service.ts";
+import type { CalloutResponse, CalloutService } from "../callout/callout-service.ts";
 import { withoutAsking } from "../callout/callout-subject.ts";
 import { type Claim, claimOf } from "../claim.ts";
 import type { Identity, Proof } from "../identity.ts";
-import { signatureFault } from "../nkey.ts";
-import type { TransportFacts } from "../transport-facts.ts";
+import { signatureError } from "../nkey.ts";
+import type { TransportInfo } from "../transport-facts.ts";
 import type { AccountClaims, ExternalAuthorization } from "./account-claims.ts";
 import { filledIn } from "./permission-template.ts";
-import { RecentTokens } from "./recent-tokens.ts";
-import { decodeTokenOf, type Token, timeFault } from "./token.ts";
-import { calloutProof, identityOfToken } from "./token-identity.ts";
+import { JwtCache } from "./recent-tokens.ts";
+import { decodeJwtOf, type Jwt, timeError } from "./token.ts";
+import { calloutProof, identityOfJwt } from "./token-identity.ts";
 import { readUserClaims, type UserClaims } from "./user-claims.ts";
-import { saysNothing, type UserGrants } from "./user-grants.ts";
+import { isUnspecified, type UserGrants } from "./user-grants.ts";
 
 /** An account that may be used now. */
 export interface TrustedAccount {
@@ -36,17 +36,17 @@ export interface TrustedAccounts {
   /** The account if it is in use, even if it has expired. Fetches nothing. */
   loaded(publicKey: string): TrustedAccount | null;
   /** Why nobody new comes into accounts signed with this key: its operator has run out. Null while it holds. */
-  expiryFault(issuer: string): string | null;
+  expiryError(issuer: string): string | null;
 }
 
-export interface TokenRefusal {
+export interface JwtRefusal {
   readonly violation: ClosingViolation;
   readonly detail: string;
 }
 
-export type TokenVerdict = Result<Identity, TokenRefusal>;
+export type JwtAuthResult = Result<Identity, JwtRefusal>;
 
-export interface TokenUsersDeps {
+export interface JwtUsersDeps {
   readonly accounts: TrustedAccounts;
   readonly crypto: Crypto;
   readonly clock: Pick<Clock, "wallMillis">;
@@ -57,28 +57,28 @@ export interface TokenUsersDeps {
   readonly warn: (text: string) => void;
 }
 
-export class TokenUsers {
-  readonly #deps: TokenUsersDeps;
-  readonly #recent: RecentTokens = new RecentTokens();
+export class JwtUsers {
+  readonly #deps: JwtUsersDeps;
+  readonly #recent: JwtCache = new JwtCache();
 
-  constructor(deps: TokenUsersDeps) {
+  constructor(deps: JwtUsersDeps) {
     this.#deps = deps;
   }
 
-  judge(
+  authenticate(
     request: ConnectOptions,
-    client: TransportFacts,
+    client: TransportInfo,
     signal?: AbortSignal,
-  ): TokenVerdict | Promise<TokenVerdict> {
+  ): JwtAuthResult | Promise<JwtAuthResult> {
     const sentinel = this.#deps.defaultSentinel();
     const isOwn = sentinel === null || this.#decode(request.jwt).ok;
     if (!isOwn) {
       const proofs = { own: "default", ofCallout: calloutProof({ ...request, jwt: "" }) } as const;
-      return this.#judgeToken({ ...request, jwt: sentinel }, client, proofs, signal);
+      return this.#validateJwt({ ...request, jwt: sentinel }, client, proofs, signal);
     }
     return request.jwt === ""
       ? denied("Authentication requires a user JWT")
-      : this.#judgeToken(request, client, { own: "secret", ofCallout: "secret" }, signal);
+      : this.#validateJwt(request, client, { own: "secret", ofCallout: "secret" }, signal);
   }
 
   hasCalloutIn(account: string): boolean {
@@ -90,47 +90,52 @@ export class TokenUsers {
     return expires > 0 && this.#nowSeconds >= expires;
   }
 
-  #judgeToken(
+  #validateJwt(
     request: ConnectOptions,
-    client: TransportFacts,
+    client: TransportInfo,
     proofs: { readonly own: Proof; readonly ofCallout: Proof },
     signal?: AbortSignal,
-  ): TokenVerdict | Promise<TokenVerdict> {
+  ): JwtAuthResult | Promise<JwtAuthResult> {
     const user = this.#readUser(request.jwt);
     if (!user.ok) {
       return denied(`User JWT not valid: ${user.refusal}`);
     }
     const { subject, grants } = user.value;
-    const prove = (judged: TokenVerdict, isBearer: boolean): TokenVerdict => {
-      if (!judged.ok) {
+    const prove = (validated: JwtAuthResult, isBearer: boolean): JwtAuthResult => {
+      if (!validated.ok) {
         // That it is revoked is told only to who was let in before.
-        return denied(judged.refusal.detail);
+        return denied(validated.refusal.detail);
       }
       const { crypto } = this.#deps;
-      const fault = isBearer
+      const error = isBearer
         ? null
-        : signatureFault(crypto, subject, client.nonce, request.signature);
-      return fault === null ? judged : denied(fault);
+        : signatureError(crypto, subject, client.nonce, request.signature);
+      return error === null ? validated : denied(error);
     };
     const claim = claimOf(request);
     const shown: Claim = claim.kind === "jwt" ? { kind: "jwt", name: subject } : claim;
-    const judge = (found: Result<TrustedAccount, string>): TokenVerdict => {
+    const authenticate = (found: Result<TrustedAccount, string>): JwtAuthResult => {
       if (!found.ok) {
         return denied(`Account JWT lookup error: ${found.refusal}`);
       }
       const template = found.value.claims.signingKeys.get(user.value.issuer);
       return prove(
-        this.#judgeIn(found.value, user.value, { claim: shown, proof: proofs.own }, client),
+        this.#validateInAccount(
+          found.value,
+          user.value,
+          { claim: shown, proof: proofs.own },
+          client,
+        ),
         (template ?? grants).isBearer,
       );
     };
     const decide = (
       found: Result<TrustedAccount, string>,
-    ): TokenVerdict | Promise<TokenVerdict> => {
-      const verdict = judge(found);
+    ): JwtAuthResult | Promise<JwtAuthResult> => {
+      const result = authenticate(found);
       const service = found.ok ? found.value.claims.authorization : null;
-      return !found.ok || !verdict.ok || service === null || service.users.includes(subject)
-        ? verdict
+      return !found.ok || !result.ok || service === null || service.users.includes(subject)
+        ? result
         : this.#askService(found.value, service, {
             request,
             client,
@@ -140,18 +145,18 @@ export class TokenUsers {
     };
     const account = this.#deps.accounts.find(user.value.account, signal);
     return account instanceof Promise
-      ? account.then((found) => decide(this.#forNewcomers(found)))
-      : decide(this.#forNewcomers(account));
+      ? account.then((found) => decide(this.#forNewLogins(found)))
+      : decide(this.#forNewLogins(account));
   }
 
   /** Who is in stays when the operator runs out; nobody else comes. */
-  #forNewcomers(found: Result<TrustedAccount, string>): Result<TrustedAccount, string> {
-    const fault = found.ok ? this.#deps.accounts.expiryFault(found.value.claims.issuer) : null;
-    if (fault === null) {
+  #forNewLogins(found: Result<TrustedAccount, string>): Result<TrustedAccount, string> {
+    const error = found.ok ? this.#deps.accounts.expiryError(found.value.claims.issuer) : null;
+    if (error === null) {
       return found;
     }
-    this.#deps.warn(`Logins are rejected: ${fault}`);
-    return refused(fault);
+    this.#deps.warn(`Logins are rejected: ${error}`);
+    return refused(error);
   }
 
   /** The account has a service of its own that says who its users are; the token only leads there. */
@@ -159,7 +164,7 @@ export class TokenUsers {
     home: TrustedAccount,
     service: ExternalAuthorization,
     { request, client, user, proof }: Asked,
-  ): Promise<TokenVerdict> {
+  ): Promise<JwtAuthResult> {
     const { claims } = home;
     const answer = await this.#deps.callout.ask({
       account: claims.subject,
@@ -171,13 +176,13 @@ export class TokenUsers {
       userName: user.name,
       userTags: user.tags,
     });
-    const fault = answer.ok ? answerFault(answer.value, home, service) : answer.refusal;
-    if (fault !== null || !answer.ok) {
-      this.#deps.warn(fault ?? "");
-      return denied(fault ?? "");
+    const error = answer.ok ? answerError(answer.value, home, service) : answer.refusal;
+    if (error !== null || !answer.ok) {
+      this.#deps.warn(error ?? "");
+      return denied(error ?? "");
     }
     const granted = answer.value.user;
-    const target = this.#forNewcomers(await this.#deps.accounts.find(granted.account));
+    const target = this.#forNewLogins(await this.#deps.accounts.find(granted.account));
     if (!target.ok) {
       return denied(`no valid account for auth callout response: ${target.refusal}`);
     }
@@ -185,17 +190,17 @@ export class TokenUsers {
       granted.name === ""
         ? { kind: "jwt", name: user.subject }
         : { kind: "user", name: granted.name };
-    const verdict = this.#judgeIn(target.value, granted, { claim, proof }, client, true);
-    if (!verdict.ok) {
+    const result = this.#validateInAccount(target.value, granted, { claim, proof }, client, true);
+    if (!result.ok) {
       this.#deps.warn(
-        `Auth callout response on account "${claims.subject}": ${verdict.refusal.detail}`,
+        `Auth callout response on account "${claims.subject}": ${result.refusal.detail}`,
       );
     }
-    return verdict;
+    return result;
   }
 
   /** What becomes of somebody who was let in, its account being perhaps another now, or gone. */
-  renewed(identity: Identity, user: UserClaims, client: TransportFacts): TokenVerdict {
+  renewed(identity: Identity, user: UserClaims, client: TransportInfo): JwtAuthResult {
     const account = this.#deps.accounts.find(user.account);
     if (account instanceof Promise || !account.ok) {
       return refused({
@@ -203,7 +208,7 @@ export class TokenUsers {
         detail: "the account no longer exists",
       });
     }
-    return this.#judgeIn(
+    return this.#validateInAccount(
       account.value,
       user,
       identity,
@@ -213,24 +218,24 @@ export class TokenUsers {
   }
 
   #readUser(text: string): Result<UserClaims, string> {
-    const token = this.#decode(text);
-    if (!token.ok) {
-      return token;
+    const jwt = this.#decode(text);
+    if (!jwt.ok) {
+      return jwt;
     }
-    const fault = timeFault(token.value, this.#nowSeconds);
-    return fault === null ? readUserClaims(token.value) : refused(fault);
+    const error = timeError(jwt.value, this.#nowSeconds);
+    return error === null ? readUserClaims(jwt.value) : refused(error);
   }
 
-  #decode(text: string): Result<Token, string> {
+  #decode(text: string): Result<Jwt, string> {
     const recent = this.#recent.find(text);
     if (recent !== null) {
       return accepted(recent);
     }
-    const token = decodeTokenOf("user", text, this.#deps.crypto);
-    if (token.ok) {
-      this.#recent.keep(text, token.value);
+    const jwt = decodeJwtOf("user", text, this.#deps.crypto);
+    if (jwt.ok) {
+      this.#recent.keep(text, jwt.value);
     }
-    return token;
+    return jwt;
   }
 
   get #nowSeconds(): number {
@@ -238,13 +243,13 @@ export class TokenUsers {
   }
 
   /** Everything but the signature over the nonce. */
-  #judgeIn(
+  #validateInAccount(
     { claims, isStrict }: TrustedAccount,
     user: UserClaims,
     { claim, proof }: Pick<Identity, "claim" | "proof">,
-    client: TransportFacts,
+    client: TransportInfo,
     isByCallout = false,
-  ): TokenVerdict {
+  ): JwtAuthResult {
     const granting = grantedTo(user, claims, isStrict);
     if (!granting.ok) {
       return denied(granting.refusal);
@@ -267,7 +272,7 @@ export class TokenUsers {
       defaultPermissions: claims.fixed.defaultPermissions,
       isByCallout,
     };
-    const identity = identityOfToken(granted, client, this.#deps.clock.wallMillis());
+    const identity = identityOfJwt(granted, client, this.#deps.clock.wallMillis());
     if (!identity.ok) {
       return denied(identity.refusal);
     }
@@ -291,18 +296,18 @@ export class TokenUsers {
 
 interface Asked {
   readonly request: ConnectOptions;
-  readonly client: TransportFacts;
+  readonly client: TransportInfo;
   readonly user: UserClaims;
   readonly proof: Proof;
 }
 
 /** Whether the service may say this: only for accounts that its own allows, and signed by its own. */
-function answerFault(
-  { token, isSealed, user }: CalloutAnswer,
+function answerError(
+  { token: jwt, isSealed, user }: CalloutResponse,
   { claims }: TrustedAccount,
   { accounts }: ExternalAuthorization,
 ): string | null {
-  const signer = token.issuerAccount || token.issuer;
+  const signer = jwt.issuerAccount || jwt.issuer;
   if (!isSealed && signer !== claims.subject && !claims.signingKeys.has(signer)) {
     return "auth callout signing key is unknown";
   }
@@ -327,7 +332,7 @@ function grantedTo(
   if (template === undefined || template === null) {
     return accepted(user.grants);
   }
-  return saysNothing(user.grants)
+  return isUnspecified(user.grants)
     ? filledIn(template, user, account)
     : refused("scoped users require no permissions or limits set");
 }
@@ -336,6 +341,6 @@ function isRevoked(revocations: AccountClaims["revocations"], user: UserClaims):
   return [user.subject, "*"].some((key) => (revocations.get(key) ?? -1) >= user.issuedAt);
 }
 
-function denied(detail: string): { readonly ok: false; readonly refusal: TokenRefusal } {
+function denied(detail: string): { readonly ok: false; readonly refusal: JwtRefusal } {
   return refused({ violation: violation.authorization, detail });
 }

@@ -7,7 +7,7 @@ import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { decodePublicNkey, type NkeyRole } from "../nkey.ts";
 
-export type TokenKind =
+export type JwtKind =
   | "operator"
   | "account"
   | "user"
@@ -17,8 +17,8 @@ export type TokenKind =
   | "generic";
 
 /** Texts are "" and times, in seconds, 0 where the token says nothing. */
-export interface Token {
-  readonly kind: TokenKind;
+export interface Jwt {
+  readonly kind: JwtKind;
   /** 1 or 2: of the first version some fields stood elsewhere. */
   readonly version: number;
   readonly id: string;
@@ -37,16 +37,16 @@ export interface Token {
 }
 
 /** Of a token, in bytes. */
-export const tokenBytesMax: number = 1024 * 1024;
+export const maxJwtBytes: number = 1024 * 1024;
 /** How every token begins: `{"` in base64url. */
-export const tokenBeginning = "eyJ";
+export const jwtPrefix = "eyJ";
 const newestVersion = 2;
 const formerAlgorithm = "ed25519";
 const signatureBytes = 64;
 const wordForm = /^[A-Za-z0-9_-]*$/;
 
 /** Who may sign what. */
-const signers: Readonly<Record<TokenKind, readonly NkeyRole[] | null>> = {
+const signers: Readonly<Record<JwtKind, readonly NkeyRole[] | null>> = {
   operator: ["operator"],
   account: ["account", "operator"],
   user: ["account"],
@@ -60,13 +60,13 @@ const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 
 /** The refusal says what is wrong, and quotes nothing of the token but names of fields. */
-export function decodeToken(text: string, crypto: Crypto): Result<Token, string> {
-  return guardedRead(() => verifiedToken(text, crypto));
+export function decodeJwt(text: string, crypto: Crypto): Result<Jwt, string> {
+  return guardedRead(() => verifiedJwt(text, crypto));
 }
 
-function verifiedToken(text: string, crypto: Crypto): Result<Token, string> {
-  if (text.length > tokenBytesMax) {
-    return refused(`token size ${text.length} exceeds maximum of ${tokenBytesMax} bytes`);
+function verifiedJwt(text: string, crypto: Crypto): Result<Jwt, string> {
+  if (text.length > maxJwtBytes) {
+    return refused(`token size ${text.length} exceeds maximum of ${maxJwtBytes} bytes`);
   }
   const [head = "", body = "", signed = "", ...more] = text.split(".");
   if (text.split(".", 3).length < 3 || more.length > 0) {
@@ -81,11 +81,11 @@ function verifiedToken(text: string, crypto: Crypto): Result<Token, string> {
   if (!claims.ok) {
     return claims;
   }
-  const token = readClaims(claims.value, algorithm.value === formerAlgorithm ? 1 : newestVersion);
-  if (!token.ok) {
-    return token;
+  const jwt = readClaims(claims.value, algorithm.value === formerAlgorithm ? 1 : newestVersion);
+  if (!jwt.ok) {
+    return jwt;
   }
-  const { issuer, version, kind } = token.value;
+  const { issuer, version, kind } = jwt.value;
   const key = decodePublicNkey(issuer);
   const signature = bytesIn(signed);
   const message = encoder.encode(version === 1 ? body : `${head}.${body}`);
@@ -99,32 +99,28 @@ function verifiedToken(text: string, crypto: Crypto): Result<Token, string> {
   }
   const roles = signers[kind];
   return roles === null || roles.includes(key.role)
-    ? token
+    ? jwt
     : refused(`the issuer is not allowed to sign this ${kind} JWT`);
 }
 
 /** The same, where only one kind will do. */
-export function decodeTokenOf(
-  kind: TokenKind,
-  text: string,
-  crypto: Crypto,
-): Result<Token, string> {
-  const token = decodeToken(text, crypto);
-  return token.ok && token.value.kind !== kind ? refused(`not ${kind} claim`) : token;
+export function decodeJwtOf(kind: JwtKind, text: string, crypto: Crypto): Result<Jwt, string> {
+  const jwt = decodeJwt(text, crypto);
+  return jwt.ok && jwt.value.kind !== kind ? refused(`not ${kind} claim`) : jwt;
 }
 
 /** When the token of an account was issued, in seconds; -1 for what is none. */
 export function issueTimeOf(text: string, crypto: Crypto): number {
-  const token = decodeTokenOf("account", text, crypto);
-  return token.ok ? token.value.issuedAt : -1;
+  const jwt = decodeJwtOf("account", text, crypto);
+  return jwt.ok ? jwt.value.issuedAt : -1;
 }
 
 /** Why it does not hold at this time; null when it does. */
-export function timeFault(token: Token, nowSeconds: number): string | null {
-  if (token.expires > 0 && nowSeconds >= token.expires) {
+export function timeError(jwt: Jwt, nowSeconds: number): string | null {
+  if (jwt.expires > 0 && nowSeconds >= jwt.expires) {
     return "claim is expired";
   }
-  return token.notBefore > nowSeconds ? "claim is not yet valid" : null;
+  return jwt.notBefore > nowSeconds ? "claim is not yet valid" : null;
 }
 
 function algorithmOf(header: JsonObject): Result<string, string> {
@@ -139,7 +135,7 @@ function algorithmOf(header: JsonObject): Result<string, string> {
 }
 
 /** Tokens of a kind that nobody defined have no version of their own: it is that of the header. */
-function readClaims(object: JsonObject, headerVersion: number): Result<Token, string> {
+function readClaims(object: JsonObject, headerVersion: number): Result<Jwt, string> {
   const fields = new Fields(object);
   const nats = fields.object("nats") ?? {};
   const inner = new Fields(nats);
@@ -148,7 +144,7 @@ function readClaims(object: JsonObject, headerVersion: number): Result<Token, st
   const version = formerKind === "" ? inner.integer("version", 0) : 1;
   const kind = kindOf(formerKind || inner.string("type", ""));
   const moved = version === 1 ? fields : inner;
-  const token: Token = {
+  const jwt: Jwt = {
     kind,
     version: kind === "generic" ? headerVersion : version,
     id: fields.string("jti", ""),
@@ -170,16 +166,16 @@ function readClaims(object: JsonObject, headerVersion: number): Result<Token, st
   if (version > newestVersion) {
     return refused("JWT was generated by a newer version");
   }
-  return token.version < 1
+  return jwt.version < 1
     ? refused(`supports version 1 and ${newestVersion}, received ${version}`)
-    : accepted(token);
+    : accepted(jwt);
 }
 
-function kindOf(name: string): TokenKind {
-  return isTokenKind(name) ? name : "generic";
+function kindOf(name: string): JwtKind {
+  return isJwtKind(name) ? name : "generic";
 }
 
-function isTokenKind(name: string): name is TokenKind {
+function isJwtKind(name: string): name is JwtKind {
   return Object.hasOwn(signers, name);
 }
 

@@ -7,7 +7,7 @@ import { bigNanosPerSecond } from "../../base/time-units.ts";
 import type { OperatorModeOptions } from "../../config/operator-mode-options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { isPublicNkey } from "../nkey.ts";
-import { decodeTokenOf, type Token, timeFault } from "./token.ts";
+import { decodeJwtOf, type Jwt, timeError } from "./token.ts";
 
 interface OperatorClaims {
   readonly text: string;
@@ -19,7 +19,7 @@ interface OperatorClaims {
   readonly isStrict: boolean;
   readonly systemAccount: string;
   readonly accountServerUrl: string;
-  readonly leastVersion: string;
+  readonly minVersion: string;
 }
 
 export interface TrustContext {
@@ -82,7 +82,7 @@ export class Trust {
   }
 
   /** Says so when all operators have run out, or with `issuer` all that sign with this key; null while one holds. */
-  expiryFault(nowSeconds: number, issuer: string | null = null): string | null {
+  expiryError(nowSeconds: number, issuer: string | null = null): string | null {
     let last: OperatorClaims | null = null;
     for (const operator of this.#operators) {
       if (issuer !== null && !signersOf(operator).includes(issuer)) {
@@ -140,31 +140,31 @@ function changeBeyondRenewal(former: OperatorClaims, next: OperatorClaims): stri
 }
 
 function readOperator(text: string, context: TrustContext): Result<OperatorClaims, string> {
-  const decoded = decodeTokenOf("operator", text, context.crypto);
+  const decoded = decodeJwtOf("operator", text, context.crypto);
   if (!decoded.ok) {
     return decoded;
   }
-  const token: Token = decoded.value;
-  const fields = new Fields(token.nats);
+  const jwt: Jwt = decoded.value;
+  const fields = new Fields(jwt.nats);
   const claims: OperatorClaims = {
     text,
-    subject: token.subject,
-    expires: token.expires,
+    subject: jwt.subject,
+    expires: jwt.expires,
     signingKeys: fields.strings("signing_keys"),
     isStrict: fields.boolean("strict_signing_key_usage", false),
     systemAccount: fields.string("system_account", ""),
     accountServerUrl: fields.string("account_server_url", ""),
-    leastVersion: fields.string("assert_server_version", ""),
+    minVersion: fields.string("assert_server_version", ""),
   };
-  const fault =
+  const error =
     fields.problem ??
-    timeFault(token, context.nowSeconds) ??
-    keysFault(claims) ??
-    versionFault(claims, context.serverVersion);
-  return fault === null ? accepted(claims) : refused(fault);
+    timeError(jwt, context.nowSeconds) ??
+    keysError(claims) ??
+    versionError(claims, context.serverVersion);
+  return error === null ? accepted(claims) : refused(error);
 }
 
-function keysFault({ subject, signingKeys, systemAccount }: OperatorClaims): string | null {
+function keysError({ subject, signingKeys, systemAccount }: OperatorClaims): string | null {
   const wrong = [subject, ...signingKeys].find((key) => !isPublicNkey(key, "operator"));
   if (wrong !== undefined) {
     return `${JSON.stringify(wrong.slice(0, 64))} is not an operator public key`;
@@ -174,11 +174,11 @@ function keysFault({ subject, signingKeys, systemAccount }: OperatorClaims): str
     : "the system account is not an account public key";
 }
 
-function versionFault({ subject, leastVersion }: OperatorClaims, ours: string): string | null {
-  if (leastVersion === "") {
+function versionError({ subject, minVersion }: OperatorClaims, ours: string): string | null {
+  if (minVersion === "") {
     return null;
   }
-  const wanted = partsOf(leastVersion);
+  const wanted = partsOf(minVersion);
   if (wanted === null) {
     return "asserted server version must be of the form <major>.<minor>.<update>";
   }
@@ -186,7 +186,7 @@ function versionFault({ subject, leastVersion }: OperatorClaims, ours: string): 
   const differing = wanted.findIndex((part, at) => part !== have[at]);
   return differing === -1 || (wanted[differing] ?? 0) < (have[differing] ?? 0)
     ? null
-    : `operator ${subject} expected version ${leastVersion} > server version ${ours}`;
+    : `operator ${subject} expected version ${minVersion} > server version ${ours}`;
 }
 
 function partsOf(version: string): readonly number[] | null {

@@ -4,13 +4,13 @@ import { messageOf } from "../../base/server-error.ts";
 import { withoutLogin } from "../../config/link-url.ts";
 import type { HttpClient } from "../../ports/http-client.ts";
 import type { TlsSettings } from "../../ports/tls.ts";
-import type { AccountTokens } from "./account-tokens.ts";
-import { tokenBytesMax } from "./token.ts";
+import type { AccountResolver } from "./account-tokens.ts";
+import { maxJwtBytes } from "./token.ts";
 
 const timeoutMillis = 1900;
 const found = 200;
 
-export class UrlTokens implements AccountTokens {
+export class UrlResolver implements AccountResolver {
   readonly #client: HttpClient;
   readonly #url: string;
   readonly #tls: () => TlsSettings | null;
@@ -23,7 +23,7 @@ export class UrlTokens implements AccountTokens {
   }
 
   async fetch(publicKey: string): Promise<string> {
-    const options = { timeoutMillis, bytesMax: tokenBytesMax, tls: this.#tls() };
+    const options = { timeoutMillis, maxBytes: maxJwtBytes, tls: this.#tls() };
     const { status, body } = await this.#client
       .get(`${this.#url}${publicKey}`, options)
       .catch((cause: unknown) => {

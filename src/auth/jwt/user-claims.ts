@@ -4,8 +4,8 @@ import { parseAddressRange } from "../../base/address-range.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { isPublicNkey } from "../nkey.ts";
-import { ClaimFindings, nameSet } from "./claim-reader.ts";
-import type { Token } from "./token.ts";
+import { ClaimDiagnostics, nameSet } from "./claim-reader.ts";
+import type { Jwt } from "./token.ts";
 import { grantFields, readGrants, type UserGrants } from "./user-grants.ts";
 
 export interface UserClaims {
@@ -27,40 +27,40 @@ export interface UserClaims {
 const fields: ReadonlySet<string> = grantFields.union(nameSet("type version tags issuer_account"));
 const noLimit = -1;
 
-export function readUserClaims(token: Token): Result<UserClaims, string> {
-  return guardedRead(() => userClaimsIn(token));
+export function readUserClaims(jwt: Jwt): Result<UserClaims, string> {
+  return guardedRead(() => userClaimsIn(jwt));
 }
 
-function userClaimsIn(token: Token): Result<UserClaims, string> {
-  const findings = new ClaimFindings();
-  const { issuer, issuerAccount, subject, nats } = token;
-  const grants = readGrants(nats, token.version === 1 ? noLimit : 0, findings);
-  findings.checkSubjects([...grants.publish.allow, ...grants.publish.deny]);
-  findings.checkSubjects([...grants.subscribe.allow, ...grants.subscribe.deny], true);
+function userClaimsIn(jwt: Jwt): Result<UserClaims, string> {
+  const diagnostics = new ClaimDiagnostics();
+  const { issuer, issuerAccount, subject, nats } = jwt;
+  const grants = readGrants(nats, jwt.version === 1 ? noLimit : 0, diagnostics);
+  diagnostics.checkSubjects([...grants.publish.allow, ...grants.publish.deny]);
+  diagnostics.checkSubjects([...grants.subscribe.allow, ...grants.subscribe.deny], true);
   const malformed = grants.sources.find((source) => parseAddressRange(source) === null);
   if (malformed !== undefined) {
-    findings.fault(`src entry ${JSON.stringify(malformed.slice(0, 64))} is not a CIDR range`);
+    diagnostics.error(`src entry ${JSON.stringify(malformed.slice(0, 64))} is not a CIDR range`);
   }
   if (!isPublicNkey(subject, "user")) {
-    findings.fault("subject is not a user public key");
+    diagnostics.error("subject is not a user public key");
   }
   if (issuerAccount !== "" && !isPublicNkey(issuerAccount, "account")) {
-    findings.fault("account_id is not an account public key");
+    diagnostics.error("account_id is not an account public key");
   }
-  if (findings.faults.length > 0) {
-    return refused(findings.faults.join("; "));
+  if (diagnostics.errors.length > 0) {
+    return refused(diagnostics.errors.join("; "));
   }
   const unknown = Object.keys(nats).filter((name) => !fields.has(name.toLowerCase()));
   return accepted({
     subject,
     issuer,
     account: issuerAccount || issuer,
-    name: token.name,
-    audience: token.audience,
-    tags: token.tags,
-    issuedAt: token.issuedAt,
-    expires: token.expires,
+    name: jwt.name,
+    audience: jwt.audience,
+    tags: jwt.tags,
+    issuedAt: jwt.issuedAt,
+    expires: jwt.expires,
     grants,
-    unknown: [...findings.unknown, ...unknown].map((name) => name.slice(0, 64)),
+    unknown: [...diagnostics.unknown, ...unknown].map((name) => name.slice(0, 64)),
   });
 }

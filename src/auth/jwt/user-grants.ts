@@ -4,7 +4,7 @@
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { PermissionOptions } from "../../config/options.ts";
-import { type ClaimFindings, nameSet } from "./claim-reader.ts";
+import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 
 export interface TimeRange {
   /** Seconds since midnight. The end may lie behind midnight: then it is the smaller. */
@@ -56,13 +56,13 @@ export const grantFields: ReadonlySet<string> = permissionFields
 export function readGrants(
   object: JsonObject,
   otherwise: number,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): UserGrants {
   const fields = new Fields(object);
   const sources = object["src"];
   const timeZone = fields.string("times_location", "");
   const grants: UserGrants = {
-    ...readPermissions(fields, findings),
+    ...readPermissions(fields, diagnostics),
     maxSubscriptions: fields.integer("subs", otherwise),
     maxPayload: fields.integer("payload", otherwise),
     maxData: fields.integer("data", otherwise),
@@ -71,7 +71,7 @@ export function readGrants(
       typeof sources === "string"
         ? sources.split(",").flatMap((source) => source.trim() || [])
         : fields.strings("src"),
-    times: findings.objects(fields, "times").map((range) => readTimes(range, findings)),
+    times: diagnostics.objects(fields, "times").map((range) => readTimes(range, diagnostics)),
     timeZone,
     isBearer: fields.boolean("bearer_token", false),
     needsProxy: fields.boolean("proxy_required", false),
@@ -79,13 +79,13 @@ export function readGrants(
   };
   const { problem } = fields;
   if (problem !== null) {
-    findings.fault(problem);
+    diagnostics.error(problem);
   }
   return grants;
 }
 
 /** Whether it says nothing at all, as users of scoped signing keys must. */
-export function saysNothing(grants: UserGrants): boolean {
+export function isUnspecified(grants: UserGrants): boolean {
   const { publish, subscribe } = grants;
   const lists = [publish, subscribe].flatMap(({ allow, deny }) => [allow, deny]);
   return (
@@ -124,26 +124,26 @@ export function permissionsOf(
 
 export function readPermissions(
   fields: Fields,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): Pick<UserGrants, "publish" | "subscribe" | "responses"> {
   return {
-    publish: readLists(fields.object("pub"), findings),
-    subscribe: readLists(fields.object("sub"), findings),
-    responses: readResponses(fields.object("resp"), findings),
+    publish: readLists(fields.object("pub"), diagnostics),
+    subscribe: readLists(fields.object("sub"), diagnostics),
+    responses: readResponses(fields.object("resp"), diagnostics),
   };
 }
 
-function readLists(object: JsonObject | null, findings: ClaimFindings): SubjectGrants {
+function readLists(object: JsonObject | null, diagnostics: ClaimDiagnostics): SubjectGrants {
   const fields = new Fields(object ?? {});
   const lists = { allow: fields.strings("allow"), deny: fields.strings("deny") };
-  findings.finish(object ?? {}, fields, listFields);
+  diagnostics.finish(object ?? {}, fields, listFields);
   return lists;
 }
 
 /** 0 is the default of the server, below 0 no limit. */
 function readResponses(
   object: JsonObject | null,
-  findings: ClaimFindings,
+  diagnostics: ClaimDiagnostics,
 ): UserGrants["responses"] {
   if (object === null) {
     return null;
@@ -151,7 +151,7 @@ function readResponses(
   const fields = new Fields(object);
   const max = fields.integer("max", 0);
   const nanos = fields.number("ttl", 0);
-  findings.finish(object, fields, nameSet("max ttl"));
+  diagnostics.finish(object, fields, nameSet("max ttl"));
   const millis = Math.ceil(nanos / nanosPerMilli);
   return {
     max: max < 0 ? -1 : max || 1,
@@ -159,12 +159,12 @@ function readResponses(
   };
 }
 
-function readTimes(object: JsonObject, findings: ClaimFindings): TimeRange {
+function readTimes(object: JsonObject, diagnostics: ClaimDiagnostics): TimeRange {
   const fields = new Fields(object);
   const [start, end] = ["start", "end"].map((name) => {
     const [whole, hours, minutes, seconds] = timeForm.exec(fields.string(name, "")) ?? [];
     if (whole === undefined) {
-      findings.fault(`${name} in time range is invalid`);
+      diagnostics.error(`${name} in time range is invalid`);
     }
     return Number(hours ?? 0) * 3600 + Number(minutes ?? 0) * 60 + Number(seconds ?? 0);
   });

@@ -12,7 +12,7 @@ import type { AuthResult } from "../../auth/auth-result.ts";
 import type { Authenticator } from "../../auth/authenticator.ts";
 import { claimText } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
-import type { TransportFacts } from "../../auth/transport-facts.ts";
+import type { TransportInfo } from "../../auth/transport-facts.ts";
 import type { AccountLimits, ConnectionType } from "../../config/options.ts";
 import { sameValue } from "../../config/same-value.ts";
 import type { Log } from "../../ports/log.ts";
@@ -97,7 +97,7 @@ export class Admission {
     return this.#proxy ?? "";
   }
 
-  get #transport(): TransportFacts {
+  get #transport(): TransportInfo {
     const { connection, connectionType } = this.session;
     const { cid, host, tls, cameBy } = connection;
     return {
@@ -136,7 +136,7 @@ export class Admission {
         this.#proxy = authenticator.proxyOf(request.proxySignature, this.nonce);
         return authenticator.authenticate(request, this.#transport, signal);
       },
-      heard: (late) => {
+      onResult: (late) => {
         act(late);
         connection.goOn();
       },
@@ -169,7 +169,7 @@ export class Admission {
     if (account === null) {
       const name = goQuote(identity.account);
       this.#log("error", `Problem registering with account ${name}: bad account`);
-      session.connection.tell(violation.failedAccountRegistration);
+      session.connection.sendViolation(violation.failedAccountRegistration);
       session.connection.closeFor(closedReason.missingAccount);
       return null;
     }
@@ -225,7 +225,7 @@ export class Admission {
     if (this.#deps.throttle.allows(`${account.name} ${error.text}`)) {
       this.#log("error", error.text);
     }
-    this.session.connection.tell(error);
+    this.session.connection.sendViolation(error);
   }
 
   #limitsIn(account: Account): AccountLimits {
@@ -247,7 +247,7 @@ export class Admission {
     const { session } = this;
     const authenticator = this.#deps.authenticator();
     if (session.account !== null && authenticator.hasExpired(session.account.name)) {
-      session.connection.tell(violation.accountExpired);
+      session.connection.sendViolation(violation.accountExpired);
     } else if (this.#identity !== null) {
       this.#reviewIdentity(this.#identity, former);
     } else if (
@@ -288,7 +288,7 @@ export class Admission {
     if (error !== violation.accountExpired && error !== violation.userRevoked) {
       this.session.onRefused(error.reason, request);
     }
-    this.session.connection.tell(error);
+    this.session.connection.sendViolation(error);
   }
 
   #log(level: "error" | "debug", text: string): void {

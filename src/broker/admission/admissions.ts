@@ -26,7 +26,7 @@ export class Admissions implements Disposable {
     this.#expiries = new Expiries({
       clock,
       timers,
-      onDue: (cid) => this.#open.get(cid)?.session.connection.tell(violation.userExpired),
+      onDue: (cid) => this.#open.get(cid)?.session.connection.sendViolation(violation.userExpired),
     });
     this.#deps = {
       ...deps,

@@ -6,7 +6,7 @@ import type { Timers } from "../../ports/timers.ts";
 
 /** A timer cannot be set much farther. */
 const longestWaitMillis = 24 * 60 * 60 * 1000;
-const mostAtOnce = 1000;
+const maxPerTurn = 1000;
 
 export interface ExpiriesDeps {
   readonly clock: Pick<Clock, "wallMillis">;
@@ -57,7 +57,7 @@ export class Expiries implements Disposable {
 
   #fire(): void {
     this.#timer = null;
-    for (const id of this.#queue.due(this.#deps.clock.wallMillis(), mostAtOnce)) {
+    for (const id of this.#queue.due(this.#deps.clock.wallMillis(), maxPerTurn)) {
       this.#deadlines.delete(id);
       this.#deps.onDue(id);
     }

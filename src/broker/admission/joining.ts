@@ -9,7 +9,7 @@ export interface Inquiry<Answer> {
   /** `signal` is aborted when the result is no longer needed. */
   ask(signal: AbortSignal): Answer | Promise<Answer>;
   /** Receives a result that was not available at once. */
-  heard(answer: Answer): void;
+  onResult(answer: Answer): void;
   /** The check was rejected with an exception. */
   failed(failure: unknown): void;
 }
@@ -67,15 +67,15 @@ export class Joining<Answer> {
 
   #await(asked: OpenInquiry<Answer>, answer: Promise<Answer>): void {
     this.#open = asked;
-    const hear = (tell: () => void): void => {
+    const onResult = (notify: () => void): void => {
       if (this.#open === asked) {
         this.#open = null;
-        tell();
+        notify();
       }
     };
     answer.then(
-      (value) => hear(() => asked.inquiry.heard(value)),
-      (failure: unknown) => hear(() => asked.inquiry.failed(failure)),
+      (value) => onResult(() => asked.inquiry.onResult(value)),
+      (failure: unknown) => onResult(() => asked.inquiry.failed(failure)),
     );
   }
 }

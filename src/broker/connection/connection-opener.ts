@@ -13,7 +13,7 @@ import type { ConnectionOrigin } from "./connection-origin.ts";
 import type { ConnectionRegistry, OpenConnection } from "./connection-registry.ts";
 
 /** For a socket that got no connection. */
-export const deafHandlers: SocketHandlers = {
+export const ignoringHandlers: SocketHandlers = {
   data: (): void => undefined,
   drain: (): void => undefined,
   close: (): void => undefined,
@@ -55,8 +55,8 @@ export class ConnectionOpener {
     const connection = new Connection(shared, socket, cid, slot, cameBy);
     const opened = { connection, session: sessions.open(connection) };
     connections.add(opened);
-    const entrance = sessions.entrance?.(connection, opened.session) ?? null;
-    connection.begin(opened.session, entrance, this.#traceOf(opened));
+    const handshake = sessions.handshake?.(connection, opened.session) ?? null;
+    connection.begin(opened.session, handshake, this.#traceOf(opened));
     return connection;
   }
 

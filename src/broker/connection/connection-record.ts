@@ -36,7 +36,7 @@ export interface ConnectionRecord {
   readonly account: string;
   /** "" unless it speaks MQTT. */
   readonly mqttClient: string;
-  readonly token?: TokenFacts | undefined;
+  readonly token?: JwtDetails | undefined;
   /** The key of the trusted proxy that it came through; "" is none. */
   readonly proxy?: string | undefined;
   /** Null: it speaks in clear. */
@@ -74,7 +74,7 @@ export function closedRecordOf(
 }
 
 /** What tokens say of a client and its account. */
-export interface TokenFacts {
+export interface JwtDetails {
   readonly accountName: string;
   /** The key that signed the user. */
   readonly issuer: string;
@@ -82,7 +82,7 @@ export interface TokenFacts {
 }
 
 /** A service that says who somebody is signs for nobody else. */
-export function tokenFactsOf(identity: Identity | null): TokenFacts | undefined {
+export function jwtDetailsOf(identity: Identity | null): JwtDetails | undefined {
   const token = identity?.token ?? null;
   return token === null
     ? undefined
@@ -94,14 +94,14 @@ export function tokenFactsOf(identity: Identity | null): TokenFacts | undefined 
 }
 
 /** What a session knows of its client. */
-export interface ClientFacts {
+export interface ClientDetails {
   readonly name: string;
   readonly language: string;
   readonly version: string;
   readonly user: string;
   readonly account: string;
   /** Of who came by a token. */
-  readonly token?: TokenFacts | undefined;
+  readonly token?: JwtDetails | undefined;
   readonly proxy?: string;
 }
 
@@ -111,7 +111,7 @@ export function wallNanos(wallMillis: number): bigint {
 
 export function recordOf(
   connection: Connection,
-  client: ClientFacts,
+  client: ClientDetails,
   counters: {
     readonly inMessages: number;
     readonly inBytes: number;

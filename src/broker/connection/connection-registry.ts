@@ -42,12 +42,12 @@ export class ConnectionRegistry {
   /** A ring: once full, the oldest stands at #oldest. */
   #closed: ClosedConnectionRecord[] = [];
   #oldest = 0;
-  #closedMax: number;
+  #maxClosedConnections: number;
   #totalClients = 0;
   #lastId = 0;
 
-  constructor(closedMax: number) {
-    this.#closedMax = closedMax;
+  constructor(maxClosedConnections: number) {
+    this.#maxClosedConnections = maxClosedConnections;
   }
 
   nextId(): number {
@@ -126,20 +126,20 @@ export class ConnectionRegistry {
   }
 
   keepClosed(record: ClosedConnectionRecord): void {
-    if (this.#closedMax <= 0) {
+    if (this.#maxClosedConnections <= 0) {
       return;
     }
-    if (this.#closed.length < this.#closedMax) {
+    if (this.#closed.length < this.#maxClosedConnections) {
       this.#closed.push(record);
     } else {
       this.#closed[this.#oldest] = record;
-      this.#oldest = (this.#oldest + 1) % this.#closedMax;
+      this.#oldest = (this.#oldest + 1) % this.#maxClosedConnections;
     }
   }
 
-  set closedMax(max: number) {
+  set maxClosedConnections(max: number) {
     const kept = this.closed();
-    this.#closedMax = max;
+    this.#maxClosedConnections = max;
     this.#closed = max > 0 ? kept.slice(-max) : [];
     this.#oldest = 0;
   }

@@ -8,18 +8,18 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import { errorLine, type Violation } from "../../protocol/violation.ts";
 import { noSlot, type Outcome, outcome, type SlotIndex } from "../../wasm/fabric.ts";
 import type { ProtocolTrace } from "../session/protocol-trace.ts";
-import { type Session, type Verdict, verdict } from "../session/session.ts";
+import { type OpResult, opResult, type Session } from "../session/session.ts";
 import { giveBack } from "./chunk-memory.ts";
 import type { ConnectionDeps } from "./connection-deps.ts";
 import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
 import type { WheelItem } from "./deadline-wheel.ts";
 import type { Decoder } from "./decoder.ts";
-import type { Entrance } from "./entrance.ts";
-import { FinalWrites, takeLastWords, withoutLastWords } from "./final-writes.ts";
+import type { ConnectionHandshake } from "./entrance.ts";
+import { FinalWrites, takeFinalWrites, withoutFinalWrites } from "./final-writes.ts";
 import type { FlushTarget } from "./flush-list.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
-import type { Blockage, Receiver, Waiter, WriteLimits } from "./slow-consumer.ts";
+import type { BlockedState, Receiver, Waiter, WriteLimits } from "./slow-consumer.ts";
 
 /** A chunk not longer than a PING keeps a connection from being pinged but is not activity; a PONG is neither. */
 const pingLength = 6;
@@ -42,7 +42,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** For the wheel. */
   dueTick = 0;
   /** While the socket is full. */
-  blockage: Blockage | null = null;
+  blockedState: BlockedState | null = null;
   /** Of a link that has its own. */
   writeLimits: WriteLimits | null = null;
   /** Another one when it turns to TLS. */
@@ -52,7 +52,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** The client was greeted behind the handshake. */
   isTlsFirst = false;
   /** As a proxy told it; null is the socket's own. */
-  toldAddress: ProxyAddress | null = null;
+  proxiedAddress: ProxyAddress | null = null;
   /** How often publishers had to wait for this connection. */
   stalls = 0;
   /** The last measured round trip; 0 before CONNECT. */
@@ -70,12 +70,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #isPaused = false;
   #isClosed = false;
   #isGone = false;
-  #mustTell = false;
+  #mustSendViolation = false;
   #waiting: Uint8Array[] | null = null;
   #finalWrites: FinalWrites | null = null;
   #trace: ProtocolTrace | null = null;
   /** Until the client has entered. */
-  #entrance: Entrance | null = null;
+  #handshake: ConnectionHandshake | null = null;
 
   constructor(
     deps: ConnectionDeps,
@@ -100,31 +100,31 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** To be called once, right after construction. */
   begin(
     session: Session,
-    entrance: Entrance | null = null,
+    handshake: ConnectionHandshake | null = null,
     trace: ProtocolTrace | null = null,
   ): void {
     this.#session = session;
     this.#decoder = session.decoder ?? this.#deps.fabric;
-    this.#entrance = entrance;
+    this.#handshake = handshake;
     this.#trace = trace;
-    if (entrance === null) {
+    if (handshake === null) {
       session.greet();
       if (this.#isClosed) {
         return;
       }
       session.awaitPeer();
     } else {
-      entrance.begin();
+      handshake.begin();
     }
     this.#deps.flushList.want();
   }
 
   get host(): string {
-    return this.toldAddress?.host ?? this.socket.remoteAddress;
+    return this.proxiedAddress?.host ?? this.socket.remoteAddress;
   }
 
   get port(): number {
-    return this.toldAddress?.port ?? this.socket.remotePort;
+    return this.proxiedAddress?.port ?? this.socket.remotePort;
   }
 
   get kind(): Socket["kind"] {
@@ -165,9 +165,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (chunk.length > pingLength) {
       this.lastActiveMillis = now;
     }
-    if (this.#entrance !== null) {
+    if (this.#handshake !== null) {
       try {
-        this.#entrance.data(chunk);
+        this.#handshake.data(chunk);
       } catch (error) {
         this.#closeAfter(error);
       }
@@ -181,7 +181,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   drain(): void {
     if (this.#finalWrites !== null) {
-      this.#sayLastWords(this.#finalWrites);
+      this.#sendFinalWrites(this.#finalWrites);
     } else if (!this.#isClosed) {
       this.flush();
       this.#deps.slowConsumers.releaseReady();
@@ -268,8 +268,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       }
       if (goesOn) {
         next = this.#decoder.resume(this.slot);
-        if (this.#mustTell) {
-          this.#mustTell = false;
+        if (this.#mustSendViolation) {
+          this.#mustSendViolation = false;
           this.#session?.afterResume?.();
         }
       }
@@ -280,7 +280,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** Rows of this connection went on to others, perhaps into other accounts: it waits for who is full there too. */
   #waitsForRouted(): boolean {
     const full = this.#deps.fabric.takeStall();
-    const mayWait = full !== noSlot && !this.#isClosed && !this.#isHeld && !this.#mustTell;
+    const mayWait = full !== noSlot && !this.#isClosed && !this.#isHeld && !this.#mustSendViolation;
     return mayWait && this.#waitsFor(full);
   }
 
@@ -300,9 +300,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   /** Whether the rest of the bytes may be taken. */
   #actOn(what: Outcome): boolean {
     if (what === outcome.op) {
-      const told = this.#decide();
-      this.#mustTell = told === verdict.resumeAndTell;
-      return told !== verdict.stop && !this.#isClosed;
+      const result = this.#decide();
+      this.#mustSendViolation = result === opResult.resumeAndReport;
+      return result !== opResult.stop && !this.#isClosed;
     }
     if (what === outcome.flush) {
       this.#deps.flushList.flushFilled();
@@ -312,12 +312,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   /** The session decodes and validates the op: CONNECT, INFO and whatever else the fabric does not handle itself. */
-  #decide(): Verdict {
+  #decide(): OpResult {
     try {
-      return this.#session?.decide?.(this.#deps.fabric.op) ?? verdict.stop;
+      return this.#session?.decide?.(this.#deps.fabric.op) ?? opResult.stop;
     } catch (error) {
       this.#closeAfter(error);
-      return verdict.stop;
+      return opResult.stop;
     }
   }
 
@@ -356,7 +356,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   /** What the client says counts from now on; `rest` it said already. */
   enter(rest: Uint8Array): void {
-    this.#entrance = null;
+    this.#handshake = null;
     this.#session?.awaitPeer();
     if (rest.length > 0) {
       this.#receive(rest, this.lastInMillis);
@@ -374,7 +374,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   flushTouched(): void {
-    if (this.blockage === null || !this.#deps.slowConsumers.isLeftAlone(this, this.blockage)) {
+    if (
+      this.blockedState === null ||
+      !this.#deps.slowConsumers.isLeftAlone(this, this.blockedState)
+    ) {
       this.flush();
     }
   }
@@ -399,8 +402,8 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       if (taken > 0) {
         fabric.took(this.slot, taken);
         flushList.wrote(taken);
-        if (this.blockage !== null) {
-          slowConsumers.onProgress(this, this.blockage, taken);
+        if (this.blockedState !== null) {
+          slowConsumers.onProgress(this, this.blockedState, taken);
         }
       }
       if (taken < length) {
@@ -408,7 +411,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
         return;
       }
     }
-    if (this.blockage !== null) {
+    if (this.blockedState !== null) {
       slowConsumers.onUnblocked(this);
     }
   }
@@ -450,20 +453,20 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   }
 
   onDue(nowMillis: number): void {
-    if (this.#entrance !== null) {
-      this.#entrance.onDue();
+    if (this.#handshake !== null) {
+      this.#handshake.onDue();
     } else if (!this.#isClosed) {
       this.#session?.onDue(nowMillis);
     }
   }
 
   /** Tells the client of its violation, and closes if the violation does. */
-  tell(told: Violation): void {
-    if (!told.closes || told.isSent) {
-      this.write(errorLine(told));
+  sendViolation(result: Violation): void {
+    if (!result.closes || result.isSent) {
+      this.write(errorLine(result));
     }
-    if (told.closes) {
-      this.closeFor(told.reason);
+    if (result.closes) {
+      this.closeFor(result.reason);
     }
   }
 
@@ -478,10 +481,10 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#isClosed = true;
     this.#isHeld = false;
     this.#waiting = null;
-    this.#entrance?.end();
-    this.#entrance = null;
-    const isMute = this.#isGone || withoutLastWords.has(reason);
-    const lastWords = isMute ? [] : this.#takeLastWords();
+    this.#handshake?.end();
+    this.#handshake = null;
+    const isMute = this.#isGone || withoutFinalWrites.has(reason);
+    const finalBytes = isMute ? [] : this.#takeFinalWrites();
     deps.slowConsumers.onUnblocked(this);
     deps.closingSlots.close(this.slot);
     this.#session?.onClosed(reason);
@@ -490,23 +493,23 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     if (this.#isGone) {
       return;
     }
-    if (withoutLastWords.has(reason)) {
+    if (withoutFinalWrites.has(reason)) {
       this.#isGone = true;
       this.socket.end(reason);
       return;
     }
     // Unread bytes in the kernel would turn our FIN into a reset, and the last words would be lost.
     this.#setPaused(false);
-    this.#sayLastWords(new FinalWrites(lastWords, reason));
+    this.#sendFinalWrites(new FinalWrites(finalBytes, reason));
   }
 
   /** What the socket does not take, since the slot will be gone. */
-  #takeLastWords(): Uint8Array[] {
+  #takeFinalWrites(): Uint8Array[] {
     const write = (length: number): number => this.#writeBlock(length);
-    return takeLastWords(this.#deps.fabric, this.slot, this.blockage !== null, write);
+    return takeFinalWrites(this.#deps.fabric, this.slot, this.blockedState !== null, write);
   }
 
-  #sayLastWords(finalWrites: FinalWrites): void {
+  #sendFinalWrites(finalWrites: FinalWrites): void {
     if (finalWrites.write(this.socket)) {
       this.#finalWrites = null;
       this.#deps.lingering.finish(this.socket, finalWrites.reason);

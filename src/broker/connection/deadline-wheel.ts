@@ -7,7 +7,7 @@ import type { TurnWork } from "../../base/turn-work.ts";
 import type { Timers } from "../../ports/timers.ts";
 
 /** Items of one turn: what is done for them may make as many writes at its end. */
-const dueAtOnceMost = 250;
+const maxDuePerTurn = 250;
 
 /** Held by whoever waits in a wheel; the wheel alone writes it. 0 is not waiting. */
 export interface WheelItem {
@@ -107,7 +107,7 @@ export class DeadlineWheel<Item extends WheelItem> {
 
   /** As many as the turn has time for. Gives whether there are more. */
   #doDue(): boolean {
-    let left = dueAtOnceMost;
+    let left = maxDuePerTurn;
     for (let bucket = this.#due[0]; bucket !== undefined; bucket = this.#due[0]) {
       for (const item of bucket) {
         bucket.delete(item);

@@ -12,7 +12,7 @@ import type { Connection } from "./connection.ts";
 import { ProxyHeaderReader, proxyHeaderTimeoutMillis, proxyOutcome } from "./proxy-protocol.ts";
 import type { TlsPolicy, TransportSecurity } from "./transport-security.ts";
 
-export interface EntranceDeps {
+export interface ConnectionHandshakeDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly security: TransportSecurity;
@@ -29,21 +29,21 @@ const handshakeRecord = 0x16;
 const notTls = "tls: first record does not look like a TLS handshake";
 
 /** Null for a client that enters at once. */
-export function openEntrance(
-  deps: EntranceDeps,
+export function startHandshake(
+  deps: ConnectionHandshakeDeps,
   connection: Connection,
   session: Session,
   takesProxies: boolean,
-): Entrance | null {
+): ConnectionHandshake | null {
   const hasProxy = takesProxies && connection.kind === "tcp";
   const policy = connection.kind === "tcp" ? deps.security.policy : null;
   return hasProxy || policy !== null
-    ? new Entrance(deps, connection, session, policy, hasProxy)
+    ? new ConnectionHandshake(deps, connection, session, policy, hasProxy)
     : null;
 }
 
-export class Entrance {
-  readonly #deps: EntranceDeps;
+export class ConnectionHandshake {
+  readonly #deps: ConnectionHandshakeDeps;
   readonly #connection: Connection;
   readonly #session: Session;
   readonly #policy: TlsPolicy | null;
@@ -56,7 +56,7 @@ export class Entrance {
   #handshake: Disposable | null = null;
 
   constructor(
-    deps: EntranceDeps,
+    deps: ConnectionHandshakeDeps,
     connection: Connection,
     session: Session,
     policy: TlsPolicy | null,
@@ -140,7 +140,7 @@ export class Entrance {
       this.#refuseProxyHeader(read.text);
     } else if (read?.kind === proxyOutcome.read) {
       this.#proxy = null;
-      this.#connection.toldAddress = read.address;
+      this.#connection.proxiedAddress = read.address;
       this.#awaitHello(read.rest);
     }
   }
@@ -195,7 +195,7 @@ export class Entrance {
     const { clock, security } = this.#deps;
     const connection = this.#connection;
     if (!security.mayBegin()) {
-      connection.tell(violation.throttled);
+      connection.sendViolation(violation.throttled);
       return;
     }
     this.#phase = "handshake";

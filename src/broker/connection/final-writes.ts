@@ -5,10 +5,10 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 
 /** Of a blocked connection, so much is copied to be said after its end; one that owes more is cut short. */
-const lastWordsMax = 1024 * 1024;
+const maxFinalWriteBytes = 1024 * 1024;
 
 /** After these the socket takes nothing more, or should not be waited for. */
-export const withoutLastWords: ReadonlySet<ClosedReason> = new Set([
+export const withoutFinalWrites: ReadonlySet<ClosedReason> = new Set([
   closedReason.readError,
   closedReason.writeError,
   closedReason.slowConsumerPendingBytes,
@@ -49,13 +49,13 @@ export class FinalWrites {
 }
 
 /** Empties an outbox: `write` is offered its blocks, by their length, and what it does not take is copied. */
-export function takeLastWords(
+export function takeFinalWrites(
   fabric: Fabric,
   slot: SlotIndex,
   isBlocked: boolean,
   write: (length: number) => number,
 ): Uint8Array[] {
-  if (isBlocked && fabric.pendingBytes(slot) > lastWordsMax) {
+  if (isBlocked && fabric.pendingBytes(slot) > maxFinalWriteBytes) {
     return [];
   }
   const rest: Uint8Array[] = [];

@@ -9,7 +9,7 @@ import type { Router } from "../router.ts";
 /** Who has no more than this to say says it at once. */
 const quickBytes: number = 64 * 1024;
 /** Others together may write so much in one turn: the system copies it while everybody waits. */
-export const writtenAtOnceMost: number = 2 * 1024 * 1024;
+export const maxWriteBytesPerTurn: number = 2 * 1024 * 1024;
 
 export interface FlushTarget {
   readonly slot: SlotIndex;
@@ -31,7 +31,7 @@ export class FlushList {
   readonly #beforeFlush: Set<(isEnd: boolean) => void> = new Set();
   readonly #late: Set<FlushTarget> = new Set();
   /** Bytes that may be written in this turn. */
-  #left = writtenAtOnceMost;
+  #left = maxWriteBytesPerTurn;
   #isWanted = false;
   /** A turn ends, and what is written now leaves with it. */
   #isEnding = false;
@@ -58,7 +58,7 @@ export class FlushList {
       }
       this.#router.route();
       this.#isEnding = false;
-      this.#left = writtenAtOnceMost;
+      this.#left = maxWriteBytesPerTurn;
       this.#flushLate();
       this.flushNow();
       this.#afterFlush();
@@ -104,7 +104,7 @@ export class FlushList {
    */
   flushFilled(): void {
     if (!this.isBehind) {
-      this.#left = writtenAtOnceMost;
+      this.#left = maxWriteBytesPerTurn;
     }
     this.flushNow();
   }

@@ -94,7 +94,7 @@ export class Keepalive {
       if (log.isDebug) {
         log.debug(`${connection.label} - Stale Client Connection - Closing`);
       }
-      connection.tell(violation.staleConnection);
+      connection.sendViolation(violation.staleConnection);
       return;
     } else {
       this.ping(connection);

@@ -2,7 +2,7 @@
 // bytes until the header is whole and gives back what lies behind it; it knows no sockets.
 
 /** Longest line of version 1, its end included. */
-const lineMax = 107;
+const maxLineBytes = 107;
 const prefixLength = 6;
 const versionOnePrefix = "PROXY ";
 const versionTwoSignature = new Uint8Array([
@@ -54,7 +54,7 @@ export class ProxyHeaderReader {
 function readVersionOne(bytes: Uint8Array): ProxyRead {
   const end = lineEnd(bytes);
   if (end === -1) {
-    return bytes.length >= lineMax ? invalid("v1 line too long") : more;
+    return bytes.length >= maxLineBytes ? invalid("v1 line too long") : more;
   }
   const rest = bytes.subarray(end + 2);
   const fields = latin1(bytes, prefixLength, end)
@@ -212,7 +212,7 @@ function refusal(text: string): ProxyRead {
 }
 
 function lineEnd(bytes: Uint8Array): number {
-  const last = Math.min(bytes.length, lineMax) - 1;
+  const last = Math.min(bytes.length, maxLineBytes) - 1;
   for (let at = prefixLength; at < last; at++) {
     if (bytes[at] === 0x0d && bytes[at + 1] === 0x0a) {
       return at;

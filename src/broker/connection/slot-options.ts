@@ -54,9 +54,9 @@ export function connectedSlotOptions(
 }
 
 /** Lines between servers name many queue groups and addresses. */
-const linkLineMost = 262_016;
+const maxLinkLineBytes = 262_016;
 /** What another server passes on was within its own limit. */
-const linkPayloadMost = 1024 * 1024 * 1024;
+const maxLinkPayloadBytes = 1024 * 1024 * 1024;
 
 /** Nothing that the grammar of clients knows passes, and no limit of users holds. */
 export function linkSlotOptions(account: Account): SlotOptions {
@@ -72,8 +72,8 @@ export function linkSlotOptions(account: Account): SlotOptions {
     decidesSubscriptions: false,
     reportsFirstPing: false,
     isSystem: false,
-    maxPayload: linkPayloadMost,
+    maxPayload: maxLinkPayloadBytes,
     maxSubscriptions: 0,
-    maxControlLine: linkLineMost,
+    maxControlLine: maxLinkLineBytes,
   };
 }

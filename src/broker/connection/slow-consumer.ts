@@ -13,7 +13,7 @@ import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
  */
 export const stuckGraceMillis = 15;
 /** One whose progress comes at such distances, or that is one of many, is given up to this long before it is called stuck. */
-const stuckGraceMaxMillis = 400;
+const maxStuckGraceMillis = 400;
 /**
  * Blocked sockets are tried this often. The kernel takes bytes long before it calls a socket writable again (a third
  * of its buffer must be free for that), so this is what tells slow from stuck.
@@ -22,18 +22,18 @@ const probeMillis = 2;
 /** Nothing taken for so long: it reads no more, or pauses. Instead of waiting, its publishers go on for a while. */
 export const pauseMillis = 2;
 /** So much may wait at all blocked receivers together before they wait nevertheless; at most three quarters of max_pending. */
-export const pauseBytesMax: number = 48 * 1024 * 1024;
+export const maxPauseBytes: number = 48 * 1024 * 1024;
 /** A stuck receiver slows its publishers again when its socket has gone on taking bytes for so long. */
 export const recoveryMillis = 5;
 /** With this share of max_pending waiting, the next byte taken is enough: better slow than cut. */
 const nearlyFullShare = 0.75;
 /** Above this much waiting a receiver slows its publishers; also bounded by three quarters of max_pending. */
-export const stallBytesMax: number = 1024 * 1024;
+export const maxStallBytes: number = 1024 * 1024;
 /** Publishers go on when what waits has fallen to this share of the stall bytes. */
 const resumeShare = 0.5;
 
 /** The part of a connection that is judged. Exists only while its socket is full. */
-export interface Blockage {
+export interface BlockedState {
   /** When the socket last took a byte. */
   progressAt: number;
   /** How long no progress is forgiven. */
@@ -63,7 +63,7 @@ export interface Waiter {
 /** A connection as the judge sees it. */
 export interface Receiver {
   readonly slot: SlotIndex;
-  blockage: Blockage | null;
+  blockedState: BlockedState | null;
   /** Null: as for all. */
   readonly writeLimits: WriteLimits | null;
   /** Offers the socket what waits. */
@@ -106,9 +106,9 @@ export class SlowConsumers {
 
   applyLimits(limits: SlowConsumerLimits): void {
     this.#limits = limits;
-    const stallBytes = Math.min(stallBytesMax, Math.floor((limits.maxPending / 4) * 3));
+    const stallBytes = Math.min(maxStallBytes, Math.floor((limits.maxPending / 4) * 3));
     this.#resumeBytes = Math.floor(stallBytes * resumeShare);
-    this.#pauseBytes = Math.min(pauseBytesMax, Math.floor((limits.maxPending / 4) * 3));
+    this.#pauseBytes = Math.min(maxPauseBytes, Math.floor((limits.maxPending / 4) * 3));
     this.#fabric.setStallBytes(stallBytes);
     this.#fabric.setMaxPending(limits.maxPending);
   }
@@ -123,12 +123,12 @@ export class SlowConsumers {
   }
 
   /** What waits is not offered in this turn, since others have had it: publishers wait as if the socket were full. */
-  onPutOff(receiver: Receiver): Blockage {
-    if (receiver.blockage !== null) {
-      return receiver.blockage;
+  onPutOff(receiver: Receiver): BlockedState {
+    if (receiver.blockedState !== null) {
+      return receiver.blockedState;
     }
     const now = this.#clock.monotonicMillis();
-    receiver.blockage = {
+    receiver.blockedState = {
       progressAt: now,
       graceMillis: stuckGraceMillis,
       isFull: false,
@@ -142,50 +142,50 @@ export class SlowConsumers {
     };
     this.#blocked.add(receiver);
     this.#probe ??= this.#timers.every(probeMillis, () => this.#probeAll());
-    return receiver.blockage;
+    return receiver.blockedState;
   }
 
   /** A blocked receiver's socket took some bytes. */
-  onProgress(receiver: Receiver, blockage: Blockage, bytes: number): void {
+  onProgress(receiver: Receiver, blockedState: BlockedState, bytes: number): void {
     const now = this.#clock.monotonicMillis();
-    const gap = now - blockage.progressAt;
-    if (gap > blockage.graceMillis) {
-      blockage.steadySince = now;
+    const gap = now - blockedState.progressAt;
+    if (gap > blockedState.graceMillis) {
+      blockedState.steadySince = now;
     }
-    blockage.progressAt = now;
-    blockage.isFull = false;
+    blockedState.progressAt = now;
+    blockedState.isFull = false;
     // One long gap is soon forgotten; who is always slow keeps its grace.
-    const earned = Math.min(stuckGraceMaxMillis, Math.max(2 * gap, blockage.graceMillis / 2));
-    blockage.graceMillis = Math.max(stuckGraceMillis, earned);
+    const earned = Math.min(maxStuckGraceMillis, Math.max(2 * gap, blockedState.graceMillis / 2));
+    blockedState.graceMillis = Math.max(stuckGraceMillis, earned);
     // The kernels at both ends take a megabyte now and then from who sends to a peer that reads nothing.
     if (
-      blockage.isStuck &&
-      (now - blockage.steadySince >= recoveryMillis || this.#isNearlyFull(receiver))
+      blockedState.isStuck &&
+      (now - blockedState.steadySince >= recoveryMillis || this.#isNearlyFull(receiver))
     ) {
-      blockage.isStuck = false;
+      blockedState.isStuck = false;
     }
-    this.#leaveAlone(receiver, blockage, blockage.isStuck);
-    blockage.owedBytes -= bytes;
-    if (blockage.owedBytes <= 0) {
-      blockage.owedBytes = this.#fabric.pendingBytes(receiver.slot);
-      blockage.deadlineAt = now + this.#writeLimits(receiver).writeDeadlineMillis;
-      blockage.isReported = false;
+    this.#leaveAlone(receiver, blockedState, blockedState.isStuck);
+    blockedState.owedBytes -= bytes;
+    if (blockedState.owedBytes <= 0) {
+      blockedState.owedBytes = this.#fabric.pendingBytes(receiver.slot);
+      blockedState.deadlineAt = now + this.#writeLimits(receiver).writeDeadlineMillis;
+      blockedState.isReported = false;
     }
-    if (blockage.waiters !== null && this.#hasRoom(receiver.slot)) {
-      this.#release(blockage);
+    if (blockedState.waiters !== null && this.#hasRoom(receiver.slot)) {
+      this.#release(blockedState);
     }
   }
 
   /** Everything that waited was written, or the connection is gone. */
   onUnblocked(receiver: Receiver): void {
-    const blockage = receiver.blockage;
-    if (blockage === null) {
+    const blockedState = receiver.blockedState;
+    if (blockedState === null) {
       return;
     }
-    receiver.blockage = null;
+    receiver.blockedState = null;
     this.#blocked.delete(receiver);
-    this.#leaveAlone(receiver, blockage, false);
-    this.#release(blockage);
+    this.#leaveAlone(receiver, blockedState, false);
+    this.#release(blockedState);
     if (this.#blocked.size === 0) {
       this.#probe?.[Symbol.dispose]();
       this.#probe = null;
@@ -197,35 +197,39 @@ export class SlowConsumers {
    * may resume.
    */
   mustWait(receiver: Receiver): boolean {
-    const blockage = receiver.blockage;
-    if (blockage === null || this.#hasRoom(receiver.slot)) {
+    const blockedState = receiver.blockedState;
+    if (blockedState === null || this.#hasRoom(receiver.slot)) {
       return false;
     }
     if (this.#limits.noFastProducerStall) {
-      this.#declareStuck(receiver, blockage);
+      this.#declareStuck(receiver, blockedState);
     }
-    if (blockage.isStuck) {
+    if (blockedState.isStuck) {
       return false;
     }
-    const isPausing = this.#isPausing(receiver, blockage);
+    const isPausing = this.#isPausing(receiver, blockedState);
     // Asked for each message, or once a turn: where little may wait, a turn can be too much.
-    this.#leaveAlone(receiver, blockage, isPausing && this.#pauseBytes === pauseBytesMax);
+    this.#leaveAlone(receiver, blockedState, isPausing && this.#pauseBytes === maxPauseBytes);
     return !isPausing;
   }
 
   /** Messages came for it: whether it is of no use to offer them now. */
-  isLeftAlone(receiver: Receiver, blockage: Blockage): boolean {
-    if (blockage.isLeftAlone && !blockage.isStuck && !this.#isPausing(receiver, blockage)) {
-      this.#leaveAlone(receiver, blockage, false);
+  isLeftAlone(receiver: Receiver, blockedState: BlockedState): boolean {
+    if (
+      blockedState.isLeftAlone &&
+      !blockedState.isStuck &&
+      !this.#isPausing(receiver, blockedState)
+    ) {
+      this.#leaveAlone(receiver, blockedState, false);
     }
-    return blockage.isLeftAlone;
+    return blockedState.isLeftAlone;
   }
 
   addWaiter(receiver: Receiver, waiter: Waiter): void {
-    const blockage = receiver.blockage;
-    if (blockage !== null) {
-      blockage.waiters ??= [];
-      blockage.waiters.push(waiter);
+    const blockedState = receiver.blockedState;
+    if (blockedState !== null) {
+      blockedState.waiters ??= [];
+      blockedState.waiters.push(waiter);
     }
   }
 
@@ -257,17 +261,17 @@ export class SlowConsumers {
     this.#ready = [];
   }
 
-  #leaveAlone(receiver: Receiver, blockage: Blockage, isLeftAlone: boolean): void {
-    if (blockage.isLeftAlone !== isLeftAlone) {
-      blockage.isLeftAlone = isLeftAlone;
+  #leaveAlone(receiver: Receiver, blockedState: BlockedState, isLeftAlone: boolean): void {
+    if (blockedState.isLeftAlone !== isLeftAlone) {
+      blockedState.isLeftAlone = isLeftAlone;
       this.#fabric.setStuck(receiver.slot, isLeftAlone);
     }
   }
 
-  #isPausing(receiver: Receiver, blockage: Blockage): boolean {
+  #isPausing(receiver: Receiver, blockedState: BlockedState): boolean {
     return (
-      blockage.isFull &&
-      this.#clock.monotonicMillis() - blockage.progressAt >= pauseMillis &&
+      blockedState.isFull &&
+      this.#clock.monotonicMillis() - blockedState.progressAt >= pauseMillis &&
       this.#fabric.pendingBytes(receiver.slot) * this.#blocked.size < this.#pauseBytes
     );
   }
@@ -280,17 +284,17 @@ export class SlowConsumers {
     return this.#fabric.pendingBytes(slot) <= this.#resumeBytes;
   }
 
-  #release(blockage: Blockage): void {
-    if (blockage.waiters !== null) {
-      this.#ready.push(...blockage.waiters);
-      blockage.waiters = null;
+  #release(blockedState: BlockedState): void {
+    if (blockedState.waiters !== null) {
+      this.#ready.push(...blockedState.waiters);
+      blockedState.waiters = null;
     }
   }
 
-  #declareStuck(receiver: Receiver, blockage: Blockage): void {
-    blockage.isStuck = true;
-    this.#leaveAlone(receiver, blockage, true);
-    this.#release(blockage);
+  #declareStuck(receiver: Receiver, blockedState: BlockedState): void {
+    blockedState.isStuck = true;
+    this.#leaveAlone(receiver, blockedState, true);
+    this.#release(blockedState);
   }
 
   #probeAll(): void {
@@ -298,11 +302,13 @@ export class SlowConsumers {
     for (const receiver of blocked) {
       receiver.flush();
     }
-    const slowingCount = blocked.filter(({ blockage }) => blockage?.isStuck === false).length;
+    const slowingCount = blocked.filter(
+      ({ blockedState }) => blockedState?.isStuck === false,
+    ).length;
     for (const receiver of blocked) {
-      const blockage = receiver.blockage;
-      if (blockage !== null) {
-        this.#judge(receiver, blockage, slowingCount);
+      const blockedState = receiver.blockedState;
+      if (blockedState !== null) {
+        this.#evaluate(receiver, blockedState, slowingCount);
       }
     }
     this.releaseReady();
@@ -313,25 +319,25 @@ export class SlowConsumers {
   }
 
   /** `slowingCount` receivers are blocked and not yet stuck. */
-  #judge(receiver: Receiver, blockage: Blockage, slowingCount: number): void {
+  #evaluate(receiver: Receiver, blockedState: BlockedState, slowingCount: number): void {
     const now = this.#clock.monotonicMillis();
-    const idle = now - blockage.progressAt;
+    const idle = now - blockedState.progressAt;
     const { writeDeadlineMillis, writeTimeout } = this.#writeLimits(receiver);
     if (idle >= writeDeadlineMillis) {
       receiver.missedDeadline();
       return;
     }
-    const grace = Math.min(stuckGraceMaxMillis, blockage.graceMillis * slowingCount);
-    if (blockage.isFull && !blockage.isStuck && idle >= grace) {
-      this.#declareStuck(receiver, blockage);
-    } else if (blockage.waiters !== null && this.#isPausing(receiver, blockage)) {
-      this.#release(blockage);
+    const grace = Math.min(maxStuckGraceMillis, blockedState.graceMillis * slowingCount);
+    if (blockedState.isFull && !blockedState.isStuck && idle >= grace) {
+      this.#declareStuck(receiver, blockedState);
+    } else if (blockedState.waiters !== null && this.#isPausing(receiver, blockedState)) {
+      this.#release(blockedState);
     }
-    if (now >= blockage.deadlineAt && writeTimeout !== "default") {
+    if (now >= blockedState.deadlineAt && writeTimeout !== "default") {
       if (writeTimeout === "close") {
         receiver.missedDeadline();
-      } else if (!blockage.isReported) {
-        blockage.isReported = true;
+      } else if (!blockedState.isReported) {
+        blockedState.isReported = true;
         receiver.reportMissedDeadline();
       }
     }
@@ -339,7 +345,7 @@ export class SlowConsumers {
 }
 
 /** Which limit the receiver was cut by, in the words of the log. */
-export function slowConsumerFault(
+export function slowConsumerError(
   reason: ClosedReason,
   limits: { readonly maxPending: number; readonly writeDeadlineMillis: number },
   pendingBytes: number,

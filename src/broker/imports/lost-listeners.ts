@@ -8,7 +8,7 @@ import type { InterestChange } from "../../wasm/fabric.ts";
 import type { InterestFeed } from "../interest-feed.ts";
 
 /** Of more patterns at once in one account, none is asked: any reply may be meant. */
-const patternsMost = 64;
+const maxPatterns = 64;
 
 interface Awaiting {
   /** How many answers go to this account. */
@@ -63,7 +63,7 @@ export class LostListeners {
       this.#isAnywhere ||
       (lost !== undefined &&
         (lost.subjects.has(reply) ||
-          lost.patterns.length > patternsMost ||
+          lost.patterns.length > maxPatterns ||
           lost.patterns.some((pattern) => matches(pattern, reply))))
     );
   }
@@ -92,7 +92,7 @@ export class LostListeners {
     }
     if (!hasWildcard(subject)) {
       lost.subjects.add(subject);
-    } else if (lost.patterns.length <= patternsMost) {
+    } else if (lost.patterns.length <= maxPatterns) {
       lost.patterns.push(subject);
     }
   }

@@ -82,7 +82,7 @@ export interface Hop extends HopStart {
 }
 
 /** What the paths of a server share. */
-export interface ServiceDesk {
+export interface SharedServiceState {
   readonly fabric: Fabric;
   readonly pending: PendingResponses;
   readonly info: RequestInfo;
@@ -127,7 +127,7 @@ export class ServiceImportForwarder implements Subscriber {
   isOfSystem = false;
   receiver = 0;
   subscription: SubscriptionRef = 0 as SubscriptionRef;
-  readonly #desk: ServiceDesk;
+  readonly #shared: SharedServiceState;
   readonly #queue: ResponseQueue;
   readonly #isSingle: boolean;
   /** Null when many subjects are imported at once. */
@@ -142,13 +142,13 @@ export class ServiceImportForwarder implements Subscriber {
   #key: string | null = null;
 
   constructor(
-    desk: ServiceDesk,
+    shared: SharedServiceState,
     importer: Account,
     exporter: Account,
     taken: ServiceImport,
     queue: ResponseQueue,
   ) {
-    this.#desk = desk;
+    this.#shared = shared;
     this.importer = importer;
     this.exporter = exporter;
     this.taken = taken;
@@ -156,7 +156,7 @@ export class ServiceImportForwarder implements Subscriber {
     this.#isSingle = (taken.offer?.responseType ?? "stream") === "single";
     this.#from = hasWildcard(taken.from) ? null : byteTextOf(taken.from);
     this.#to = byteTextOf(taken.to);
-    const namesServer = desk.isSystem(exporter);
+    const namesServer = shared.isSystem(exporter);
     this.#disclosure = { isDetailed: taken.share, namesServer, service: "" };
   }
 
@@ -166,15 +166,15 @@ export class ServiceImportForwarder implements Subscriber {
   }
 
   deliver(message: PassingMessage): void {
-    const previous = this.#desk.takeHop(message.row);
-    if (previous !== null || !this.#desk.isAppliedByPeer(message.origin, this)) {
+    const previous = this.#shared.takeHop(message.row);
+    if (previous !== null || !this.#shared.isAppliedByPeer(message.origin, this)) {
       this.#forward(message, previous);
     }
   }
 
   #forward(message: PassingMessage, previous: Hop | null): void {
-    const desk = this.#desk;
-    const { rows } = desk.fabric;
+    const shared = this.#shared;
+    const { rows } = shared.fabric;
     const row = message.row;
     const origin = previous === null ? message.origin : previous.origin;
     const disclosure = this.#disclosureAfter(previous);
@@ -191,11 +191,11 @@ export class ServiceImportForwarder implements Subscriber {
       this.#adaptToJetStream(pending, target);
     }
     const block = rows.headerLength(row) === 0 ? noBytes : message.headers;
-    const told = toldReply(previous === null ? reply : firstReply(previous));
+    const forwarded = forwardedReply(previous === null ? reply : firstReply(previous));
     const headers =
-      desk.info.headersFor(origin, disclosure, block, told) ??
+      shared.info.headersFor(origin, disclosure, block, forwarded) ??
       (this.isOfSystem ? this.#headersInside(previous, origin, block) : undefined);
-    const trace = desk.traceOf(row, previous);
+    const trace = shared.traceOf(row, previous);
     const passage =
       trace === null || target === null
         ? { headers, trace: null }
@@ -211,19 +211,19 @@ export class ServiceImportForwarder implements Subscriber {
       reply,
       disclosure,
     };
-    const isForwarded = desk.forward(
+    const isForwarded = shared.forward(
       row,
       this.exporter,
       target,
-      pending === null ? reply : desk.replySubjectOf(pending),
+      pending === null ? reply : shared.replySubjectOf(pending),
       hop,
       passage.headers,
     );
     if (!isForwarded) {
-      desk.fail(hop);
+      shared.fail(hop);
     }
     if (reply === "" && measurement !== null) {
-      desk.latency.failed(measurement, latencyStatus.badRequest);
+      shared.latency.failed(measurement, latencyStatus.badRequest);
     }
   }
 
@@ -231,7 +231,7 @@ export class ServiceImportForwarder implements Subscriber {
     if (directGet.test(target)) {
       pending.mayBeEmpty();
     } else if (isPullRequest(target)) {
-      this.#desk.markAsPull(pending);
+      this.#shared.markAsPull(pending);
     }
   }
 
@@ -255,14 +255,14 @@ export class ServiceImportForwarder implements Subscriber {
       return target;
     }
     // A hop is left where it began as an answer that came back through an import.
-    const publisher = hop === null ? this.#desk.publisherOf(origin, first.subject) : "answerer";
+    const publisher = hop === null ? this.#shared.publisherOf(origin, first.subject) : "answerer";
     return isBorrowed(publisher, first.reply) ? null : target;
   }
 
   /** Whether somebody listens in the exporting account to what this subject becomes there. */
-  isHeard(subject: string): boolean {
+  hasInterest(subject: string): boolean {
     const target = this.targetOf(subject);
-    return target !== null && this.#desk.fabric.hasInterest(this.exporter.index, target);
+    return target !== null && this.#shared.fabric.hasInterest(this.exporter.index, target);
   }
 
   /** The system account serves others: it has to know whom. */
@@ -270,7 +270,7 @@ export class ServiceImportForwarder implements Subscriber {
     const account = (previous === null ? this.importer : firstOf(previous).importer).name;
     const kind = origin === noSlot ? "Account" : "Leafnode";
     const service = previous === null ? "" : this.importer.name;
-    return this.#desk.info.headersOfAccount(account, kind, service, headers);
+    return this.#shared.info.headersOfAccount(account, kind, service, headers);
   }
 
   #openPending(
@@ -279,7 +279,7 @@ export class ServiceImportForwarder implements Subscriber {
     previous: Hop | null,
     measurement: Measurement | null,
   ): PendingResponse {
-    const pending = this.#desk.pending.open({
+    const pending = this.#shared.pending.open({
       queue: this.#queue,
       host: this.exporter,
       requester: this.importer,
@@ -298,7 +298,7 @@ export class ServiceImportForwarder implements Subscriber {
     const latency = this.taken.offer?.latency ?? null;
     return latency === null
       ? null
-      : this.#desk.latency.measure(
+      : this.#shared.latency.measure(
           this.exporter,
           latency,
           origin,
@@ -315,19 +315,19 @@ export class ServiceImportForwarder implements Subscriber {
       to: target,
       allowsTrace: this.taken.offer?.allowsTrace ?? false,
       answersTo: (asked) =>
-        asked === null ? this.#desk.deadEnd(this.exporter) : this.#openTraces(asked),
+        asked === null ? this.#shared.deadEnd(this.exporter) : this.#openTraces(asked),
     };
   }
 
   /** What a request would have as headers behind this import, if it came from its publisher. */
   headersBehind(origin: SlotIndex, headers: Uint8Array, reply: string): Uint8Array {
-    const { info } = this.#desk;
-    return info.headersFor(origin, this.#disclosure, headers, toldReply(reply)) ?? headers;
+    const { info } = this.#shared;
+    return info.headersFor(origin, this.#disclosure, headers, forwardedReply(reply)) ?? headers;
   }
 
   /** Several servers may tell of one request. */
   #openTraces(destination: string): string {
-    const pending = this.#desk.pending.open({
+    const pending = this.#shared.pending.open({
       queue: this.#queue,
       host: this.exporter,
       requester: this.importer,
@@ -336,7 +336,7 @@ export class ServiceImportForwarder implements Subscriber {
       upstream: null,
       isSingle: false,
     });
-    return this.#desk.replySubjectOf(pending);
+    return this.#shared.replySubjectOf(pending);
   }
 
   /** A request must not go through both: they are one, or take from one export. */
@@ -352,7 +352,7 @@ export class ServiceImportForwarder implements Subscriber {
     const target = transform === null ? unmapped : this.#rewrite(transform, subject);
     return this.exporter.mappings.isEmpty
       ? target
-      : mappedSubject(this.exporter, target, this.#desk.clusterName);
+      : mappedSubject(this.exporter, target, this.#shared.clusterName);
   }
 
   #rewrite(transform: SubjectTransform, subject: string): string {
@@ -403,53 +403,53 @@ export class ReplyForwarder implements Subscriber {
   readonly prefix: string;
   receiver = 0;
   subscription: SubscriptionRef = 0 as SubscriptionRef;
-  readonly #desk: ServiceDesk;
+  readonly #shared: SharedServiceState;
 
-  constructor(desk: ServiceDesk, account: Account, prefix: string) {
-    this.#desk = desk;
+  constructor(shared: SharedServiceState, account: Account, prefix: string) {
+    this.#shared = shared;
     this.account = account;
     this.prefix = prefix;
   }
 
   deliver(message: PassingMessage): void {
-    const desk = this.#desk;
-    const { rows } = desk.fabric;
+    const shared = this.#shared;
+    const { rows } = shared.fabric;
     const row = message.row;
     // The prefix of a pull request's reply is longer than `this.prefix`.
     const skipped = Math.max(this.prefix.length, rows.subjectLength(row) - tokenLength);
     const start = rows.subjectStart(row) + skipped;
     const length = rows.subjectLength(row) - skipped;
-    const previous = desk.takeHop(row);
-    const answered = desk.pending.find(rows.bytes, start, length);
+    const previous = shared.takeHop(row);
+    const answered = shared.pending.find(rows.bytes, start, length);
     if (answered === null || answered.host !== this.account) {
       return;
     }
     const origin = previous === null ? message.origin : previous.origin;
     if (answered.measurement !== null) {
-      desk.latency.answered(answered.measurement, origin);
+      shared.latency.answered(answered.measurement, origin);
       answered.measurement = null;
     }
     const isLast = answered.isSingle || (answered.endsByEmpty && isBare(message));
     const hop = this.#hopBack(message, answered, origin);
     const { requester } = answered;
     const target = this.#targetOf(answered);
-    const newReply = hop.pending === null ? hop.reply : desk.replySubjectOf(hop.pending);
-    const trace = target === null ? null : desk.traceOf(row, previous);
+    const newReply = hop.pending === null ? hop.reply : shared.replySubjectOf(hop.pending);
+    const trace = target === null ? null : shared.traceOf(row, previous);
     const passage = trace?.pass(this.#stepTo(requester, message.subject, target), message.headers);
-    const isForwarded = desk.forward(row, requester, target, newReply, hop, passage?.headers);
+    const isForwarded = shared.forward(row, requester, target, newReply, hop, passage?.headers);
     if (!isForwarded) {
-      desk.fail(hop);
+      shared.fail(hop);
     }
     if (!isForwarded || isLast) {
-      desk.pending.drop(answered, isForwarded ? "answered" : "noDelivery");
+      shared.pending.drop(answered, isForwarded ? "answered" : "noDelivery");
     } else {
-      desk.pending.touch(answered);
+      shared.pending.touch(answered);
     }
   }
 
   /** What a trace records of an answer that is not sent; who waited for it waits no longer. */
   giveUp(subject: string): TracedStep | null {
-    const { pending } = this.#desk;
+    const { pending } = this.#shared;
     const token = Uint8Array.from(subject.slice(this.prefix.length), (one) => one.charCodeAt(0));
     const answered = pending.find(token, 0, token.length);
     if (answered === null || answered.host !== this.account) {
@@ -462,7 +462,7 @@ export class ReplyForwarder implements Subscriber {
   #targetOf({ requester, reply }: PendingResponse): string | null {
     return requester.mappings.isEmpty
       ? reply
-      : mappedSubject(requester, reply, this.#desk.clusterName);
+      : mappedSubject(requester, reply, this.#shared.clusterName);
   }
 
   /** No trace follows an answer. */
@@ -472,13 +472,13 @@ export class ReplyForwarder implements Subscriber {
 
   /** An answer may ask back: its own reply gets a `_R_` subject too, in the account of who asked first. */
   #hopBack(message: PassingMessage, answered: PendingResponse, origin: SlotIndex): HopStart {
-    const { rows } = this.#desk.fabric;
+    const { rows } = this.#shared.fabric;
     const row = message.row;
     const reply = byteTextAt(rows.bytes, rows.replyStart(row), rows.replyLength(row));
     const isKept = reply === "" || reply.startsWith(ackPrefix);
     const pending = isKept
       ? null
-      : this.#desk.pending.open({
+      : this.#shared.pending.open({
           queue: answered.queue,
           host: answered.requester,
           requester: this.account,
@@ -507,7 +507,7 @@ function isBare({ headerLength, bodyLength, replyLength }: PassingMessage): bool
 }
 
 /** A publisher of a fast batch says in its reply what it sends: the stream behind the import must read it. */
-function toldReply(reply: string): string {
+function forwardedReply(reply: string): string {
   return reply.endsWith(fastBatchEnd) ? reply : "";
 }
 

@@ -23,8 +23,8 @@ import {
   type HopStart,
   type ImportTrace,
   ReplyForwarder,
-  type ServiceDesk,
   ServiceImportForwarder,
+  type SharedServiceState,
 } from "./service-import-forwarder.ts";
 import { latencyStatus } from "./service-latency.ts";
 import {
@@ -50,7 +50,7 @@ interface OpenAccount {
   pulls: PullReplies | null;
 }
 
-export class ServiceImports implements ServiceDesk {
+export class ServiceImports implements SharedServiceState {
   readonly deps: ServiceDeps;
   readonly fabric: Fabric;
   readonly info: RequestInfo;
@@ -264,7 +264,7 @@ export class ServiceImports implements ServiceDesk {
     }
     const { previous } = hop;
     if (previous === null) {
-      this.#tellNobodyListens(hop);
+      this.#sendNoResponders(hop);
       return;
     }
     previous.outstanding -= 1;
@@ -291,7 +291,7 @@ export class ServiceImports implements ServiceDesk {
   }
 
   /** 503 for who asked, unless somebody else heard the request; of several imports that failed, one says so. */
-  #tellNobodyListens({ reply, origin, subject, importer, forwarder }: HopStart): void {
+  #sendNoResponders({ reply, origin, subject, importer, forwarder }: HopStart): void {
     const { fabric, requesters } = this.deps;
     if (reply === "" || origin === noSlot || requesters.requesterOf(origin) === null) {
       return;
@@ -301,7 +301,7 @@ export class ServiceImports implements ServiceDesk {
         const other = this.#forwarders.get(ref);
         if (
           other === undefined ||
-          (other !== forwarder && (ref < forwarder.subscription || other.isHeard(subject)))
+          (other !== forwarder && (ref < forwarder.subscription || other.hasInterest(subject)))
         ) {
           return;
         }

@@ -3,7 +3,7 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
-import { claimLabel, claimOf, claimText, shownUser } from "../../auth/claim.ts";
+import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts";
 import type { Identity } from "../../auth/identity.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { parseJsonObject } from "../../base/decode.ts";
@@ -13,7 +13,7 @@ import {
   type ConnectOptions,
   clientLabel,
   connectDefaults,
-  connectFault,
+  connectError,
   decodeConnect,
   namesCredentials,
   protocolWithInfo,
@@ -40,10 +40,10 @@ import type { Admission, AdmittedSession } from "../admission/admission.ts";
 import type { Connection } from "../connection/connection.ts";
 import { withOffered } from "../connection/connection-origin.ts";
 import {
-  type ClientFacts,
+  type ClientDetails,
   type ConnectionRecord,
+  jwtDetailsOf,
   recordOf,
-  tokenFactsOf,
 } from "../connection/connection-record.ts";
 import { connectedSlotOptions } from "../connection/slot-options.ts";
 import type { PublishRefusals } from "../trace/message-trace.ts";
@@ -51,7 +51,7 @@ import type { Client } from "./client.ts";
 import type { PersonalInfo } from "./info-lines.ts";
 import type { PermissionSet } from "./permission-sets.ts";
 import { announcedSize, endByError } from "./protocol-errors.ts";
-import { type Verdict, verdict } from "./session.ts";
+import { type OpResult, opResult } from "./session.ts";
 import type { SessionDeps } from "./session-deps.ts";
 
 const decoder: TextDecoder = new TextDecoder();
@@ -103,7 +103,7 @@ export class ClientSession implements Client, AdmittedSession {
     return this.#permissionSet;
   }
 
-  get hearsItself(): boolean {
+  get hasEcho(): boolean {
     return this.#options.echo;
   }
 
@@ -123,21 +123,21 @@ export class ClientSession implements Client, AdmittedSession {
     return this.#takesInfo;
   }
 
-  get facts(): ClientFacts {
+  get details(): ClientDetails {
     return {
       name: this.#options.name,
       language: this.#options.lang,
       version: this.#options.version,
       user: this.identity?.user ?? this.#refusedUser,
       account: this.#account.name,
-      token: tokenFactsOf(this.identity),
+      token: jwtDetailsOf(this.identity),
       proxy: this.admission.proxy,
     };
   }
 
   record(): ConnectionRecord {
     const counters = this.#deps.fabric.slotCounters(this.connection.slot);
-    return recordOf(this.connection, this.facts, counters);
+    return recordOf(this.connection, this.details, counters);
   }
 
   get logSuffix(): string {
@@ -161,7 +161,7 @@ export class ClientSession implements Client, AdmittedSession {
         clientId: this.connection.cid,
         clientIp: limits.proxyProtocol && kind === "tcp" ? "" : host,
         nonce: this.admission.nonce,
-        tls: this.connection.isTlsFirst ? "required" : this.#toldOfTls,
+        tls: this.connection.isTlsFirst ? "required" : this.#advertisedTls,
       }),
     );
   }
@@ -174,7 +174,7 @@ export class ClientSession implements Client, AdmittedSession {
     }
   }
 
-  decide(op: PendingOp): Verdict {
+  decide(op: PendingOp): OpResult {
     switch (op.kind) {
       case opKind.connect:
         return this.#connect(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
@@ -182,32 +182,32 @@ export class ClientSession implements Client, AdmittedSession {
         return this.#beginWithoutConnect();
       case opKind.pong:
         this.#deps.keepalive.onPong(this.connection);
-        return verdict.resume;
+        return opResult.resume;
       case opKind.firstPing:
-        return verdict.resumeAndTell;
+        return opResult.resumeAndReport;
       case opKind.subscribe:
         decideSubscription(this.#deps, this, op);
-        return verdict.resume;
+        return opResult.resume;
       case opKind.invalidSubject:
-        this.connection.tell(violation.invalidSubject);
-        return verdict.resume;
+        this.connection.sendViolation(violation.invalidSubject);
+        return opResult.resume;
       case opKind.tooManySubscriptions:
         this.admission.exceed(this.#account, violation.tooManySubscriptions);
-        return verdict.resume;
+        return opResult.resume;
       case opKind.publishDenied:
       case opKind.replyDenied:
       case opKind.mapped:
       case opKind.traced:
         decidePublish(this.#deps, this, op);
-        return verdict.resume;
+        return opResult.resume;
       case opKind.ignored:
         return this.#passOver(op);
       case opKind.error:
         traceTooLarge(this.#deps, this, op);
         endByError(this.#deps, this.connection, op, this.#maxPayload);
-        return verdict.stop;
+        return opResult.stop;
       default:
-        return verdict.resume;
+        return opResult.resume;
     }
   }
 
@@ -227,7 +227,7 @@ export class ClientSession implements Client, AdmittedSession {
     const { state } = this.admission;
     if (state === "judging" || (state === "greeted" && this.#deps.login.isRequired)) {
       this.#debug(violation.authenticationTimeout.text);
-      this.connection.tell(violation.authenticationTimeout);
+      this.connection.sendViolation(violation.authenticationTimeout);
     } else {
       this.#deps.keepalive.onDue(this.connection, nowMillis);
     }
@@ -241,7 +241,7 @@ export class ClientSession implements Client, AdmittedSession {
 
   // --- authentication
 
-  #connect(json: Uint8Array): Verdict {
+  #connect(json: Uint8Array): OpResult {
     const { connection, admission, identity } = this;
     const hasJoined = admission.state === "joined";
     if (!hasJoined) {
@@ -250,8 +250,8 @@ export class ClientSession implements Client, AdmittedSession {
     const decoded = decodeConnect(json, this.#options);
     if (!decoded.ok) {
       this.#error(decoded.refusal);
-      connection.tell(violation.badArguments);
-      return verdict.stop;
+      connection.sendViolation(violation.badArguments);
+      return opResult.stop;
     }
     const options = withOffered(decoded.value, connection.cameBy);
     if (hasJoined) {
@@ -266,16 +266,16 @@ export class ClientSession implements Client, AdmittedSession {
     if (isPending && hasJoined) {
       connection.dueAfter(this.#deps.authTimeoutMillis);
     }
-    return isPending || connection.isClosed ? verdict.stop : verdict.resume;
+    return isPending || connection.isClosed ? opResult.stop : opResult.resume;
   }
 
-  #beginWithoutConnect(): Verdict {
+  #beginWithoutConnect(): OpResult {
     const identity = this.admission.authenticateWithoutConnect();
     if (identity === null) {
-      return verdict.stop;
+      return opResult.stop;
     }
     this.#deps.keepalive.onConnect(this.connection);
-    return this.#join(identity) ? verdict.resume : verdict.stop;
+    return this.#join(identity) ? opResult.resume : opResult.stop;
   }
 
   #begin(identity: Identity, options: ConnectOptions): void {
@@ -283,10 +283,10 @@ export class ClientSession implements Client, AdmittedSession {
     if (!this.#join(identity)) {
       return;
     }
-    const fault = connectFault(options, !this.#deps.limits.noHeaderSupport);
-    if (fault !== null) {
-      this.#error(fault === violation.authorization ? "authentication error" : fault.text);
-      this.connection.tell(fault);
+    const error = connectError(options, !this.#deps.limits.noHeaderSupport);
+    if (error !== null) {
+      this.#error(error === violation.authorization ? "authentication error" : error.text);
+      this.connection.sendViolation(error);
     } else if (options.verbose) {
       this.connection.write(okLine);
     }
@@ -324,7 +324,7 @@ export class ClientSession implements Client, AdmittedSession {
 
   onRefused(reason: ClosedReason, request: ConnectOptions | null): void {
     if (request !== null) {
-      this.#refusedUser = shownUser(claimOf(request));
+      this.#refusedUser = displayUser(claimOf(request));
       this.#options = withoutSecrets(request);
     }
     this.#deps.onAuthenticationFailed(this, reason);
@@ -391,24 +391,24 @@ export class ClientSession implements Client, AdmittedSession {
 
   get #personal(): PersonalInfo {
     const { cid, host } = this.connection;
-    return { clientId: cid, clientIp: host, nonce: "", tls: this.#toldOfTls };
+    return { clientId: cid, clientIp: host, nonce: "", tls: this.#advertisedTls };
   }
 
-  get #toldOfTls(): "configured" | "none" {
+  get #advertisedTls(): "configured" | "none" {
     return this.connection.kind === "in-process" ? "none" : "configured";
   }
 
   // --- violations
 
   /** +OK means nothing, INFO must be readable, -ERR ends the connection. */
-  #passOver(op: PendingOp): Verdict {
+  #passOver(op: PendingOp): OpResult {
     const text = textOf(op, op.bodyStart, op.bodyLength).trim();
     if (text === "" || parseJsonObject(text).ok) {
-      return verdict.resume;
+      return opResult.resume;
     }
     this.#error(`Client Error ${text}`);
     this.connection.closeFor(closedReason.parseError);
-    return verdict.stop;
+    return opResult.stop;
   }
 
   #error(text: string): void {
@@ -472,13 +472,13 @@ function refusalsOf(deps: SessionDeps, session: ClientSession): PublishRefusals 
 
 function refusePublish(deps: SessionDeps, session: ClientSession, subject: string): void {
   const { connection } = session;
-  connection.tell(publishViolation(subject));
+  connection.sendViolation(publishViolation(subject));
   deps.log.error(`${connection.label} - Publish Violation - Subject ${goQuote(subject)}`);
 }
 
 function refuseReply(deps: SessionDeps, session: ClientSession, reply: string): void {
   const { connection } = session;
-  connection.tell(replyViolation(reply));
+  connection.sendViolation(replyViolation(reply));
   deps.log.error(`${connection.label} - Publish Violation - Reply ${goQuote(reply)}`);
 }
 
@@ -498,7 +498,7 @@ function decideSubscription(deps: SessionDeps, session: ClientSession, op: Pendi
     return;
   }
   if (!isValidSubject(subject)) {
-    connection.tell(violation.invalidSubject);
+    connection.sendViolation(violation.invalidSubject);
     return;
   }
   const permissions = session.permissionSet?.permissions;
@@ -544,7 +544,7 @@ function maySubscribe(
   const { limits } = deps;
   const permissions = session.permissionSet?.permissions;
   if (queue === reservedQueue || permissions?.maySubscribe(subject, queue) === false) {
-    connection.tell(subscriptionViolation(subject, queue));
+    connection.sendViolation(subscriptionViolation(subject, queue));
     const shownQueue = queue === "" ? "" : `, Queue: ${goQuote(queue)}`;
     const what = `Subject ${goQuote(subject)}${shownQueue}, SID ${sid}`;
     deps.log.error(`${connection.label} - Subscription Violation - ${what}`);
@@ -552,7 +552,7 @@ function maySubscribe(
   }
   const { maxSubscriptionTokens } = limits;
   if (maxSubscriptionTokens > 0 && subject.split(".").length > maxSubscriptionTokens) {
-    connection.tell(tooManyTokensViolation(subject));
+    connection.sendViolation(tooManyTokensViolation(subject));
     const what = `Subject ${goQuote(subject)}, SID ${sid}`;
     deps.log.error(`${connection.label} - Subscription Violation Too Many Tokens - ${what}`);
     return false;
@@ -612,7 +612,7 @@ function revoke(
   queue: string,
   sid: string,
 ): void {
-  session.connection.tell(revokedSubscriptionViolation(subject, queue, sid));
+  session.connection.sendViolation(revokedSubscriptionViolation(subject, queue, sid));
   const shownQueue = queue === "" ? "" : ` using queue ${goQuote(queue)}`;
   const user = session.identity === null ? 'User "N/A"' : claimText(session.identity.claim);
   deps.log.notice(

@@ -11,11 +11,11 @@ import type { ClosedReason } from "../../protocol/closed-reason.ts";
 import type { ServerInfo } from "../../protocol/server-info.ts";
 import { violation } from "../../protocol/violation.ts";
 import type { Broker } from "../broker.ts";
-import { type ConnectionOpener, deafHandlers } from "../connection/connection-opener.ts";
+import { type ConnectionOpener, ignoringHandlers } from "../connection/connection-opener.ts";
 import type { ConnectionOrigin } from "../connection/connection-origin.ts";
 import { closedRecordOf, wallNanos } from "../connection/connection-record.ts";
 import type { ConnectionListener, OpenClient } from "../connection/connection-registry.ts";
-import { openEntrance } from "../connection/entrance.ts";
+import { startHandshake } from "../connection/entrance.ts";
 import { openingSlotOptions } from "../connection/slot-options.ts";
 import type { TransportSecurity } from "../connection/transport-security.ts";
 import type { ImportRouting } from "../imports/import-routing.ts";
@@ -28,7 +28,7 @@ import type { SessionFactory } from "./session.ts";
 import type { BrokerLimits, SessionDeps } from "./session-deps.ts";
 
 /** Of a connection with more subscriptions than this, none are kept when it closes. */
-const closedSubscriptionsMax = 10_000;
+const maxClosedSubscriptions = 10_000;
 
 export interface ClientSessionsDeps {
   readonly clock: Clock;
@@ -78,9 +78,9 @@ export class ClientSessions {
       if (this.#throttle.allows(violation.maxConnections.text)) {
         this.#deps.log.error(`${connection.label} - ${violation.maxConnections.text}`);
       }
-      connection.tell(violation.maxConnections);
+      connection.sendViolation(violation.maxConnections);
     }
-    return connection ?? deafHandlers;
+    return connection ?? ignoringHandlers;
   }
 
   // --- who hears of them
@@ -93,7 +93,7 @@ export class ClientSessions {
   onClosing({ connection, session }: OpenClient, reason: ClosedReason): () => void {
     const { fabric, connections } = this.#broker;
     const last = session.record();
-    const hasList = last.subscriptions > 0 && last.subscriptions <= closedSubscriptionsMax;
+    const hasList = last.subscriptions > 0 && last.subscriptions <= maxClosedSubscriptions;
     const subscriptions = hasList ? fabric.subscriptionsOf(connection.slot) : [];
     const stopNanos = wallNanos(this.#deps.clock.wallMillis());
     const record = closedRecordOf(last, subscriptions, stopNanos, reason);
@@ -140,8 +140,8 @@ export class ClientSessions {
     return {
       slotOptions: () => openingSlotOptions(deps, accounts.global),
       open: (connection) => new ClientSession(deps, connection, accounts.global),
-      entrance: (connection, session) =>
-        openEntrance(this.#deps, connection, session, deps.limits.proxyProtocol),
+      handshake: (connection, session) =>
+        startHandshake(this.#deps, connection, session, deps.limits.proxyProtocol),
     };
   }
 

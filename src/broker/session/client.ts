@@ -3,21 +3,21 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Identity } from "../../auth/identity.ts";
-import type { ClientFacts } from "../connection/connection-record.ts";
+import type { ClientDetails } from "../connection/connection-record.ts";
 import type { PermissionSet } from "./permission-sets.ts";
 import type { AnySession } from "./session.ts";
 
 export interface Client extends AnySession {
   readonly kind: "client" | "mqtt";
   readonly account: Account;
-  readonly facts: ClientFacts;
+  readonly details: ClientDetails;
   /** Null until it is known who this is. */
   readonly identity: Identity | null;
   readonly permissionSet: PermissionSet | null;
   /** The listeners were told of it. */
   readonly isAnnounced: boolean;
   /** It gets what it publishes where it listens itself. */
-  readonly hearsItself: boolean;
+  readonly hasEcho: boolean;
   /** Tells the client how the server has changed, if it takes that. */
   sendInfo(isLameDuck: boolean): boolean;
 }

@@ -19,19 +19,19 @@ export function endByError(
   switch (op.error) {
     case parseError.unknownOperation:
       report(`Client parser ERROR, proto='${offence}...'`);
-      connection.tell(violation.unknownOperation);
+      connection.sendViolation(violation.unknownOperation);
       return;
     case parseError.controlLineTooLong:
       report(violation.maxControlLine.text);
-      connection.tell(violation.maxControlLine);
+      connection.sendViolation(violation.maxControlLine);
       return;
     case parseError.payloadTooLarge:
       report(`maximum payload exceeded: ${announcedSize(op)} vs ${maxPayload}`);
-      connection.tell(violation.maxPayload);
+      connection.sendViolation(violation.maxPayload);
       return;
     case parseError.headersNotSupported:
       report(violation.headersNotSupported.text);
-      connection.tell(violation.headersNotSupported);
+      connection.sendViolation(violation.headersNotSupported);
       return;
     case parseError.outOfMemory:
       report("out of memory for this connection");
@@ -39,16 +39,16 @@ export function endByError(
       return;
     default:
       report(`Parse Error: ${offence}`);
-      connection.tell(violation.badArguments);
+      connection.sendViolation(violation.badArguments);
   }
 }
 
-function offenceOf(op: PendingOp): string {
+function violationOf(op: PendingOp): string {
   return goQuoteBytes(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
 }
 
 /** The size that a publish announced which was too large. */
 export function announcedSize(op: PendingOp): string {
-  const offence = offenceOf(op);
+  const offence = violationOf(op);
   return offence.match(/\d+/g)?.at(-1) ?? offence;
 }

@@ -20,7 +20,7 @@ const lineEndLength = 2;
 /** A header block ends with an empty line. */
 const headerEndLength = 4;
 /** A line longer than this is not an op. */
-const lineMax = 1024 * 1024;
+const maxLineBytes = 1024 * 1024;
 
 /** A line that announces a message: how long its block of headers and its whole payload are. */
 interface Announced {
@@ -127,7 +127,7 @@ class OpStream {
       bytes = bytes.subarray(taken);
     }
     this.#rest =
-      bytes.length > lineMax && this.#awaited === null ? bytes.slice(0, 0) : bytes.slice();
+      bytes.length > maxLineBytes && this.#awaited === null ? bytes.slice(0, 0) : bytes.slice();
   }
 
   /** Gives how many bytes were understood; 0 when more are needed. */
@@ -172,9 +172,9 @@ class OpStream {
 }
 
 function opOf(line: string): { readonly verb: string; readonly argument: string } {
-  const blank = line.search(/[ \t]/);
-  const verb = blank === -1 ? line : line.slice(0, blank);
-  const argument = blank === -1 ? "" : line.slice(blank).replace(/^[ \t]+/, "");
+  const space = line.search(/[ \t]/);
+  const verb = space === -1 ? line : line.slice(0, space);
+  const argument = space === -1 ? "" : line.slice(space).replace(/^[ \t]+/, "");
   return { verb: verb.toUpperCase(), argument };
 }
 

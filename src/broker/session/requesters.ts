@@ -71,7 +71,7 @@ export class SlotRequesters implements Requesters {
 }
 
 function describe({ connection, session }: OpenClient): Requester {
-  const { name, language, version, user, account } = session.facts;
+  const { name, language, version, user, account } = session.details;
   return {
     account,
     rttNanos: Math.max(0, Math.round(connection.roundTripMillis * 1_000_000)),

@@ -7,20 +7,20 @@ import type { PendingOp, SlotOptions } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { ConnectionRecord } from "../connection/connection-record.ts";
 import type { Decoder } from "../connection/decoder.ts";
-import type { Entrance } from "../connection/entrance.ts";
+import type { ConnectionHandshake } from "../connection/entrance.ts";
 import type { Requester } from "../imports/request-info.ts";
 import type { Client } from "./client.ts";
 
 /** What the connection does after a session looked at an op. */
-export const verdict = {
+export const opResult = {
   /** Nothing: the session closed the connection, or holds it until it calls goOn(). */
   stop: 0,
   /** The rest of the bytes may be taken. */
   resume: 1,
   /** The same, and the session is told behind the next outcome. */
-  resumeAndTell: 2,
+  resumeAndReport: 2,
 } as const;
-export type Verdict = (typeof verdict)[keyof typeof verdict];
+export type OpResult = (typeof opResult)[keyof typeof opResult];
 
 /** Those of clients are `Client`, the others `Link`. */
 export type SessionKind = Session["kind"];
@@ -39,8 +39,8 @@ export interface AnySession {
   /** What the peer says from now on is its own: the time in which it must say who it is begins. */
   awaitPeer(): void;
   /** Only of who has the fabric read. The op's ranges are valid until this returns. */
-  decide?(op: PendingOp): Verdict;
-  /** Behind the outcome that followed a resumeAndTell. */
+  decide?(op: PendingOp): OpResult;
+  /** Behind the outcome that followed a resumeAndReport. */
   afterResume?(): void;
   /** The deadline that the session set has come. */
   onDue(nowMillis: number): void;
@@ -70,5 +70,5 @@ export interface SessionFactory {
   slotOptions?(): SlotOptions;
   open(connection: Connection): Session;
   /** What must come before the peer's own words, if anything. */
-  entrance?(connection: Connection, session: Session): Entrance | null;
+  handshake?(connection: Connection, session: Session): ConnectionHandshake | null;
 }

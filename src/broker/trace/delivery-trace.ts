@@ -32,7 +32,7 @@ import { connectionKind, endsThere, undelivered } from "./trace-record.ts";
 export interface TracedReceiver {
   readonly connection: TracedConnection;
   readonly permissionSet: PermissionSet | null;
-  readonly hearsItself: boolean;
+  readonly hasEcho: boolean;
 }
 
 export interface TraceDeps {
@@ -353,7 +353,7 @@ export class DeliveryTrace implements ImportTrace {
     if (receiver === null) {
       return undelivered.closed;
     }
-    if (slot === this.#origin && !receiver.hearsItself) {
+    if (slot === this.#origin && !receiver.hasEcho) {
       return undelivered.noEcho;
     }
     const permissions = receiver.permissionSet?.permissions;

@@ -71,7 +71,7 @@ interface Sender {
   mayPublish(subject: string): boolean;
 }
 
-type Judgement =
+type TraceDecision =
   | { readonly kind: "dropped" }
   /** It goes on untraced; with other headers, if given. */
   | { readonly kind: "untraced"; readonly headers?: Uint8Array }
@@ -86,7 +86,7 @@ interface Traced {
 const noHeaders: Uint8Array = new Uint8Array(0);
 const encoder: TextEncoder = new TextEncoder();
 /** A longer record, of a message with hundreds of thousands of receivers, is not sent. */
-const recordBytesMax = 64 * 1024 * 1024;
+const maxRecordBytes = 64 * 1024 * 1024;
 const payloadTooLarge = "maximum payload exceeded";
 
 /** Before the subject of an answer across gateways. */
@@ -105,28 +105,28 @@ export class MessageTraces {
   /** Takes an opKind.traced on, traced or not. */
   publish(session: ClientSession, op: PendingOp, refusals: PublishRefusals): void {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
-    const judged = this.#judge(this.#senderOf(session), block, refusals, true);
+    const validated = this.#validate(this.#senderOf(session), block, refusals, true);
     const published = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
     const reply = byteTextAt(op.bytes, op.replyStart, op.replyLength);
-    switch (judged.kind) {
+    switch (validated.kind) {
       case "dropped":
         return;
       case "untraced": {
         const subject = this.#routing.mappedSubject(session.account, published);
         const { slot } = session.connection;
-        const result = this.#delivery.fabric.publishTraced(slot, subject, true, judged.headers);
-        this.#tellRefusal(result, subject, reply, refusals);
+        const result = this.#delivery.fabric.publishTraced(slot, subject, true, validated.headers);
+        this.#traceRefusal(result, subject, reply, refusals);
         return;
       }
       case "traced": {
         const record = this.#recordOf(
           tracedClient(session),
-          judged.wanted,
+          validated.wanted,
           op.bodyLength,
           published,
         );
-        this.#follow(session, record, judged, op, refusals);
-        this.#send(session.account, judged, record, refusals);
+        this.#follow(session, record, validated, op, refusals);
+        this.#send(session.account, validated, record, refusals);
         return;
       }
     }
@@ -135,12 +135,12 @@ export class MessageTraces {
   /** A publish with headers was too large: so much is here of its block. */
   tooLarge(session: ClientSession, op: PendingOp, size: number, refusals: PublishRefusals): void {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
-    const judged = this.#judge(this.#senderOf(session), block, refusals, false);
-    if (judged.kind === "traced") {
+    const validated = this.#validate(this.#senderOf(session), block, refusals, false);
+    if (validated.kind === "traced") {
       const subject = byteTextAt(op.bytes, op.subjectStart, op.subjectLength);
-      const record = this.#recordOf(tracedClient(session), judged.wanted, size, subject);
+      const record = this.#recordOf(tracedClient(session), validated.wanted, size, subject);
       record.refused(payloadTooLarge);
-      this.#send(session.account, judged, record, refusals);
+      this.#send(session.account, validated, record, refusals);
     }
   }
 
@@ -148,14 +148,14 @@ export class MessageTraces {
   passOn(link: Link, { account, message, mapped }: Arrival, limits: TraceLimits): void {
     const { links } = this.#delivery.fabric;
     const sender = { account, isFirst: false, mayPublish: limits.mayPublish };
-    const judged = this.#judge(sender, message.headers, limits, true);
-    if (judged.kind === "untraced" && mapped !== null) {
-      links.publish({ ...mapped, headers: judged.headers ?? mapped.headers });
+    const validated = this.#validate(sender, message.headers, limits, true);
+    if (validated.kind === "untraced" && mapped !== null) {
+      links.publish({ ...mapped, headers: validated.headers ?? mapped.headers });
     }
-    if (judged.kind !== "traced") {
+    if (validated.kind !== "traced") {
       return;
     }
-    const { wanted } = judged;
+    const { wanted } = validated;
     const size = message.headers.length + message.body.length;
     const origin = { ...tracedLink(link), account: account.name };
     const record = this.#recordOf(origin, wanted, size, message.subject);
@@ -164,7 +164,7 @@ export class MessageTraces {
         record.mapped(readableText(mapped.subject));
       }
       const { slot } = link.connection;
-      const traced = { ...message, destination: judged.destination };
+      const traced = { ...message, destination: validated.destination };
       const trace = new DeliveryTrace(this.#routing.deps, record, slot, traced);
       // An answer from beyond a gateway is delivered on its bare subject.
       const subject = mapped.subject.replace(wayBack, "");
@@ -177,7 +177,7 @@ export class MessageTraces {
         this.#routing.routeTraced(trace);
       }
     }
-    this.#send(account, judged, record, limits);
+    this.#send(account, validated, record, limits);
   }
 
   // --- whether it is traced
@@ -191,12 +191,12 @@ export class MessageTraces {
     };
   }
 
-  #judge(sender: Sender, block: Uint8Array, refusals: Refusals, goesOn: boolean): Judgement {
+  #validate(sender: Sender, block: Uint8Array, refusals: Refusals, goesOn: boolean): TraceDecision {
     const wanted = readTraceRequest(block);
     if (wanted === null) {
       return { kind: "untraced" };
     }
-    const disabled = (): Judgement => ({
+    const disabled = (): TraceDecision => ({
       kind: "untraced",
       ...(goesOn ? { headers: withOnlyHeader(block, traceDestination, tracingDisabled) } : {}),
     });
@@ -215,15 +215,15 @@ export class MessageTraces {
       return disabled();
     }
     const destination = wanted.destination ?? byteTextOf(own?.destination ?? "");
-    return this.#judgeDestination(sender, wanted, destination, refusals);
+    return this.#validateDestination(sender, wanted, destination, refusals);
   }
 
-  #judgeDestination(
+  #validateDestination(
     sender: Sender,
     wanted: TraceRequest,
     destination: string,
     refusals: Refusals,
-  ): Judgement {
+  ): TraceDecision {
     const shown = readableText(destination);
     if (!isValidSubject(destination) || hasWildcard(destination)) {
       refusals.logError(
@@ -287,12 +287,12 @@ export class MessageTraces {
     const send = (): number => fabric.publishTraced(slot, subject, !isOnly);
     const result = isOnly ? send() : trace.watchPublish(target, send);
     if (result < 0) {
-      const told =
+      const outcome =
         result === -1
           ? publishViolation(readableText(subject))
           : replyViolation(readableText(reply));
-      record.refused(told.text);
-      this.#tellRefusal(result, subject, reply, refusals);
+      record.refused(outcome.text);
+      this.#traceRefusal(result, subject, reply, refusals);
     } else if (!isOnly) {
       this.#routing.routeTraced(trace);
     } else if (!trace.survey(target) && reply !== "") {
@@ -300,7 +300,7 @@ export class MessageTraces {
     }
   }
 
-  #tellRefusal(result: number, subject: string, reply: string, refusals: PublishRefusals): void {
+  #traceRefusal(result: number, subject: string, reply: string, refusals: PublishRefusals): void {
     if (result === -1) {
       refusals.refusePublish(readableText(subject));
     } else if (result === -2) {
@@ -318,7 +318,7 @@ export class MessageTraces {
       return;
     }
     const plain = encoder.encode(record.json(this.accountClient.stamp()));
-    if (plain.length > recordBytesMax) {
+    if (plain.length > maxRecordBytes) {
       refusals.logError(`a trace of ${plain.length} bytes was not sent`);
       return;
     }
@@ -338,7 +338,7 @@ export class MessageTraces {
   }
 }
 
-function tracedClient({ connection, facts, account }: ClientSession): TracedConnection {
+function tracedClient({ connection, details, account }: ClientSession): TracedConnection {
   const { cid } = connection;
-  return { kind: connectionKind.client, cid, name: facts.name, account: account.name };
+  return { kind: connectionKind.client, cid, name: details.name, account: account.name };
 }

@@ -30,11 +30,11 @@ export function openTraces(deps: TraceDeps): MessageTraces {
           return null;
         }
         const { connection, session } = opened;
-        const { name, account } = session.facts;
-        const { permissionSet, hearsItself } = session;
+        const { name, account } = session.details;
+        const { permissionSet, hasEcho } = session;
         const { cid } = connection;
         const traced = { kind: connectionKind.client, cid, name, account };
-        return { connection: traced, permissionSet, hearsItself };
+        return { connection: traced, permissionSet, hasEcho };
       },
       linkAt: (slot) => {
         const session = connections.at(slot)?.session;

@@ -62,7 +62,7 @@ function linesOf(block: string): Lines {
   let at = block.startsWith(versionLine) ? versionLine.length : block.length;
   while (at < block.length) {
     const colon = block.indexOf(":", at);
-    const end = colon < 0 ? -1 : block.indexOf(lineEnd, behindBlanks(block, colon + 1));
+    const end = colon < 0 ? -1 : block.indexOf(lineEnd, afterWhitespace(block, colon + 1));
     if (end < 0) {
       break;
     }
@@ -82,7 +82,7 @@ function shown(lines: Lines): Readonly<Record<string, readonly string[]>> {
   return Object.fromEntries(values);
 }
 
-function behindBlanks(text: string, start: number): number {
+function afterWhitespace(text: string, start: number): number {
   let at = start;
   while (text[at] === " " || text[at] === "\t") {
     at += 1;

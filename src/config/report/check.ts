@@ -3,7 +3,7 @@
 import { atOnce } from "../../base/gradual.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import { ConfigError } from "../config-error.ts";
-import { Findings, type FoundError } from "../findings.ts";
+import { Diagnostics, type FoundError } from "../findings.ts";
 import { applyFlags, type Flags } from "../flags.ts";
 import { ConfigSources } from "../include.ts";
 import { type ConfigPorts, draftOf, optionsOf } from "../load.ts";
@@ -11,17 +11,17 @@ import type { Options } from "../options.ts";
 import { parseFile } from "../parser.ts";
 import type { Draft } from "../sections/draft.ts";
 import { type ConfigEntries, type ConfigNode, placeOf } from "../tree.ts";
-import { checkImportsAndExports, faultsIn } from "../validate.ts";
-import { doubtsIn } from "./doubts.ts";
+import { checkImportsAndExports, errorsIn } from "../validate.ts";
+import { warningsIn } from "./doubts.ts";
 import { nodeOf } from "./nodes.ts";
-import { type Remark, remarkAt, remarkIn } from "./remark.ts";
+import { type ConfigDiagnostic, diagnosticAt, diagnosticIn } from "./remark.ts";
 
 export interface CheckedConfig {
-  readonly remarks: readonly Remark[];
+  readonly remarks: readonly ConfigDiagnostic[];
   /** Null: there are errors. */
   readonly options: Options | null;
   /** For faults that only building the accounts finds; null without accounts. */
-  readonly accountsPlace: string | null;
+  readonly accountsLocation: string | null;
 }
 
 /** Of the file that the flags name, with them over it. */
@@ -29,66 +29,68 @@ export function checkConfig(
   flags: Flags & { readonly config: string },
   ports: ConfigPorts,
 ): CheckedConfig {
-  const remarks: Remark[] = [];
+  const diagnostics: ConfigDiagnostic[] = [];
   const path = flags.config;
   try {
-    const { options, accountsPlace } = examine(flags, ports, remarks);
-    const isWrong = remarks.some(({ severity }) => severity === "error");
-    return { remarks, options: isWrong ? null : options, accountsPlace };
+    const { options, accountsLocation } = examine(flags, ports, diagnostics);
+    const isWrong = diagnostics.some(({ severity }) => severity === "error");
+    return { remarks: diagnostics, options: isWrong ? null : options, accountsLocation };
   } catch (failure) {
     if (!(failure instanceof ConfigError)) {
       throw failure;
     }
     // Nothing behind it was read.
-    remarks.push(remarkIn("error", failure.message, path));
-    return { remarks, options: null, accountsPlace: null };
+    diagnostics.push(diagnosticIn("error", failure.message, path));
+    return { remarks: diagnostics, options: null, accountsLocation: null };
   }
 }
 
 function examine(
   flags: Flags & { readonly config: string },
   ports: ConfigPorts,
-  remarks: Remark[],
+  diagnostics: ConfigDiagnostic[],
 ): Omit<CheckedConfig, "remarks"> {
   const path = flags.config;
-  const entries = parsed(path, ports, remarks);
-  const findings = new Findings();
-  const draft = atOnce(draftOf(entries, findings, ports));
-  remarks.push(
-    ...[...findings.warnings, ...findings.notes].map((text) => remarkIn("warning", text, path)),
+  const entries = parsed(path, ports, diagnostics);
+  const collected = new Diagnostics();
+  const draft = atOnce(draftOf(entries, collected, ports));
+  diagnostics.push(
+    ...[...collected.warnings, ...collected.notes].map((text) =>
+      diagnosticIn("warning", text, path),
+    ),
   );
-  remarks.push(...findings.errors.map(remarkOf));
+  diagnostics.push(...collected.errors.map(diagnosticOf));
   // Behind a value that could not be read, rules would find faults that are none.
-  const accountsPlace = draft.accountsNode && placeOf(draft.accountsNode);
-  const unread = unreadKeys(entries, findings);
-  if (findings.hasErrors && !unread.has("accounts")) {
-    remarks.push(...tradeErrors(draft));
+  const accountsLocation = draft.accountsNode && placeOf(draft.accountsNode);
+  const unread = unreadKeys(entries, collected);
+  if (collected.hasErrors && !unread.has("accounts")) {
+    diagnostics.push(...importExportErrors(draft));
   }
   const options = applyFlags(atOnce(optionsOf(path, entries, draft, ports)), flags);
-  for (const { keys, fault } of faultsIn(options, unread)) {
+  for (const { keys, error } of errorsIn(options, unread)) {
     const node = keys.map((key) => nodeOf(entries, key)).find((one) => one !== null) ?? null;
-    remarks.push(remarkAt("error", node, fault));
+    diagnostics.push(diagnosticAt("error", node, error));
   }
-  remarks.push(...doubtsIn(options, entries, unread));
-  return { options, accountsPlace };
+  diagnostics.push(...warningsIn(options, entries, unread));
+  return { options, accountsLocation };
 }
 
-function remarkOf({ node, reason, spelling }: FoundError): Remark {
+function diagnosticOf({ node, reason, spelling }: FoundError): ConfigDiagnostic {
   const meant = spelling && nearestWord(spelling.written, spelling.known);
-  return remarkAt("error", node, reason, meant);
+  return diagnosticAt("error", node, reason, meant);
 }
 
 /** The loader asks for them only when it found nothing else. */
-function tradeErrors(draft: Draft): readonly Remark[] {
-  const findings = new Findings();
-  atOnce(checkImportsAndExports(draft, findings));
-  return findings.errors.map(remarkOf);
+function importExportErrors(draft: Draft): readonly ConfigDiagnostic[] {
+  const collected = new Diagnostics();
+  atOnce(checkImportsAndExports(draft, collected));
+  return collected.errors.map(diagnosticOf);
 }
 
 /** Keys of the top level with a value in them that could not be read: rules would find faults there that are none. */
-function unreadKeys(entries: ConfigEntries, findings: Findings): ReadonlySet<string> {
+function unreadKeys(entries: ConfigEntries, collected: Diagnostics): ReadonlySet<string> {
   const lost = new Set(
-    findings.errors.filter(({ isUnknownKey }) => !isUnknownKey).map(({ node }) => node),
+    collected.errors.filter(({ isUnknownKey }) => !isUnknownKey).map(({ node }) => node),
   );
   const hasLost = (node: ConfigNode): boolean => {
     const { content } = node;
@@ -99,12 +101,12 @@ function unreadKeys(entries: ConfigEntries, findings: Findings): ReadonlySet<str
 }
 
 /** Throws ConfigError. Warns of values that another one under the same key takes the place of. */
-function parsed(path: string, ports: ConfigPorts, remarks: Remark[]): ConfigEntries {
+function parsed(path: string, ports: ConfigPorts, diagnostics: ConfigDiagnostic[]): ConfigEntries {
   const sources = new ConfigSources(ports.disk, ports.environment);
   sources.onValue = (node, former): void => {
     if (former !== undefined && former.source === node.source && !former.isUsedVariable) {
       const reason = `"${node.key}" is defined twice: this definition overrides the first`;
-      remarks.push(remarkAt("warning", node, reason));
+      diagnostics.push(diagnosticAt("warning", node, reason));
     }
   };
   return atOnce(parseFile(path, sources));

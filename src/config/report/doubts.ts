@@ -13,7 +13,7 @@ import type {
 import { quote } from "../quote.ts";
 import type { ConfigEntries, ConfigNode } from "../tree.ts";
 import { nodeOf } from "./nodes.ts";
-import { type Remark, remarkAt } from "./remark.ts";
+import { type ConfigDiagnostic, diagnosticAt } from "./remark.ts";
 
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
 const loopback = /^(?:127\.|::1$|localhost$)/i;
@@ -21,12 +21,12 @@ const advisedPayload = 8 * 1024 * 1024;
 /** What follows `$JS.` in subjects that are not those of a domain. */
 const reservedDomains: readonly string[] = ["ACK", "FC", "SNAPSHOT", "EVENT"];
 
-type Doubt = readonly [node: ConfigNode | null, reason: string];
+type ConfigWarning = readonly [node: ConfigNode | null, reason: string];
 
 /** The keys that they look at, and what looks. */
 const looks: readonly (readonly [
   keys: string,
-  look: (options: Options, entries: ConfigEntries) => Iterable<Doubt>,
+  look: (options: Options, entries: ConfigEntries) => Iterable<ConfigWarning>,
 ])[] = [
   [
     "listen host net port http https http_port https_port authorization accounts operator tls cluster",
@@ -40,15 +40,15 @@ const looks: readonly (readonly [
 ];
 
 /** But of keys that could not be read. */
-export function* doubtsIn(
+export function* warningsIn(
   options: Options,
   entries: ConfigEntries,
   unread: ReadonlySet<string>,
-): Iterable<Remark> {
+): Iterable<ConfigDiagnostic> {
   for (const [keys, look] of looks) {
     const isRead = keys.split(" ").every((key) => !unread.has(key));
     for (const [node, reason] of isRead ? look(options, entries) : []) {
-      yield remarkAt("warning", node, reason);
+      yield diagnosticAt("warning", node, reason);
     }
   }
 }
@@ -57,7 +57,7 @@ function isOpen(listen: ListenOptions | null): boolean {
   return listen !== null && !loopback.test(listen.host);
 }
 
-function* openPorts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
+function* openPorts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { authorization, accounts, client, cluster, http, https } = options;
   const hasLogin =
     authorization.user !== null ||
@@ -92,7 +92,7 @@ function* openPorts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
 }
 
 /** The second one to open it would fail. */
-function* samePorts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
+function* samePorts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { client, http, https, websocket, cluster, gateway, leafnodes } = options;
   const listeners = [
     ["port listen", client],
@@ -116,7 +116,7 @@ function* samePorts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
   }
 }
 
-function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<Doubt> {
+function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { accounts, authorization, leafnodes, operatorMode } = options;
   const system = options.systemAccount ?? "$SYS";
   const node = nodeOf(entries, "accounts");
@@ -139,7 +139,7 @@ function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<Doubt> 
   }
 }
 
-function* ofUsers(options: Options, entries: ConfigEntries): Iterable<Doubt> {
+function* ofUsers(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { authorization, accounts } = options;
   const single = nodeOf(entries, "authorization", "password pass");
   if (isPlain(authorization.password)) {
@@ -151,7 +151,7 @@ function* ofUsers(options: Options, entries: ConfigEntries): Iterable<Doubt> {
   }
 }
 
-function* ofList(users: readonly UserOptions[], list: ConfigNode | null): Iterable<Doubt> {
+function* ofList(users: readonly UserOptions[], list: ConfigNode | null): Iterable<ConfigWarning> {
   const plain = users.filter(({ password }) => isPlain(password));
   if (plain.length > 0) {
     yield [list, plainReason(plain.length, plain[0]?.name ?? "")];
@@ -160,7 +160,10 @@ function* ofList(users: readonly UserOptions[], list: ConfigNode | null): Iterab
   for (const [index, user] of users.entries()) {
     const node = nodeOf(items[index] ?? null, "permissions permission authorization") ?? list;
     const { publish, subscribe } = user.permissions ?? {};
-    for (const reason of [...vain("publish", publish), ...vain("subscribe", subscribe)]) {
+    for (const reason of [
+      ...ineffectiveEntries("publish", publish),
+      ...ineffectiveEntries("subscribe", subscribe),
+    ]) {
       yield [node, reason];
     }
   }
@@ -176,7 +179,7 @@ function plainReason(count: number, name: string): string {
 }
 
 /** Entries that never count, or look like patterns and are none. */
-function* vain(what: string, lists: SubjectLists | undefined): Iterable<string> {
+function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Iterable<string> {
   const { allow, deny } = lists ?? { allow: null, deny: [] };
   for (const entry of [...(allow ?? []), ...deny]) {
     const [subject = ""] = entry.split(/\s/);
@@ -195,7 +198,7 @@ function* vain(what: string, lists: SubjectLists | undefined): Iterable<string> 
   }
 }
 
-function* ofSizes(options: Options, entries: ConfigEntries): Iterable<Doubt> {
+function* ofSizes(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { jetStream, maxPayload } = options;
   if (jetStream.isEnabled && jetStream.storeDir === null) {
     const reason =
@@ -210,7 +213,10 @@ function* ofSizes(options: Options, entries: ConfigEntries): Iterable<Doubt> {
   }
 }
 
-function* ofDomain({ jetStream: { domain } }: Options, entries: ConfigEntries): Iterable<Doubt> {
+function* ofDomain(
+  { jetStream: { domain } }: Options,
+  entries: ConfigEntries,
+): Iterable<ConfigWarning> {
   if (domain !== null && reservedDomains.includes(domain)) {
     const reason = `the domain ${quote(domain)} is reserved: subjects under $JS.${domain} have another purpose, choose a different name`;
     yield [nodeOf(entries, "jetstream", "domain"), reason];

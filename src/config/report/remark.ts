@@ -2,7 +2,7 @@
 
 import { type ConfigNode, placeOf } from "../tree.ts";
 
-export interface Remark {
+export interface ConfigDiagnostic {
   readonly severity: "error" | "warning";
   /** "" and 0 where no place is known. */
   readonly file: string;
@@ -17,19 +17,23 @@ const placed = /^(.+?):(\d+):(\d+): (.*)$/s;
 const onLine = /\bon line (\d+)\b/;
 const inFile = /^(.+?): (.*)$/s;
 
-export function remarkAt(
-  severity: Remark["severity"],
+export function diagnosticAt(
+  severity: ConfigDiagnostic["severity"],
   node: ConfigNode | null,
   reason: string,
   meant: string | null = null,
-): Remark {
+): ConfigDiagnostic {
   return node === null
     ? { severity, file: "", line: 0, column: 0, reason, meant }
-    : { ...remarkIn(severity, `${placeOf(node)}: ${reason}`, ""), meant };
+    : { ...diagnosticIn(severity, `${placeOf(node)}: ${reason}`, ""), meant };
 }
 
 /** Of a line of text that begins with its place, or names a line; `file` is where it is from else. */
-export function remarkIn(severity: Remark["severity"], text: string, file: string): Remark {
+export function diagnosticIn(
+  severity: ConfigDiagnostic["severity"],
+  text: string,
+  file: string,
+): ConfigDiagnostic {
   const [, path, line, column, reason] = placed.exec(text) ?? [];
   if (path !== undefined) {
     return {
@@ -55,7 +59,14 @@ export function remarkIn(severity: Remark["severity"], text: string, file: strin
 }
 
 /** file:line:column: severity: reason, as editors read it. */
-export function remarkText({ severity, file, line, column, reason, meant }: Remark): string {
+export function diagnosticText({
+  severity,
+  file,
+  line,
+  column,
+  reason,
+  meant,
+}: ConfigDiagnostic): string {
   const place = [file, line || "", column || ""].filter((part) => part !== "").join(":");
   const hint = meant === null ? "" : ` (did you mean ${JSON.stringify(meant)}?)`;
   return `${place === "" ? "" : `${place}: `}${severity}: ${reason}${hint}`;

@@ -2,7 +2,7 @@
 // kinds of values it takes, which words, which keys inside, and what it says of what it does not take.
 
 import { atOnce } from "../../base/gradual.ts";
-import { Findings } from "../findings.ts";
+import { Diagnostics } from "../findings.ts";
 import { Lexer } from "../lexer.ts";
 import { decodeTopLevel, topLevelKeys } from "../sections/top-level.ts";
 import { type ConfigContent, nodeOf } from "../tree.ts";
@@ -30,7 +30,7 @@ interface Place {
 }
 
 /** What the loader says of a value. */
-interface Verdict {
+interface ProbeResult {
   /** What it takes instead; null: it takes it. */
   readonly takes: string | null;
   /** What else is wrong with it; "" is nothing. */
@@ -77,10 +77,10 @@ function block(key: string, content: ConfigContent): ConfigContent {
 }
 
 export function configSchema(): Schema {
-  return new SchemaMaker().make();
+  return new SchemaBuilder().make();
 }
 
-class SchemaMaker {
+class SchemaBuilder {
   /** Blocks that are read alike are described once. */
   readonly #names: Map<KeyTable, string> = new Map();
   readonly #definitions: Record<string, Schema> = {};
@@ -101,15 +101,15 @@ class SchemaMaker {
   }
 
   #valueAt(place: Place): Schema {
-    const { takes, reason } = verdictOn(nothing, place);
-    const notSupported = unsupported.exec(reason || verdictOn(text("a.b"), place).reason)?.[0];
+    const { takes, reason } = probe(nothing, place);
+    const notSupported = unsupported.exec(reason || probe(text("a.b"), place).reason)?.[0];
     if (notSupported !== undefined) {
       return { description: notSupported };
     }
     if (isIgnored(place)) {
       return {};
     }
-    const description = takes ?? verdictOn(text("?"), place).takes ?? "";
+    const description = takes ?? probe(text("?"), place).takes ?? "";
     const forms = [
       ...scalarsAt(place, description),
       ...this.#blockAt(place),
@@ -123,7 +123,7 @@ class SchemaMaker {
   }
 
   #blockAt(place: Place): readonly Schema[] {
-    const { takes, table } = verdictOn(block(freeKey, text("a")), place);
+    const { takes, table } = probe(block(freeKey, text("a")), place);
     if (takes !== null) {
       return [];
     }
@@ -153,7 +153,7 @@ class SchemaMaker {
   }
 
   #listAt(place: Place): readonly Schema[] {
-    if (verdictOn(emptyList, place).takes !== null) {
+    if (probe(emptyList, place).takes !== null) {
       return [];
     }
     const { around, key } = place;
@@ -173,13 +173,13 @@ function below(place: Place, key: string): Place {
 /** Whatever stands there is taken. */
 function isIgnored(place: Place): boolean {
   const samples = [scalars[0]?.[1] ?? nothing, block(freeKey, nothing), emptyList];
-  const verdicts = samples.map((sample) => verdictOn(sample, place));
-  return verdicts.every(({ takes, table }) => takes === null && table === null);
+  const results = samples.map((sample) => probe(sample, place));
+  return results.every(({ takes, table }) => takes === null && table === null);
 }
 
 /** A key that takes any text also takes what looks like a number. */
 function scalarsAt(place: Place, description: string): readonly Schema[] {
-  const isTaken = (content: ConfigContent): boolean => verdictOn(content, place).takes === null;
+  const isTaken = (content: ConfigContent): boolean => probe(content, place).takes === null;
   const types = scalars.filter(([, sample]) => isTaken(sample)).map(([type]) => type);
   const isText = types.includes("string") || formedTexts.some((one) => isTaken(text(one)));
   const words = isText ? [] : wordsIn(description).filter((word) => isTaken(text(word)));
@@ -198,16 +198,16 @@ function wordsIn(description: string): readonly string[] {
   return description.split(/, | or /).map((word) => word.replace(/^"(.*)"$/, "$1"));
 }
 
-function verdictOn(content: ConfigContent, { topKey, around }: Place): Verdict {
-  const findings = new Findings();
+function probe(content: ConfigContent, { topKey, around }: Place): ProbeResult {
+  const diagnostics = new Diagnostics();
   let table: KeyTable | null = null;
-  findings.onKeys = (entries, keys): void => {
+  diagnostics.onKeys = (entries, keys): void => {
     if (content.kind === "map" && entries === content.entries) {
       table = keys;
     }
   };
-  atOnce(decodeTopLevel([nodeOf(around(content), source, token, topKey, false)], findings));
-  const reasons = findings.errors
+  atOnce(decodeTopLevel([nodeOf(around(content), source, token, topKey, false)], diagnostics));
+  const reasons = diagnostics.errors
     .filter(({ node }) => node.content === content)
     .map(({ reason }) => reason);
   const takes = reasons.map(

@@ -1,8 +1,8 @@
 // The configuration that is in force, value by value, each with where it comes from and without what is secret.
 
 import { atOnce } from "../../base/gradual.ts";
-import { shownValue } from "../expect.ts";
-import { Findings } from "../findings.ts";
+import { formatValue } from "../expect.ts";
+import { Diagnostics } from "../findings.ts";
 import { applyFlags, type Flags, flagDefinitions } from "../flags.ts";
 import { ConfigSources } from "../include.ts";
 import { withoutLogin } from "../link-url.ts";
@@ -68,7 +68,7 @@ function row(names: string, flag: Row["flag"], valueIn: Row["valueIn"]): Row {
 }
 
 /** Throws ConfigError when it cannot be in force. */
-export function shownConfig(flags: Flags, ports: ConfigPorts): readonly ShownValue[] {
+export function formatConfig(flags: Flags, ports: ConfigPorts): readonly ShownValue[] {
   const sources = new ConfigSources(ports.disk, ports.environment);
   const variables = new Map<ConfigContent, string>();
   sources.onVariable = (content, name): void => {
@@ -80,18 +80,18 @@ export function shownConfig(flags: Flags, ports: ConfigPorts): readonly ShownVal
   validateOptions(options);
   const rest = entries.filter(({ key }) => !rows.some(({ names }) => isOneOf(names, key)));
   return [
-    ...rows.flatMap((one) => shownRow(one, options, flags, entries, variables)),
+    ...rows.flatMap((one) => formatRow(one, options, flags, entries, variables)),
     ...rest
       .filter(({ isUsedVariable }) => !isUsedVariable)
       .flatMap((node) => [...leaves(node, node.key, variables)]),
-    ...shownFlags(flags),
+    ...formatFlags(flags),
   ];
 }
 
 function optionsIn(path: string, entries: ConfigEntries, ports: ConfigPorts): Options {
-  const findings = new Findings();
-  const draft = atOnce(draftOf(entries, findings, ports));
-  findings.throwIfErrors();
+  const diagnostics = new Diagnostics();
+  const draft = atOnce(draftOf(entries, diagnostics, ports));
+  diagnostics.throwIfErrors();
   return atOnce(optionsOf(path, entries, draft, ports));
 }
 
@@ -99,7 +99,7 @@ function isOneOf(names: readonly string[], key: string): boolean {
   return names.includes(key.toLowerCase());
 }
 
-function shownRow(
+function formatRow(
   { names, flag, valueIn }: Row,
   options: Options,
   flags: Flags,
@@ -125,7 +125,7 @@ function shownRow(
 }
 
 /** Flags that no row shows. */
-function* shownFlags(flags: Flags): Iterable<ShownValue> {
+function* formatFlags(flags: Flags): Iterable<ShownValue> {
   const shown = new Set<string>([
     ...rows.flatMap(({ flag }) => flag ?? []),
     "config",
@@ -173,7 +173,7 @@ function textOf(node: ConfigNode): string {
   if (content.kind === "array") {
     return `[${content.items.map(textOf).join(", ")}]`;
   }
-  const text = content.kind === "map" ? "{}" : shownValue(node);
+  const text = content.kind === "map" ? "{}" : formatValue(node);
   const isSecret = secretKey.test(node.key) || seed.test(text) || node.isUsedVariable;
   return isSecret ? hidden : withoutLogin(text);
 }

@@ -1,7 +1,7 @@
 // What an account says of its streams: on, off, or on with limits.
 
 import { booleanOf, choiceOf, integerOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import { type AccountJetStreamOptions, unlimitedJetStream } from "../options.ts";
 import type { ConfigNode } from "../tree.ts";
 import {
@@ -38,10 +38,10 @@ const keys: BlockKeys<AccountJetStreamOptions> = {
       limits.maxBytesRequired = booleanOf(node);
     },
   ),
-  cluster_traffic: (limits, node, findings) => {
+  cluster_traffic: (limits, node, diagnostics) => {
     limits.clusterTraffic = choiceOf(node, ["system", "owner", ""]) || "system";
     if (limits.clusterTraffic === "owner") {
-      findings.noEffect(node, "replication traffic always uses the system account");
+      diagnostics.noEffect(node, "replication traffic always uses the system account");
     }
   },
 };
@@ -49,12 +49,12 @@ const keys: BlockKeys<AccountJetStreamOptions> = {
 /** Null is off. */
 export function decodeAccountJetStream(
   node: ConfigNode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): AccountJetStreamOptions | null {
   if (node.content.kind !== "map") {
     return isJetStreamOn(node) ? unlimitedJetStream : null;
   }
   const limits: Writable<AccountJetStreamOptions> = { ...unlimitedJetStream };
-  readEntries(node.content.entries, keys, limits, findings);
+  readEntries(node.content.entries, keys, limits, diagnostics);
   return limits;
 }

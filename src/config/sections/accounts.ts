@@ -2,7 +2,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { entriesOf, integerOf, publicKeyOf, stringOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import {
   type AccountLimits,
   type AccountOptions,
@@ -35,39 +35,39 @@ const reservedAccount = "$G";
 type AccountKeys = LongBlockKeys<AccountOptions>;
 
 const accountKeys: AccountKeys = {
-  nkey: (account, node, findings) => {
+  nkey: (account, node, diagnostics) => {
     account.nkey = publicKeyOf(node, "account");
-    findings.noEffect(node, "a configured account is identified by its name");
+    diagnostics.noEffect(node, "a configured account is identified by its name");
   },
-  *users(account, node, findings): Gradual<void> {
-    account.users = (yield* decodeUsers(node, findings)) ?? [];
+  *users(account, node, diagnostics): Gradual<void> {
+    account.users = (yield* decodeUsers(node, diagnostics)) ?? [];
   },
-  *exports(account, node, findings): Gradual<void> {
-    account.exports = yield* decodeExports(node, findings);
+  *exports(account, node, diagnostics): Gradual<void> {
+    account.exports = yield* decodeExports(node, diagnostics);
   },
-  *imports(account, node, findings): Gradual<void> {
-    account.imports = yield* decodeImports(node, findings);
+  *imports(account, node, diagnostics): Gradual<void> {
+    account.imports = yield* decodeImports(node, diagnostics);
   },
-  ...aliases<AccountKeys[string]>("mappings maps", (account, node, findings) => {
-    account.mappings = decodeMappings(node, findings);
+  ...aliases<AccountKeys[string]>("mappings maps", (account, node, diagnostics) => {
+    account.mappings = decodeMappings(node, diagnostics);
   }),
-  limits: (account, node, findings) => {
-    account.limits = decodeLimits(node, findings);
+  limits: (account, node, diagnostics) => {
+    account.limits = decodeLimits(node, diagnostics);
   },
-  default_permissions: (account, node, findings) => {
-    account.defaultPermissions = decodePermissions(node, findings);
+  default_permissions: (account, node, diagnostics) => {
+    account.defaultPermissions = decodePermissions(node, diagnostics);
   },
-  ...aliases<AccountKeys[string]>("msg_trace trace_dest", (account, node, findings) => {
-    account.messageTrace = decodeMessageTrace(node, node.key, findings);
+  ...aliases<AccountKeys[string]>("msg_trace trace_dest", (account, node, diagnostics) => {
+    account.messageTrace = decodeMessageTrace(node, node.key, diagnostics);
   }),
-  jetstream: (account, node, findings) => {
-    account.jetStream = decodeAccountJetStream(node, findings);
+  jetstream: (account, node, diagnostics) => {
+    account.jetStream = decodeAccountJetStream(node, diagnostics);
   },
 };
 
 function limit(field: keyof AccountLimits): BlockKey<AccountLimits> {
-  return (limits, node, findings) => {
-    limits[field] = findings.guard(() => integerOf(node)) ?? -1;
+  return (limits, node, diagnostics) => {
+    limits[field] = diagnostics.guard(() => integerOf(node)) ?? -1;
   };
 }
 
@@ -78,31 +78,35 @@ const limitKeys: BlockKeys<AccountLimits> = {
   ...aliases("max_leafnodes max_leafs", limit("maxLeafnodes")),
 };
 
-export function* readAccounts(node: ConfigNode, draft: Draft, findings: Findings): Gradual<void> {
+export function* readAccounts(
+  node: ConfigNode,
+  draft: Draft,
+  diagnostics: Diagnostics,
+): Gradual<void> {
   draft.accountsNode = node;
   switch (node.content.kind) {
     case "array":
-      readNames(node.content.items, draft, findings);
+      readNames(node.content.items, draft, diagnostics);
       break;
     case "map":
       for (const value of node.content.entries) {
         const { key: name } = value;
-        yield* readAccount(name, value, draft, findings);
+        yield* readAccount(name, value, draft, diagnostics);
       }
       break;
     default:
-      findings.wrongKind(node, "a block of accounts, or a list of their names");
+      diagnostics.wrongKind(node, "a block of accounts, or a list of their names");
   }
 }
 
-function readNames(items: readonly ConfigNode[], draft: Draft, findings: Findings): void {
+function readNames(items: readonly ConfigNode[], draft: Draft, diagnostics: Diagnostics): void {
   const names = new Set<string>();
   for (const item of items) {
     const name = stringOf(item);
     if (name === reservedAccount) {
-      findings.error(item, `${quote(name)} is a Reserved Account`);
+      diagnostics.error(item, `${quote(name)} is a Reserved Account`);
     } else if (names.has(name)) {
-      findings.error(item, `Duplicate Account Entry: ${name}`);
+      diagnostics.error(item, `Duplicate Account Entry: ${name}`);
     } else {
       names.add(name);
       draft.accounts.push(emptyAccount(name));
@@ -114,24 +118,24 @@ function* readAccount(
   name: string,
   node: ConfigNode,
   draft: Draft,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): Gradual<void> {
   if (node.isUsedVariable) {
     return;
   }
   if (node.content.kind !== "map") {
-    findings.wrongKind(node, "a block with the account's settings, such as users and exports");
+    diagnostics.wrongKind(node, "a block with the account's settings, such as users and exports");
     return;
   }
   if (name === reservedAccount) {
-    findings.error(node, `${quote(name)} is a Reserved Account`);
+    diagnostics.error(node, `${quote(name)} is a Reserved Account`);
     return;
   }
   const { entries } = node.content;
-  const account = yield* decodeAccount(name, entries, findings);
+  const account = yield* decodeAccount(name, entries, diagnostics);
   const usersNode = entries.find(({ key }) => key.toLowerCase() === "users");
   if (usersNode !== undefined) {
-    checkUsers(account.users, usersNode, draft, findings);
+    checkUsers(account.users, usersNode, draft, diagnostics);
   }
   draft.accounts.push(account);
   yield;
@@ -140,18 +144,18 @@ function* readAccount(
 function* decodeAccount(
   name: string,
   entries: ConfigEntries,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): Gradual<AccountOptions> {
   const parts: Writable<AccountOptions> = emptyAccount(name);
-  yield* readLongBlock(entries, accountKeys, parts, findings);
+  yield* readLongBlock(entries, accountKeys, parts, diagnostics);
   return { ...parts, users: withDefaults(parts.users, parts.defaultPermissions) };
 }
 
-function decodeLimits(node: ConfigNode, findings: Findings): AccountLimits {
+function decodeLimits(node: ConfigNode, diagnostics: Diagnostics): AccountLimits {
   const limits: Writable<AccountLimits> = { ...noLimits };
   const entries = entriesOf(node, "a block of limits");
   const unknown = (key: string): string => `Unknown field ${quote(key)} parsing account limits`;
-  readEntries(entries, limitKeys, limits, findings, unknown);
+  readEntries(entries, limitKeys, limits, diagnostics, unknown);
   return limits;
 }
 
@@ -160,17 +164,17 @@ function checkUsers(
   users: readonly UserOptions[],
   node: ConfigNode,
   draft: Draft,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): void {
   if (users.length > 0 && draft.authorization.user !== null) {
-    findings.error(node, "Can not have a single user/pass and accounts");
+    diagnostics.error(node, "Can not have a single user/pass and accounts");
     return;
   }
   if (users.length > 0 && draft.authorization.token !== null) {
-    findings.error(node, "Can not have a token and accounts");
+    diagnostics.error(node, "Can not have a token and accounts");
     return;
   }
-  refuseDuplicates(users, draft.userNames, node, findings);
+  refuseDuplicates(users, draft.userNames, node, diagnostics);
 }
 
 /** Adds the users' names to those known. */
@@ -178,13 +182,13 @@ export function refuseDuplicates(
   users: readonly UserOptions[],
   names: Set<string>,
   node: ConfigNode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): void {
   for (const user of users) {
     const name = user.nkey ?? user.name ?? "";
     if (names.has(name)) {
       const what = user.nkey === null ? "user" : "nkey";
-      findings.error(node, `Duplicate ${what} ${quote(name)} detected`);
+      diagnostics.error(node, `Duplicate ${what} ${quote(name)} detected`);
     }
     names.add(name);
   }

@@ -2,7 +2,7 @@
 
 import type { AuthCalloutOptions } from "../auth-callout-options.ts";
 import { entriesOf, itemsOf, publicKeyOf, stringOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ConfigNode } from "../tree.ts";
 import {
   aliases,
@@ -39,7 +39,10 @@ function textsOf(node: ConfigNode): readonly string[] {
   return itemsOf(node).map((item) => stringOf(item));
 }
 
-export function decodeAuthCallout(node: ConfigNode, findings: Findings): AuthCalloutOptions | null {
+export function decodeAuthCallout(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): AuthCalloutOptions | null {
   const read: Writable<AuthCalloutOptions> = {
     issuer: "",
     account: globalAccount,
@@ -48,14 +51,14 @@ export function decodeAuthCallout(node: ConfigNode, findings: Findings): AuthCal
     accounts: [],
   };
   entriesOf(node, "a block with issuer and auth_users");
-  readBlock(node, keys, read, findings);
-  if (findings.hasErrors) {
+  readBlock(node, keys, read, diagnostics);
+  if (diagnostics.hasErrors) {
     return null;
   }
   if (read.issuer === "") {
-    findings.error(node, "Authorization callouts require an issuer to be specified");
+    diagnostics.error(node, "Authorization callouts require an issuer to be specified");
   } else if (read.users.length === 0) {
-    findings.error(node, "Authorization callouts require authorized users to be specified");
+    diagnostics.error(node, "Authorization callouts require authorized users to be specified");
   }
   return read;
 }

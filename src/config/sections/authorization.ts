@@ -2,8 +2,8 @@
 // who it is.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { booleanOf, entriesOf, secondsOf, shownValue, stringOrNull } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import { booleanOf, entriesOf, formatValue, secondsOf, stringOrNull } from "../expect.ts";
+import type { Diagnostics } from "../findings.ts";
 import { type AuthorizationOptions, defaultOptions, type UserOptions } from "../options.ts";
 import { type ConfigNode, placeOf } from "../tree.ts";
 import { refuseDuplicates } from "./accounts.ts";
@@ -23,23 +23,23 @@ const highTimeoutSeconds = 60;
 export function* readAuthorization(
   node: ConfigNode,
   draft: Draft,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): Gradual<void> {
-  const read = yield* decodeAuthorization(node, findings);
+  const read = yield* decodeAuthorization(node, diagnostics);
   const { users, ...rest } = read;
   draft.authorization = {
     ...rest,
     users: withDefaults(users ?? [], read.defaultPermissions),
   };
-  const fault = faultOf(read, draft.userNames);
-  if (fault !== null) {
-    findings.error(node, fault);
+  const error = errorOf(read, draft.userNames);
+  if (error !== null) {
+    diagnostics.error(node, error);
     return;
   }
-  refuseDuplicates(users ?? [], draft.userNames, node, findings);
+  refuseDuplicates(users ?? [], draft.userNames, node, diagnostics);
 }
 
-function faultOf(read: Reading, known: ReadonlySet<string>): string | null {
+function errorOf(read: Reading, known: ReadonlySet<string>): string | null {
   if ((read.user !== null || read.password !== null) && read.token !== null) {
     return "Cannot have a user/pass and token";
   }
@@ -53,18 +53,22 @@ function faultOf(read: Reading, known: ReadonlySet<string>): string | null {
 }
 
 /** The block as it stands, wherever it stands. */
-export function* decodeAuthorization(node: ConfigNode, findings: Findings): Gradual<Reading> {
+export function* decodeAuthorization(node: ConfigNode, diagnostics: Diagnostics): Gradual<Reading> {
   const reading: Reading = { ...defaultOptions.authorization, users: null };
   const entries = entriesOf(node, "a block with user and password, token, or users");
-  yield* readLongBlock(entries, keys, reading, findings);
+  yield* readLongBlock(entries, keys, reading, diagnostics);
   return reading;
 }
 
 /** An empty one, as an unset variable leaves it, is allowed, and what follows from it is said. */
-export function secretOf(node: ConfigNode, effect: string, findings: Findings): string | null {
+export function secretOf(
+  node: ConfigNode,
+  effect: string,
+  diagnostics: Diagnostics,
+): string | null {
   const secret = stringOrNull(node);
   if (secret === null) {
-    findings.warning(`${placeOf(node)}: "${node.key}" is empty: ${effect}`);
+    diagnostics.warning(`${placeOf(node)}: "${node.key}" is empty: ${effect}`);
   }
   return secret;
 }
@@ -75,22 +79,22 @@ const keys: AuthorizationKeys = {
   ...aliases<AuthorizationKeys[string]>("user username", (reading, node) => {
     reading.user = stringOrNull(node);
   }),
-  ...aliases<AuthorizationKeys[string]>("pass password", (reading, node, findings) => {
-    reading.password = secretOf(node, "the user name alone is enough to log in", findings);
+  ...aliases<AuthorizationKeys[string]>("pass password", (reading, node, diagnostics) => {
+    reading.password = secretOf(node, "the user name alone is enough to log in", diagnostics);
   }),
-  token: (reading, node, findings) => {
-    reading.token = secretOf(node, "it does not restrict access", findings);
+  token: (reading, node, diagnostics) => {
+    reading.token = secretOf(node, "it does not restrict access", diagnostics);
   },
-  timeout: (reading, node, findings) => {
-    reading.timeoutMillis = decodeTimeout(node, node.key, findings);
+  timeout: (reading, node, diagnostics) => {
+    reading.timeoutMillis = decodeTimeout(node, node.key, diagnostics);
   },
-  *users(reading, node, findings): Gradual<void> {
-    reading.users = yield* decodeUsers(node, findings);
+  *users(reading, node, diagnostics): Gradual<void> {
+    reading.users = yield* decodeUsers(node, diagnostics);
   },
   ...aliases<AuthorizationKeys[string]>(
     "default_permission default_permissions permissions",
-    (reading, node, findings) => {
-      reading.defaultPermissions = decodePermissions(node, findings);
+    (reading, node, diagnostics) => {
+      reading.defaultPermissions = decodePermissions(node, diagnostics);
     },
   ),
   proxy_required: (reading, node) => {
@@ -98,19 +102,19 @@ const keys: AuthorizationKeys = {
       reading.needsProxy = true;
     }
   },
-  ...aliases<AuthorizationKeys[string]>("auth_callout auth_hook", (reading, node, findings) => {
-    reading.callout = decodeAuthCallout(node, findings);
+  ...aliases<AuthorizationKeys[string]>("auth_callout auth_hook", (reading, node, diagnostics) => {
+    reading.callout = decodeAuthCallout(node, diagnostics);
   }),
 };
 
 /** Seconds as a whole number or with a fraction, or a duration. Zero is the default. */
-export function decodeTimeout(node: ConfigNode, key: string, findings: Findings): number {
+export function decodeTimeout(node: ConfigNode, key: string, diagnostics: Diagnostics): number {
   const seconds = secondsOf(node);
   if (seconds > highTimeoutSeconds) {
-    findings.doubtfulUse(
+    diagnostics.warnAboutUse(
       node,
       key,
-      `timeout of ${shownValue(node)} (${seconds.toFixed(6)} seconds) is high, consider keeping it under 60 seconds. possibly caused by unquoted duration; use '1m' instead of 1m, for example`,
+      `timeout of ${formatValue(node)} (${seconds.toFixed(6)} seconds) is high, consider keeping it under 60 seconds. possibly caused by unquoted duration; use '1m' instead of 1m, for example`,
     );
   }
   return seconds * 1000;

@@ -3,13 +3,17 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { entriesOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ConfigEntries, ConfigNode } from "../tree.ts";
 
 export type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 /** Takes one key's value into the record. */
-export type BlockKey<T> = (reading: Writable<T>, node: ConfigNode, findings: Findings) => void;
+export type BlockKey<T> = (
+  reading: Writable<T>,
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+) => void;
 
 /** By lower-case key. */
 export type BlockKeys<T> = Readonly<Record<string, BlockKey<T>>>;
@@ -18,7 +22,7 @@ export type BlockKeys<T> = Readonly<Record<string, BlockKey<T>>>;
 export type LongBlockKeys<T> = Readonly<
   Record<
     string,
-    (reading: Writable<T>, node: ConfigNode, findings: Findings) => Gradual<void> | undefined
+    (reading: Writable<T>, node: ConfigNode, diagnostics: Diagnostics) => Gradual<void> | undefined
   >
 >;
 
@@ -30,14 +34,14 @@ export function readBlock<T>(
   node: ConfigNode,
   keys: BlockKeys<T>,
   reading: Writable<T>,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): void {
   const entries = entriesOf(node);
-  findings.onKeys?.(entries, keys);
+  diagnostics.onKeys?.(entries, keys);
   for (const value of entries) {
-    const reader = readerOf(value, keys, findings);
+    const reader = readerOf(value, keys, diagnostics);
     if (reader !== null) {
-      findings.guard(() => reader(reading, value, findings));
+      diagnostics.guard(() => reader(reading, value, diagnostics));
     }
   }
 }
@@ -47,12 +51,12 @@ export function readEntries<T>(
   entries: ConfigEntries,
   keys: BlockKeys<T>,
   reading: Writable<T>,
-  findings: Findings,
+  diagnostics: Diagnostics,
   unknownReason?: UnknownReason,
 ): void {
-  findings.onKeys?.(entries, keys);
+  diagnostics.onKeys?.(entries, keys);
   for (const value of entries) {
-    readerOf(value, keys, findings, unknownReason)?.(reading, value, findings);
+    readerOf(value, keys, diagnostics, unknownReason)?.(reading, value, diagnostics);
   }
 }
 
@@ -60,15 +64,15 @@ export function* readLongBlock<T>(
   entries: ConfigEntries,
   keys: LongBlockKeys<T>,
   reading: Writable<T>,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): Gradual<void> {
-  findings.onKeys?.(entries, keys);
+  diagnostics.onKeys?.(entries, keys);
   for (const value of entries) {
-    const reader = readerOf(value, keys, findings);
+    const reader = readerOf(value, keys, diagnostics);
     if (reader !== null) {
-      const rest = findings.guard(() => reader(reading, value, findings)) ?? null;
+      const rest = diagnostics.guard(() => reader(reading, value, diagnostics)) ?? null;
       if (rest !== null) {
-        yield* findings.guardGradual(rest);
+        yield* diagnostics.guardGradual(rest);
       }
     }
   }
@@ -77,14 +81,14 @@ export function* readLongBlock<T>(
 function readerOf<Reader>(
   node: ConfigNode,
   keys: Readonly<Record<string, Reader>>,
-  findings: Findings,
+  diagnostics: Diagnostics,
   unknownReason?: UnknownReason,
 ): Reader | null {
   const { key } = node;
   const word = key.toLowerCase();
   const reader = Object.hasOwn(keys, word) ? keys[word] : undefined;
   if (reader === undefined) {
-    findings.unknownField(node, key, Object.keys(keys), unknownReason?.(key));
+    diagnostics.unknownField(node, key, Object.keys(keys), unknownReason?.(key));
   }
   return reader ?? null;
 }

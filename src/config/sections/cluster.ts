@@ -6,7 +6,7 @@ import {
   defaultRoutePort,
 } from "../cluster-options.ts";
 import { booleanOf, integerOf, itemsOf, stringOf, stringsOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { PermissionOptions } from "../options.ts";
 import type { ConfigNode } from "../tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
@@ -14,7 +14,7 @@ import { decodeCompression } from "./compression.ts";
 import type { Draft } from "./draft.ts";
 import { decodeUrls, listenOf } from "./links.ts";
 import { meshKeys, nameOf, pingInterval, readLogin } from "./mesh.ts";
-import { decodePermissions, subjectFault } from "./permissions.ts";
+import { decodePermissions, subjectError } from "./permissions.ts";
 
 type Reading = ClusterOptions & {
   readonly name: string | null;
@@ -28,52 +28,52 @@ const advertise: BlockKey<Reading> = (reading, node) => {
 
 const keys: BlockKeys<Reading> = {
   ...meshKeys,
-  name: (reading, node, findings) => {
-    reading.name = nameOf(node, "cluster", findings);
+  name: (reading, node, diagnostics) => {
+    reading.name = nameOf(node, "cluster", diagnostics);
   },
-  authorization: (reading, node, findings) => {
-    const permissions = readLogin(reading, node, "Cluster", findings);
+  authorization: (reading, node, diagnostics) => {
+    const permissions = readLogin(reading, node, "Cluster", diagnostics);
     if (permissions !== null) {
-      findings.doubtfulUse(
+      diagnostics.warnAboutUse(
         node,
         node.key,
         'setting "permissions" within cluster authorization block is deprecated',
       );
-      reading.loginPermissions = permissionsOf(permissions, node, findings);
+      reading.loginPermissions = permissionsOf(permissions, node, diagnostics);
     }
   },
-  routes: (reading, node, findings) => {
-    reading.routes = decodeUrls(itemsOf(node), "route", defaultRoutePort, findings);
+  routes: (reading, node, diagnostics) => {
+    reading.routes = decodeUrls(itemsOf(node), "route", defaultRoutePort, diagnostics);
   },
   advertise,
   cluster_advertise: advertise,
   no_advertise: field("noAdvertise", booleanOf),
-  permissions: (reading, node, findings) => {
-    const permissions = decodePermissions(node, findings);
+  permissions: (reading, node, diagnostics) => {
+    const permissions = decodePermissions(node, diagnostics);
     if (permissions?.responses) {
-      findings.error(node, "Cluster permissions do not support dynamic responses");
+      diagnostics.error(node, "Cluster permissions do not support dynamic responses");
     } else {
-      reading.permissions = permissions && permissionsOf(permissions, node, findings);
+      reading.permissions = permissions && permissionsOf(permissions, node, diagnostics);
     }
   },
   pool_size: (reading, node) => {
     reading.poolSize = integerOf(node) || defaultClusterOptions.poolSize;
   },
   accounts: field("accounts", stringsOf),
-  compression: (reading, node, findings) => {
+  compression: (reading, node, diagnostics) => {
     reading.compression =
-      decodeCompression(node, "s2_fast", findings) ?? defaultClusterOptions.compression;
+      decodeCompression(node, "s2_fast", diagnostics) ?? defaultClusterOptions.compression;
   },
   ping_interval: pingInterval("Cluster", "routes", 30),
 };
 
-export function readCluster(node: ConfigNode, draft: Draft, findings: Findings): void {
+export function readCluster(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const reading: Writable<Reading> = {
     ...defaultClusterOptions,
     name: null,
     loginPermissions: null,
   };
-  readBlock(node, keys, reading, findings);
+  readBlock(node, keys, reading, diagnostics);
   const { name, loginPermissions, ...cluster } = reading;
   draft.clusterName = name;
   draft.cluster = {
@@ -86,17 +86,17 @@ export function readCluster(node: ConfigNode, draft: Draft, findings: Findings):
 function permissionsOf(
   { publish, subscribe }: PermissionOptions,
   node: ConfigNode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): ClusterOptions["permissions"] {
   for (const [list, subjects] of [
     ["allow", subscribe.allow ?? []],
     ["deny", subscribe.deny],
   ] as const) {
-    const fault = subjects
-      .map((subject) => subjectFault(subject, false))
+    const error = subjects
+      .map((subject) => subjectError(subject, false))
       .find((found) => found !== null);
-    if (fault !== undefined) {
-      findings.error(node, `cluster export ${list}: ${fault}`);
+    if (error !== undefined) {
+      diagnostics.error(node, `cluster export ${list}: ${error}`);
     }
   }
   return { import: publish, export: subscribe };

@@ -1,7 +1,7 @@
 // How lines between servers are compressed: a word, a boolean, or a block with round trips.
 
 import { exactDurationOf, itemsOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import {
   type CompressionMode,
   type CompressionOptions,
@@ -11,7 +11,7 @@ import { formatDuration } from "../quantity.ts";
 import type { ConfigNode } from "../tree.ts";
 import { aliases, type BlockKey, type BlockKeys, readEntries } from "./block-keys.ts";
 
-const mostThresholds = 4;
+const maxThresholds = 4;
 const modes: Readonly<Record<string, CompressionMode | "on">> = {
   on: "on",
   enabled: "on",
@@ -39,32 +39,39 @@ interface Reading {
 }
 
 const keys: BlockKeys<Reading> = {
-  mode: (reading, node, findings) => {
-    reading.mode = modeOf(node, reading.on, findings);
+  mode: (reading, node, diagnostics) => {
+    reading.mode = modeOf(node, reading.on, diagnostics);
   },
-  ...aliases<BlockKey<Reading>>("rtt_thresholds thresholds rtts rtt", (reading, node, findings) => {
-    reading.thresholds = thresholdsOf(node, findings);
-  }),
+  ...aliases<BlockKey<Reading>>(
+    "rtt_thresholds thresholds rtts rtt",
+    (reading, node, diagnostics) => {
+      reading.thresholds = thresholdsOf(node, diagnostics);
+    },
+  ),
 };
 
 /** `on` is what is meant by true. Null when nothing was said, or an error found. */
 export function decodeCompression(
   node: ConfigNode,
   on: CompressionMode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): CompressionOptions | null {
   const { content } = node;
   if (content.kind !== "map") {
-    const mode = modeOf(node, on, findings);
+    const mode = modeOf(node, on, diagnostics);
     return mode && { mode, thresholdsMillis: mode === "s2_auto" ? defaultThresholdsMillis : [] };
   }
   const reading: Reading = { on, mode: null, thresholds: defaultThresholdsMillis };
-  readEntries(content.entries, keys, reading, findings);
+  readEntries(content.entries, keys, reading, diagnostics);
   const { mode, thresholds } = reading;
   return mode && { mode, thresholdsMillis: mode === "s2_auto" ? thresholds : [] };
 }
 
-function modeOf(node: ConfigNode, on: CompressionMode, findings: Findings): CompressionMode | null {
+function modeOf(
+  node: ConfigNode,
+  on: CompressionMode,
+  diagnostics: Diagnostics,
+): CompressionMode | null {
   const { content } = node;
   const word = content.kind === "boolean" ? String(content.value) : "";
   const text = content.kind === "string" ? content.text.toLowerCase() : word;
@@ -73,25 +80,25 @@ function modeOf(node: ConfigNode, on: CompressionMode, findings: Findings): Comp
   }
   const mode = Object.hasOwn(modes, text) ? modes[text] : undefined;
   if (mode === undefined) {
-    findings.wrongValue(node, "true, false, accept, auto, fast, better or best");
+    diagnostics.wrongValue(node, "true, false, accept, auto, fast, better or best");
     return null;
   }
   return mode === "on" ? on : mode;
 }
 
 /** 0 leaves a degree out, wherever it stands. */
-function thresholdsOf(node: ConfigNode, findings: Findings): readonly number[] {
+function thresholdsOf(node: ConfigNode, diagnostics: Diagnostics): readonly number[] {
   const items = itemsOf(node, 'a list of durations like "10ms"');
   const thresholds = items.map((item) => Math.max(0, exactDurationOf(item)));
   const given = thresholds.filter((millis) => millis > 0);
   const shown = `[${thresholds.map(formatDuration).join(" ")}]`;
   const used = thresholds.slice(0, thresholds.findLastIndex((millis) => millis > 0) + 1);
   if (given.some((millis, at) => millis < (given[at - 1] ?? 0))) {
-    findings.error(node, `RTT threshold values ${shown} should be in ascending order`);
-  } else if (used.length > mostThresholds) {
-    findings.error(node, `at most ${mostThresholds} RTT thresholds are allowed, got ${shown}`);
+    diagnostics.error(node, `RTT threshold values ${shown} should be in ascending order`);
+  } else if (used.length > maxThresholds) {
+    diagnostics.error(node, `at most ${maxThresholds} RTT thresholds are allowed, got ${shown}`);
   } else if (used.length === 0 && items.length > 0) {
-    findings.error(node, "at least one RTT threshold must be above 0");
+    diagnostics.error(node, "at least one RTT threshold must be above 0");
   }
   return used.length === 0 ? defaultThresholdsMillis : used;
 }

@@ -1,7 +1,7 @@
 // Options while they are being read, and the form of a table of keys. What no key says keeps its default.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import {
   type AccountOptions,
   defaultOptions,
@@ -26,10 +26,19 @@ export type Draft = { -readonly [Key in keyof Options]: Options[Key] } & {
 };
 
 /** Takes one key's value into the draft. `key` is as it was written. */
-export type KeyReader = (node: ConfigNode, draft: Draft, findings: Findings, key: string) => void;
+export type KeyReader = (
+  node: ConfigNode,
+  draft: Draft,
+  diagnostics: Diagnostics,
+  key: string,
+) => void;
 
 /** The same of a key that may hold very much. */
-export type LongKeyReader = (node: ConfigNode, draft: Draft, findings: Findings) => Gradual<void>;
+export type LongKeyReader = (
+  node: ConfigNode,
+  draft: Draft,
+  diagnostics: Diagnostics,
+) => Gradual<void>;
 
 /** By lower-case key. */
 export type KeyTable = Readonly<Record<string, KeyReader>>;

@@ -6,13 +6,13 @@ import {
   choiceOf,
   entriesOf,
   exactDurationOf,
+  formatValue,
   integerOf,
   itemsOf,
   percentOf,
-  shownValue,
   stringOf,
 } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ExportOptions, LatencyOptions } from "../options.ts";
 import { quote } from "../quote.ts";
 import { type ConfigEntries, type ConfigNode, valueUnder } from "../tree.ts";
@@ -40,16 +40,16 @@ interface Reading {
 
 export function* decodeExports(
   node: ConfigNode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): Gradual<readonly ExportOptions[]> {
-  const exports = yield* findings.guardEach(itemsOf(node, "a list of exports"), (item) =>
-    decodeExport(entriesOf(item, "a block with stream or service"), findings),
+  const exports = yield* diagnostics.guardEach(itemsOf(node, "a list of exports"), (item) =>
+    decodeExport(entriesOf(item, "a block with stream or service"), diagnostics),
   );
   return exports.filter((one) => one !== null);
 }
 
 /** Null when it names neither stream nor service: the reference passes over those too. */
-function decodeExport(entries: ConfigEntries, findings: Findings): ExportOptions | null {
+function decodeExport(entries: ConfigEntries, diagnostics: Diagnostics): ExportOptions | null {
   const reading: Reading = {
     stream: null,
     service: null,
@@ -60,9 +60,9 @@ function decodeExport(entries: ConfigEntries, findings: Findings): ExportOptions
     latency: null,
     allowTrace: null,
   };
-  readEntries(entries, keys, reading, findings);
+  readEntries(entries, keys, reading, diagnostics);
   if (reading.stream !== null) {
-    refuseServiceParts(reading, findings);
+    refuseServiceParts(reading, diagnostics);
   }
   const subject = reading.stream ?? reading.service;
   if (subject === null) {
@@ -82,15 +82,15 @@ function decodeExport(entries: ConfigEntries, findings: Findings): ExportOptions
 }
 
 const keys: BlockKeys<Reading> = {
-  stream: (reading, node, findings) => readSubject(reading, "stream", node, findings),
-  service: (reading, node, findings) => readSubject(reading, "service", node, findings),
+  stream: (reading, node, diagnostics) => readSubject(reading, "stream", node, diagnostics),
+  service: (reading, node, diagnostics) => readSubject(reading, "service", node, diagnostics),
   ...aliases("response response_type", readResponseType),
   ...aliases("threshold response_threshold response_max_time response_time", readThreshold),
   accounts: (reading, node) => {
     reading.accounts = itemsOf(node).map((item) => stringOf(item));
   },
-  latency: (reading, node, findings) => {
-    reading.latency = { node, options: decodeLatency(node, findings) };
+  latency: (reading, node, diagnostics) => {
+    reading.latency = { node, options: decodeLatency(node, diagnostics) };
   },
   account_token_position: field("accountTokenPosition", integerOf),
   allow_trace: (reading, node) => {
@@ -102,49 +102,52 @@ function readSubject(
   reading: Reading,
   kind: "stream" | "service",
   node: ConfigNode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): void {
   const other = kind === "stream" ? "service" : "stream";
   if (reading[other] !== null) {
-    findings.error(node, `Detected ${kind} ${quote(shownValue(node))} but already saw a ${other}`);
+    diagnostics.error(
+      node,
+      `Detected ${kind} ${quote(formatValue(node))} but already saw a ${other}`,
+    );
     return;
   }
   reading[kind] = stringOf(node);
 }
 
-function readResponseType(reading: Reading, node: ConfigNode, findings: Findings): void {
+function readResponseType(reading: Reading, node: ConfigNode, diagnostics: Diagnostics): void {
   if (reading.response !== null) {
-    findings.error(node, "Duplicate response type definition");
+    diagnostics.error(node, "Duplicate response type definition");
     return;
   }
   const word = choiceOf(node, ["single", "stream", "chunked", "singleton", "chunk"]);
   reading.response = { node, type: responseTypes[word] };
 }
 
-function readThreshold(reading: Reading, node: ConfigNode, findings: Findings): void {
+function readThreshold(reading: Reading, node: ConfigNode, diagnostics: Diagnostics): void {
   if (reading.threshold !== null) {
-    findings.error(node, "Duplicate response threshold detected");
+    diagnostics.error(node, "Duplicate response threshold detected");
     return;
   }
   reading.threshold = { node, millis: exactDurationOf(node) };
 }
 
-function refuseServiceParts(reading: Reading, findings: Findings): void {
+function refuseServiceParts(reading: Reading, diagnostics: Diagnostics): void {
   for (const part of [reading.response, reading.threshold]) {
     if (part !== null) {
-      findings.error(part.node, "Detected response directive on non-service");
+      diagnostics.error(part.node, "Detected response directive on non-service");
     }
   }
   if (reading.latency !== null) {
-    findings.error(reading.latency.node, "Detected latency directive on non-service");
+    diagnostics.error(reading.latency.node, "Detected latency directive on non-service");
   }
   if (reading.allowTrace !== null) {
-    findings.error(reading.allowTrace.node, "Detected allow_trace directive on non-service");
+    diagnostics.error(reading.allowTrace.node, "Detected allow_trace directive on non-service");
   }
 }
 
 /** A subject alone, sampling everything, or a map with sampling and subject. */
-function decodeLatency(node: ConfigNode, findings: Findings): LatencyOptions | null {
+function decodeLatency(node: ConfigNode, diagnostics: Diagnostics): LatencyOptions | null {
   if (node.content.kind !== "map") {
     return { sampling: 100, subject: stringOf(node) };
   }
@@ -152,7 +155,7 @@ function decodeLatency(node: ConfigNode, findings: Findings): LatencyOptions | n
   const sampling = samplingNode === undefined ? 100 : samplingOf(samplingNode);
   const subject = valueUnder("subject", node.content.entries);
   if (subject === undefined) {
-    findings.error(node, "Latency subject required, but missing");
+    diagnostics.error(node, "Latency subject required, but missing");
     return null;
   }
   return { sampling, subject: stringOf(subject) };

@@ -1,7 +1,7 @@
 // The gateway block: where servers of other clusters come in, and where these clusters are.
 
 import { booleanOf, entriesOf, itemsOf, stringOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import {
   defaultGatewayOptions,
   defaultGatewayPort,
@@ -21,16 +21,16 @@ const rejectsUnknown: BlockKey<GatewayOptions> = (reading, node) => {
 
 const keys: BlockKeys<GatewayOptions> = {
   ...meshKeys,
-  name: (reading, node, findings) => {
-    reading.name = nameOf(node, "gateway", findings) ?? "";
+  name: (reading, node, diagnostics) => {
+    reading.name = nameOf(node, "gateway", diagnostics) ?? "";
   },
-  authorization: (reading, node, findings) => {
-    readLogin(reading, node, "Gateway", findings);
+  authorization: (reading, node, diagnostics) => {
+    readLogin(reading, node, "Gateway", diagnostics);
   },
-  gateways: (reading, node, findings) => {
+  gateways: (reading, node, diagnostics) => {
     const items = itemsOf(node, "a list of gateways");
     reading.gateways = items.flatMap(
-      (item) => findings.guard(() => remoteOf(item, findings)) ?? [],
+      (item) => diagnostics.guard(() => remoteOf(item, diagnostics)) ?? [],
     );
   },
   ping_interval: pingInterval("Gateway", "gateways", 15),
@@ -40,29 +40,29 @@ const keys: BlockKeys<GatewayOptions> = {
 
 const remoteKeys: BlockKeys<RemoteGatewayOptions> = {
   name: field("name", stringOf),
-  url: (reading, node, findings) => {
-    const urls = decodeUrls([node], "gateway", defaultGatewayPort, findings);
+  url: (reading, node, diagnostics) => {
+    const urls = decodeUrls([node], "gateway", defaultGatewayPort, diagnostics);
     reading.urls = [...reading.urls, ...urls];
   },
-  urls: (reading, node, findings) => {
-    reading.urls = decodeUrls(itemsOf(node), "gateway", defaultGatewayPort, findings);
+  urls: (reading, node, diagnostics) => {
+    reading.urls = decodeUrls(itemsOf(node), "gateway", defaultGatewayPort, diagnostics);
   },
-  tls: (reading, node, findings) => {
-    reading.tls = decodeLinkTls(node, "servers", findings)?.tls ?? null;
+  tls: (reading, node, diagnostics) => {
+    reading.tls = decodeLinkTls(node, "servers", diagnostics)?.tls ?? null;
   },
 };
 
 /** A block that neither names a gateway nor has a port for one is none. */
-export function readGateway(node: ConfigNode, draft: Draft, findings: Findings): void {
+export function readGateway(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const reading: Writable<GatewayOptions> = { ...defaultGatewayOptions };
-  readBlock(node, keys, reading, findings);
+  readBlock(node, keys, reading, diagnostics);
   const listen = listenOf(reading.listen);
   draft.gateway = reading.name === "" && listen === null ? null : { ...reading, listen };
 }
 
-function remoteOf(node: ConfigNode, findings: Findings): RemoteGatewayOptions {
+function remoteOf(node: ConfigNode, diagnostics: Diagnostics): RemoteGatewayOptions {
   entriesOf(node, "a block with name and urls");
   const reading: Writable<RemoteGatewayOptions> = { name: "", urls: [], tls: null };
-  readBlock(node, remoteKeys, reading, findings);
+  readBlock(node, remoteKeys, reading, diagnostics);
   return reading;
 }

@@ -1,7 +1,7 @@
 // The http_auth block: who may see the monitoring port.
 
 import { stringOrNull } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { HttpLogin } from "../options.ts";
 import type { ConfigNode } from "../tree.ts";
 import { aliases, type BlockKey, type BlockKeys, readBlock } from "./block-keys.ts";
@@ -18,11 +18,11 @@ const keys: BlockKeys<HttpLogin> = {
 };
 
 /** An unset variable must not open the port: both have to be something. */
-export function decodeHttpAuth(node: ConfigNode, findings: Findings): HttpLogin | null {
+export function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin | null {
   const login = { user: "", password: "" };
-  readBlock(node, keys, login, findings);
+  readBlock(node, keys, login, diagnostics);
   if (login.user === "" || login.password === "") {
-    findings.error(node, "http_auth needs a user and a password");
+    diagnostics.error(node, "http_auth needs a user and a password");
   }
   return login;
 }

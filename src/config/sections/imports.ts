@@ -2,7 +2,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { booleanOf, entriesOf, itemsOf, stringOf, stringOrNull } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ImportOptions } from "../options.ts";
 import { quote } from "../quote.ts";
 import { type ConfigEntries, type ConfigNode, valueUnder } from "../tree.ts";
@@ -24,11 +24,11 @@ interface Reading {
 
 export function* decodeImports(
   node: ConfigNode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): Gradual<readonly ImportOptions[]> {
   const services = new Map<string, ImportOptions>();
-  const imports = yield* findings.guardEach(itemsOf(node, "a list of imports"), (item) => {
-    const read = decodeImport(entriesOf(item, "a block with stream or service"), findings);
+  const imports = yield* diagnostics.guardEach(itemsOf(node, "a list of imports"), (item) => {
+    const read = decodeImport(entriesOf(item, "a block with stream or service"), diagnostics);
     if (read?.kind !== "service") {
       return read;
     }
@@ -39,7 +39,7 @@ export function* decodeImports(
       services.set(which, read);
       return read;
     }
-    findings.error(
+    diagnostics.error(
       item,
       `Duplicate service import subject ${quote(localSubject(read))}, previously used in import for account ${quote(same.account)}, subject ${quote(same.subject)}`,
     );
@@ -53,7 +53,7 @@ function localSubject(imported: ImportOptions): string {
 }
 
 /** Null when it names neither stream nor service: the reference passes over those too. */
-function decodeImport(entries: ConfigEntries, findings: Findings): ImportOptions | null {
+function decodeImport(entries: ConfigEntries, diagnostics: Diagnostics): ImportOptions | null {
   const reading: Reading = {
     stream: null,
     service: null,
@@ -62,7 +62,7 @@ function decodeImport(entries: ConfigEntries, findings: Findings): ImportOptions
     share: false,
     allowTrace: null,
   };
-  readEntries(entries, keys, reading, findings);
+  readEntries(entries, keys, reading, diagnostics);
   const source = reading.stream ?? reading.service;
   if (source === null) {
     return null;
@@ -70,10 +70,10 @@ function decodeImport(entries: ConfigEntries, findings: Findings): ImportOptions
   const isStream = reading.stream !== null;
   const both = valueUnder("to", entries) ?? valueUnder("prefix", entries);
   if (isStream && both !== undefined && reading.to !== null && reading.prefix !== null) {
-    findings.error(both, "Stream import can not have a 'prefix' and a 'to' property");
+    diagnostics.error(both, "Stream import can not have a 'prefix' and a 'to' property");
   }
   if (!isStream && reading.allowTrace !== null) {
-    findings.error(reading.allowTrace.node, "Detected allow_trace directive on a non-stream");
+    diagnostics.error(reading.allowTrace.node, "Detected allow_trace directive on a non-stream");
   }
   return {
     kind: isStream ? "stream" : "service",
@@ -86,18 +86,18 @@ function decodeImport(entries: ConfigEntries, findings: Findings): ImportOptions
 }
 
 const keys: BlockKeys<Reading> = {
-  stream: (reading, node, findings) => {
+  stream: (reading, node, diagnostics) => {
     if (reading.service === null) {
-      reading.stream = decodeSource(node, findings);
+      reading.stream = decodeSource(node, diagnostics);
     } else {
-      findings.error(node, "Detected stream but already saw a service");
+      diagnostics.error(node, "Detected stream but already saw a service");
     }
   },
-  service: (reading, node, findings) => {
+  service: (reading, node, diagnostics) => {
     if (reading.stream === null) {
-      reading.service = decodeSource(node, findings);
+      reading.service = decodeSource(node, diagnostics);
     } else {
-      findings.error(node, "Detected service but already saw a stream");
+      diagnostics.error(node, "Detected service but already saw a stream");
     }
   },
   prefix: field("prefix", stringOrNull),
@@ -113,11 +113,11 @@ const sourceKeys: BlockKeys<Source> = {
   subject: field("subject", stringOf),
 };
 
-function decodeSource(node: ConfigNode, findings: Findings): Source | null {
+function decodeSource(node: ConfigNode, diagnostics: Diagnostics): Source | null {
   const source: Writable<Source> = { account: "", subject: "" };
-  readEntries(entriesOf(node, "a block with account and subject"), sourceKeys, source, findings);
+  readEntries(entriesOf(node, "a block with account and subject"), sourceKeys, source, diagnostics);
   if (source.account === "" || source.subject === "") {
-    findings.error(node, "Expect an account name and a subject");
+    diagnostics.error(node, "Expect an account name and a subject");
     return null;
   }
   return source;

@@ -12,7 +12,7 @@ import {
   stringOf,
   stringOrNull,
 } from "../expect.ts";
-import { type Findings, WrongType } from "../findings.ts";
+import { type Diagnostics, WrongType } from "../findings.ts";
 import {
   type BatchLimitOptions,
   defaultJetStreamOptions,
@@ -33,8 +33,8 @@ import type { Draft } from "./draft.ts";
 type Reader = BlockKey<JetStreamOptions>;
 type Limits = JetStreamOptions["limits"];
 
-const leastConcurrentIo = 4;
-const mostConcurrentIo = 8192;
+const minConcurrentIo = 4;
+const maxConcurrentIo = 8192;
 const sizeSuffixes: ReadonlyMap<string, number> = new Map([
   ["K", 2 ** 10],
   ["M", 2 ** 20],
@@ -46,11 +46,11 @@ const storeDir: Reader = (options, node) => {
   refuseSecondStoreDir(options.storeDir, node);
   options.storeDir = stringOrNull(node);
 };
-const syncInterval: Reader = (options, node, findings) => {
+const syncInterval: Reader = (options, node, diagnostics) => {
   const isAlways = node.content.kind === "string" && node.content.text.toLowerCase() === "always";
   options.syncIntervalMillis = isAlways
     ? 0
-    : durationOf(node, node.key, findings, `always, or ${durationForm}`);
+    : durationOf(node, node.key, diagnostics, `always, or ${durationForm}`);
 };
 const maxMemory: Reader = (options, node) => {
   options.maxMemory = nonNegative(sizeOf(node));
@@ -64,9 +64,9 @@ const previousKey: Reader = field("previousKey", stringOrNull);
 
 /** These keys are validated as nats-server does it, and otherwise ignored. */
 function metaCompaction(validate: (node: ConfigNode) => unknown): Reader {
-  return (_, node, findings) => {
+  return (_, node, diagnostics) => {
     validate(node);
-    findings.noEffect(node, "the meta log is compacted automatically");
+    diagnostics.noEffect(node, "the meta log is compacted automatically");
   };
 }
 
@@ -98,16 +98,16 @@ const readers: BlockKeys<JetStreamOptions> = {
   extension_hint: (options, node) => {
     options.extensionHint = choiceOf(node, ["", "will_extend", "no_extend"]);
   },
-  limits: (options, node, findings) => {
-    options.limits = limitsOf(node, findings);
+  limits: (options, node, diagnostics) => {
+    options.limits = limitsOf(node, diagnostics);
   },
-  tpm: (_, node, findings) => findings.notSupported(node, node.key),
+  tpm: (_, node, diagnostics) => diagnostics.notSupported(node, node.key),
   unique_tag: (options, node) => {
     options.uniqueTag = stringOf(node).trim().toLowerCase();
   },
-  max_outstanding_catchup: (_, node, findings) => {
+  max_outstanding_catchup: (_, node, diagnostics) => {
     sizeOf(node);
-    findings.noEffect(node, "catch-up traffic has its own flow control");
+    diagnostics.noEffect(node, "catch-up traffic has its own flow control");
   },
   meta_compact: metaCompaction((node) => refuseNegative(node, integerOf(node))),
   meta_compact_size: metaCompaction((node) => refuseNegative(node, sizeOf(node))),
@@ -121,14 +121,14 @@ const readers: BlockKeys<JetStreamOptions> = {
     refuseNegative(node, options.scrubRate);
   },
   max_concurrent_io: (options, node) => {
-    options.maxConcurrentIo = integerBetween(node, leastConcurrentIo, mostConcurrentIo);
+    options.maxConcurrentIo = integerBetween(node, minConcurrentIo, maxConcurrentIo);
   },
 };
 
-export function readJetStream(node: ConfigNode, draft: Draft, findings: Findings): void {
+export function readJetStream(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   draft.jetStream =
     node.content.kind === "map"
-      ? blockOf(node, draft.jetStream, findings)
+      ? blockOf(node, draft.jetStream, diagnostics)
       : { ...draft.jetStream, isEnabled: isJetStreamOn(node) };
 }
 
@@ -151,9 +151,13 @@ export function isJetStreamOn(node: ConfigNode): boolean {
   return /^en/i.test(word);
 }
 
-function blockOf(node: ConfigNode, before: JetStreamOptions, findings: Findings): JetStreamOptions {
+function blockOf(
+  node: ConfigNode,
+  before: JetStreamOptions,
+  diagnostics: Diagnostics,
+): JetStreamOptions {
   const options: Writable<JetStreamOptions> = { ...before, isEnabled: true };
-  readBlock(node, readers, options, findings);
+  readBlock(node, readers, options, diagnostics);
   return options;
 }
 
@@ -195,9 +199,9 @@ const limitKeys: BlockKeys<Limits> = {
   max_request_batch: field("maxRequestBatch", integerOf),
   default_max_consumers: field("defaultMaxConsumers", integerOf),
   duplicate_window: field("duplicateWindowMillis", exactDurationOf),
-  batch: (limits, node, findings) => {
+  batch: (limits, node, diagnostics) => {
     const batch: Writable<BatchLimitOptions> = { ...defaultJetStreamOptions.limits.batch };
-    readEntries(entriesOf(node, "a block of limits"), batchKeys, batch, findings);
+    readEntries(entriesOf(node, "a block of limits"), batchKeys, batch, diagnostics);
     limits.batch = batch;
   },
 };
@@ -209,8 +213,8 @@ const batchKeys: BlockKeys<BatchLimitOptions> = {
   timeout: field("timeoutMillis", exactDurationOf),
 };
 
-function limitsOf(node: ConfigNode, findings: Findings): Limits {
+function limitsOf(node: ConfigNode, diagnostics: Diagnostics): Limits {
   const limits: Writable<Limits> = { ...defaultJetStreamOptions.limits };
-  readEntries(entriesOf(node, "a block of limits"), limitKeys, limits, findings);
+  readEntries(entriesOf(node, "a block of limits"), limitKeys, limits, diagnostics);
   return limits;
 }

@@ -2,7 +2,7 @@
 
 import { parseOrigin } from "../../base/http-origin.ts";
 import { booleanOf, durationOf, entriesOf, itemsOf, stringOf, stringOrNull } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import {
   defaultLeafnodePort,
   defaultLeafnodeRemote,
@@ -11,7 +11,7 @@ import {
 } from "../leafnode-options.ts";
 import type { LinkUrl } from "../link-options.ts";
 import { isUserSeed } from "../public-key.ts";
-import { remoteIdentity, remoteName, shownUrls } from "../remote-name.ts";
+import { formatUrls, remoteIdentity, remoteName } from "../remote-name.ts";
 import { type ConfigNode, placeOf } from "../tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
@@ -24,47 +24,47 @@ const twoLogins = "Remote leafnode can not have both creds and nkey defined";
 
 type RemoteKey = BlockKey<LeafnodeRemote>;
 
-const urls: RemoteKey = (reading, node, findings) => {
+const urls: RemoteKey = (reading, node, diagnostics) => {
   const items = node.content.kind === "array" ? node.content.items : [node];
   if (items.length === 0) {
-    findings.error(node, noUrl);
+    diagnostics.error(node, noUrl);
   }
-  reading.urls = decodeUrls(items, "leafnode", defaultLeafnodePort, findings);
+  reading.urls = decodeUrls(items, "leafnode", defaultLeafnodePort, diagnostics);
 };
 const account: RemoteKey = field("account", stringOrNull);
-const credentials: RemoteKey = (reading, node, findings) => {
+const credentials: RemoteKey = (reading, node, diagnostics) => {
   reading.credentialsFile = stringOrNull(node);
   if (reading.nkey !== null) {
-    findings.error(node, twoLogins);
+    diagnostics.error(node, twoLogins);
   }
 };
-const seed: RemoteKey = (reading, node, findings) => {
+const seed: RemoteKey = (reading, node, diagnostics) => {
   const text = stringOf(node);
   if (!isUserSeed(text)) {
-    findings.wrongKind(node, "a user seed (SU...)");
+    diagnostics.wrongKind(node, "a user seed (SU...)");
   } else if (reading.credentialsFile !== null) {
-    findings.error(node, twoLogins);
+    diagnostics.error(node, twoLogins);
   }
   reading.nkey = text;
 };
-const denyImports: RemoteKey = (reading, node, findings) => {
-  reading.denyImports = decodeSubjects(node, false, findings);
+const denyImports: RemoteKey = (reading, node, diagnostics) => {
+  reading.denyImports = decodeSubjects(node, false, diagnostics);
 };
-const denyExports: RemoteKey = (reading, node, findings) => {
-  reading.denyExports = decodeSubjects(node, false, findings);
+const denyExports: RemoteKey = (reading, node, diagnostics) => {
+  reading.denyExports = decodeSubjects(node, false, diagnostics);
 };
-const migrates: RemoteKey = (reading, node, findings) => {
+const migrates: RemoteKey = (reading, node, diagnostics) => {
   if (node.content.kind !== "map") {
     reading.migratesLeaders = booleanOf(node);
     return;
   }
   reading.migratesLeaders = true;
-  readBlock(node, migrationKeys, reading, findings);
+  readBlock(node, migrationKeys, reading, diagnostics);
 };
 
 const migrationKeys: BlockKeys<LeafnodeRemote> = {
-  leader_migrate_delay: (reading, node, findings) => {
-    reading.migrateDelayMillis = durationOf(node, "leader_migrate_delay", findings);
+  leader_migrate_delay: (reading, node, diagnostics) => {
+    reading.migrateDelayMillis = durationOf(node, "leader_migrate_delay", diagnostics);
   },
 };
 
@@ -79,8 +79,8 @@ const keys: BlockKeys<LeafnodeRemote> = {
   credentials,
   nkey: seed,
   seed,
-  tls: (reading, node, findings) => {
-    reading.tls = decodeLinkTls(node, "dialled", findings)?.tls ?? null;
+  tls: (reading, node, diagnostics) => {
+    reading.tls = decodeLinkTls(node, "dialled", diagnostics)?.tls ?? null;
   },
   hub: field("isHub", booleanOf),
   deny_import: denyImports,
@@ -98,20 +98,20 @@ const keys: BlockKeys<LeafnodeRemote> = {
   isolate: field("isLocalIsolated", booleanOf),
   isolate_leafnode_interest: field("isLocalIsolated", booleanOf),
   request_isolation: field("requestsIsolation", booleanOf),
-  compression: (reading, node, findings) => {
+  compression: (reading, node, diagnostics) => {
     reading.compression =
-      decodeCompression(node, "s2_auto", findings) ?? defaultLeafnodeRemote.compression;
+      decodeCompression(node, "s2_auto", diagnostics) ?? defaultLeafnodeRemote.compression;
   },
-  first_info_timeout: (reading, node, findings) => {
-    reading.firstInfoTimeoutMillis = durationOf(node, "first_info_timeout", findings);
+  first_info_timeout: (reading, node, diagnostics) => {
+    reading.firstInfoTimeoutMillis = durationOf(node, "first_info_timeout", diagnostics);
   },
-  dial_timeout: (reading, node, findings) => {
-    reading.dialTimeoutMillis = durationOf(node, "dial_timeout", findings);
+  dial_timeout: (reading, node, diagnostics) => {
+    reading.dialTimeoutMillis = durationOf(node, "dial_timeout", diagnostics);
   },
   disabled: field("isDisabled", booleanOf),
-  proxy: (reading, node, findings) => {
+  proxy: (reading, node, diagnostics) => {
     const proxy: Writable<LeafnodeProxy> = { url: "", user: "", password: "", timeoutMillis: 0 };
-    readBlock(node, proxyKeys, proxy, findings);
+    readBlock(node, proxyKeys, proxy, diagnostics);
     reading.proxy = proxy.url === "" ? null : proxy;
   },
   ignore_discovered_servers: field("ignoresDiscovered", booleanOf),
@@ -121,49 +121,56 @@ const proxyKeys: BlockKeys<LeafnodeProxy> = {
   url: field("url", stringOf),
   username: field("user", stringOf),
   password: field("password", stringOf),
-  timeout: (reading, node, findings) => {
-    reading.timeoutMillis = durationOf(node, "proxy timeout", findings);
+  timeout: (reading, node, diagnostics) => {
+    reading.timeoutMillis = durationOf(node, "proxy timeout", diagnostics);
   },
 };
 
-export function decodeRemotes(node: ConfigNode, findings: Findings): readonly LeafnodeRemote[] {
+export function decodeRemotes(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): readonly LeafnodeRemote[] {
   const known = new Set<string>();
   return itemsOf(node, "a list of remotes").flatMap(
-    (item) => findings.guard(() => remoteOf(item, known, findings)) ?? [],
+    (item) => diagnostics.guard(() => remoteOf(item, known, diagnostics)) ?? [],
   );
 }
 
 /** Null with an error found when it cannot be used. */
-function remoteOf(node: ConfigNode, known: Set<string>, findings: Findings): LeafnodeRemote | null {
+function remoteOf(
+  node: ConfigNode,
+  known: Set<string>,
+  diagnostics: Diagnostics,
+): LeafnodeRemote | null {
   const entries = entriesOf(node, "a block with url and account");
   const remote: Writable<LeafnodeRemote> = { ...defaultLeafnodeRemote };
-  readBlock(node, keys, remote, findings);
+  readBlock(node, keys, remote, diagnostics);
   const identity = remoteIdentity(remote);
   const isKnown = known.has(identity);
   known.add(identity);
   if (!entries.some(({ key }) => /^urls?$/i.test(key))) {
-    findings.error(node, noUrl);
+    diagnostics.error(node, noUrl);
   } else if (isMixed(remote.urls)) {
-    findings.error(
+    diagnostics.error(
       node,
-      `remote leaf node configuration cannot have a mix of websocket and non-websocket urls: ${shownUrls(remote.urls)}`,
+      `remote leaf node configuration cannot have a mix of websocket and non-websocket urls: ${formatUrls(remote.urls)}`,
     );
   } else if (isKnown) {
-    findings.error(node, `duplicate remote ${remoteName(remote)}`);
+    diagnostics.error(node, `duplicate remote ${remoteName(remote)}`);
   }
   const proxy = entries.find(({ key }) => key.toLowerCase() === "proxy");
   if (proxy !== undefined) {
-    checkProxy(remote, proxy, findings);
+    checkProxy(remote, proxy, diagnostics);
   }
   return remote;
 }
 
-function checkProxy(remote: LeafnodeRemote, node: ConfigNode, findings: Findings): void {
-  const fault = proxyFault(remote);
-  if (fault !== null) {
-    findings.error(node, fault);
+function checkProxy(remote: LeafnodeRemote, node: ConfigNode, diagnostics: Diagnostics): void {
+  const error = proxyError(remote);
+  if (error !== null) {
+    diagnostics.error(node, error);
   } else if (remote.proxy !== null && !remote.urls.some(isWebsocket)) {
-    findings.warning(
+    diagnostics.warning(
       `${placeOf(node)}: proxy configuration will be ignored: it applies only to WebSocket URLs (ws://, wss://)`,
     );
   }
@@ -173,7 +180,7 @@ function isMixed(all: readonly LinkUrl[]): boolean {
   return all.some(isWebsocket) && !all.every(isWebsocket);
 }
 
-function proxyFault({ proxy, urls: all, tls }: LeafnodeRemote): string | null {
+function proxyError({ proxy, urls: all, tls }: LeafnodeRemote): string | null {
   if (proxy === null) {
     return null;
   }

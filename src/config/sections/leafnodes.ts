@@ -10,7 +10,7 @@ import {
   stringOf,
   stringOrNull,
 } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import {
   defaultLeafnodeOptions,
   type LeafnodeOptions,
@@ -33,7 +33,7 @@ interface Login extends LeafnodeUser {
 
 const versionForm = /^v?([0-9]+)\.([0-9]+)\.[0-9]+(?:[-+].*)?$/;
 
-const nobody: LeafnodeUser = {
+const emptyUser: LeafnodeUser = {
   name: null,
   password: null,
   nkey: null,
@@ -45,18 +45,18 @@ const nobody: LeafnodeUser = {
 const advertise: BlockKey<LeafnodeOptions> = (reading, node) => {
   reading.advertise = stringOrNull(node);
 };
-const reconnect: BlockKey<LeafnodeOptions> = (reading, node, findings) => {
+const reconnect: BlockKey<LeafnodeOptions> = (reading, node, diagnostics) => {
   reading.reconnectMillis =
-    durationOf(node, "reconnect", findings) || defaultLeafnodeOptions.reconnectMillis;
+    durationOf(node, "reconnect", diagnostics) || defaultLeafnodeOptions.reconnectMillis;
 };
-const minVersion: BlockKey<LeafnodeOptions> = (reading, node, findings) => {
+const minVersion: BlockKey<LeafnodeOptions> = (reading, node, diagnostics) => {
   reading.minVersion = stringOf(node);
   const parts = versionForm.exec(reading.minVersion);
   const [major = 0, minor = 0] = parts?.slice(1).map(Number) ?? [];
   if (parts === null) {
-    findings.wrongValue(node, 'a version like "2.10.0"');
+    diagnostics.wrongValue(node, 'a version like "2.10.0"');
   } else if (major < 2 || (major === 2 && minor < 8)) {
-    findings.error(node, "the minimum version should be at least 2.8.0");
+    diagnostics.error(node, "the minimum version should be at least 2.8.0");
   }
 };
 const isolates: BlockKey<LeafnodeOptions> = (reading, node) => {
@@ -66,29 +66,29 @@ const isolates: BlockKey<LeafnodeOptions> = (reading, node) => {
 const keys: BlockKeys<LeafnodeOptions> = {
   ...linkKeys,
   authorization: readLogin,
-  remotes: (reading, node, findings) => {
-    reading.remotes = decodeRemotes(node, findings);
+  remotes: (reading, node, diagnostics) => {
+    reading.remotes = decodeRemotes(node, diagnostics);
   },
   reconnect,
   reconnect_delay: reconnect,
   reconnect_interval: reconnect,
-  dial_timeout: (reading, node, findings) => {
-    reading.dialTimeoutMillis = durationOf(node, "dial_timeout", findings);
+  dial_timeout: (reading, node, diagnostics) => {
+    reading.dialTimeoutMillis = durationOf(node, "dial_timeout", diagnostics);
   },
-  tls: (reading, node, findings) => {
-    reading.tls = decodeTls(node, findings);
+  tls: (reading, node, diagnostics) => {
+    reading.tls = decodeTls(node, diagnostics);
   },
   advertise,
   leafnode_advertise: advertise,
   no_advertise: field("noAdvertise", booleanOf),
   min_version: minVersion,
   minimum_version: minVersion,
-  compression: (reading, node, findings) => {
+  compression: (reading, node, diagnostics) => {
     reading.compression =
-      decodeCompression(node, "s2_auto", findings) ?? defaultLeafnodeOptions.compression;
+      decodeCompression(node, "s2_auto", diagnostics) ?? defaultLeafnodeOptions.compression;
   },
-  ping_interval: (reading, node, findings) => {
-    reading.pingIntervalMillis = durationOf(node, "ping_interval", findings);
+  ping_interval: (reading, node, diagnostics) => {
+    reading.pingIntervalMillis = durationOf(node, "ping_interval", diagnostics);
   },
   ping_max: field("pingMax", integerOf),
   isolate: isolates,
@@ -98,8 +98,8 @@ const keys: BlockKeys<LeafnodeOptions> = {
 const user: BlockKey<LeafnodeUser> = (reading, node) => {
   reading.name = stringOrNull(node);
 };
-const password: BlockKey<LeafnodeUser> = (reading, node, findings) => {
-  reading.password = secretOf(node, "the user name alone is enough to log in", findings);
+const password: BlockKey<LeafnodeUser> = (reading, node, diagnostics) => {
+  reading.password = secretOf(node, "the user name alone is enough to log in", diagnostics);
 };
 
 const userKeys: BlockKeys<LeafnodeUser> = {
@@ -120,33 +120,37 @@ const loginKeys: BlockKeys<Login> = {
   nkey: (reading, node) => {
     reading.nkey = publicKeyOf(node, "user");
   },
-  timeout: (reading, node, findings) => {
-    reading.timeoutMillis = decodeTimeout(node, node.key, findings);
+  timeout: (reading, node, diagnostics) => {
+    reading.timeoutMillis = decodeTimeout(node, node.key, diagnostics);
   },
-  users: (reading, node, findings) => {
+  users: (reading, node, diagnostics) => {
     const users = itemsOf(node, "a list of users").map((item) =>
-      findings.guard(() => userOf(item, findings)),
+      diagnostics.guard(() => userOf(item, diagnostics)),
     );
     reading.users = users.filter((found) => found !== null);
   },
 };
 
 /** Without a port nothing listens; the hubs are dialled all the same. */
-export function readLeafnodes(node: ConfigNode, draft: Draft, findings: Findings): void {
+export function readLeafnodes(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const reading: Writable<LeafnodeOptions> = { ...defaultLeafnodeOptions };
-  readBlock(node, keys, reading, findings);
+  readBlock(node, keys, reading, diagnostics);
   const listen = listenOf(reading.listen);
   draft.leafnodes = listen === null && reading.remotes.length === 0 ? null : { ...reading, listen };
 }
 
-function readLogin(reading: Writable<LeafnodeOptions>, node: ConfigNode, findings: Findings): void {
-  const login: Writable<Login> = { ...nobody, users: [], timeoutMillis: 0 };
-  readBlock(node, loginKeys, login, findings);
+function readLogin(
+  reading: Writable<LeafnodeOptions>,
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): void {
+  const login: Writable<Login> = { ...emptyUser, users: [], timeoutMillis: 0 };
+  readBlock(node, loginKeys, login, diagnostics);
   const { users, timeoutMillis, ...single } = login;
   const isSingle = single.name !== null || single.nkey !== null;
-  const fault = loginFault(login);
-  if (fault !== null) {
-    findings.error(node, fault);
+  const error = loginError(login);
+  if (error !== null) {
+    diagnostics.error(node, error);
   }
   reading.authTimeoutMillis = timeoutMillis;
   reading.openAccount = isSingle || users.length > 0 ? null : single.account;
@@ -159,7 +163,7 @@ function readLogin(reading: Writable<LeafnodeOptions>, node: ConfigNode, finding
       : null;
 }
 
-function loginFault({ name, nkey, users }: Login): string | null {
+function loginError({ name, nkey, users }: Login): string | null {
   if (users.length === 0) {
     return null;
   }
@@ -173,9 +177,9 @@ function loginFault({ name, nkey, users }: Login): string | null {
     : `duplicate user ${quote(twice)} detected in leafnode authorization`;
 }
 
-function userOf(node: ConfigNode, findings: Findings): LeafnodeUser {
+function userOf(node: ConfigNode, diagnostics: Diagnostics): LeafnodeUser {
   entriesOf(node, "a block with user, password and account");
-  const reading: Writable<LeafnodeUser> = { ...nobody };
-  readBlock(node, userKeys, reading, findings);
+  const reading: Writable<LeafnodeUser> = { ...emptyUser };
+  readBlock(node, userKeys, reading, diagnostics);
   return reading;
 }

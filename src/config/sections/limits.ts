@@ -8,7 +8,7 @@ import {
   integerBetween,
   integerOf,
 } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import { defaultOptions, type Options } from "../options.ts";
 import type { ConfigNode } from "../tree.ts";
 import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
@@ -38,8 +38,8 @@ function size(field: NumberKey): KeyReader {
 }
 
 function duration(field: NumberKey, name: string): KeyReader {
-  return (node, draft, findings) => {
-    draft[field] = durationOf(node, name, findings) || defaultOptions[field];
+  return (node, draft, diagnostics) => {
+    draft[field] = durationOf(node, name, diagnostics) || defaultOptions[field];
   };
 }
 
@@ -55,19 +55,19 @@ function readWriteTimeout(node: ConfigNode, draft: Draft): void {
   draft.writeTimeout = choiceOf(node, ["default", "close", "retry"]);
 }
 
-function readLameDuckDuration(node: ConfigNode, draft: Draft, findings: Findings): void {
+function readLameDuckDuration(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const millis = exactDurationOf(node);
   if (millis < shortestLameDuckMillis) {
-    findings.wrongValue(node, "a duration of at least 30s");
+    diagnostics.wrongValue(node, "a duration of at least 30s");
     return;
   }
   draft.lameDuckDurationMillis = millis;
 }
 
-function readLameDuckGrace(node: ConfigNode, draft: Draft, findings: Findings): void {
+function readLameDuckGrace(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const millis = exactDurationOf(node);
   if (millis < 0) {
-    findings.wrongValue(node, "a duration that is not negative");
+    diagnostics.wrongValue(node, "a duration that is not negative");
     return;
   }
   draft.lameDuckGraceMillis = millis || defaultOptions.lameDuckGraceMillis;
@@ -95,10 +95,10 @@ export const limitKeys: KeyTable = {
   no_fast_producer_stall: (node, draft) => {
     draft.noFastProducerStall = booleanOf(node);
   },
-  ...named(["disable_sublist_cache", "no_sublist_cache"], (node, draft, findings) => {
+  ...named(["disable_sublist_cache", "no_sublist_cache"], (node, draft, diagnostics) => {
     draft.disableSublistCache = booleanOf(node);
     if (draft.disableSublistCache) {
-      findings.noEffect(node, "the match cache has a fixed size and is always on");
+      diagnostics.noEffect(node, "the match cache has a fixed size and is always on");
     }
   }),
 };

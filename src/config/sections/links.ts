@@ -1,7 +1,7 @@
 // What every block of links between servers has: where it listens, and addresses of others.
 
 import { choiceOf, durationOf, portOf, stringOf, stringOrNull } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { LinkUrl, MeshOptions } from "../link-options.ts";
 import { parseLinkUrl, withoutLogin } from "../link-url.ts";
 import { defaultOptions, type ListenOptions } from "../options.ts";
@@ -22,8 +22,8 @@ const host: BlockKey<LinkOptions> = (reading, node) => {
 };
 
 export const linkKeys: BlockKeys<LinkOptions> = {
-  listen: (reading, node, findings) => {
-    reading.listen = decodeListen(node, findings);
+  listen: (reading, node, diagnostics) => {
+    reading.listen = decodeListen(node, diagnostics);
   },
   host,
   net: host,
@@ -31,8 +31,8 @@ export const linkKeys: BlockKeys<LinkOptions> = {
     reading.listen = { ...(reading.listen ?? nowhere), port: portOf(node) };
   },
   advertise: field("advertise", stringOrNull),
-  write_deadline: (reading, node, findings) => {
-    reading.writeDeadlineMillis = durationOf(node, "write_deadline", findings);
+  write_deadline: (reading, node, diagnostics) => {
+    reading.writeDeadlineMillis = durationOf(node, "write_deadline", diagnostics);
   },
   write_timeout: (reading, node) => {
     reading.writeTimeout = choiceOf(node, ["default", "close", "retry"]);
@@ -53,7 +53,7 @@ export function decodeUrls(
   items: readonly ConfigNode[],
   kind: "route" | "gateway" | "leafnode",
   defaultPort: number,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): readonly LinkUrl[] {
   const seen = new Set<string>();
   const urls: LinkUrl[] = [];
@@ -61,9 +61,9 @@ export function decodeUrls(
     const text = stringOf(item);
     const url = parseLinkUrl(text, defaultPort);
     if (seen.has(text)) {
-      findings.doubtfulUse(item, withoutLogin(text), `Duplicate ${kind} entry detected`);
+      diagnostics.warnAboutUse(item, withoutLogin(text), `Duplicate ${kind} entry detected`);
     } else if (url === null || url.host === "") {
-      findings.error(item, `${kind} url takes the form nats://user:password@host:port`);
+      diagnostics.error(item, `${kind} url takes the form nats://user:password@host:port`);
     } else {
       urls.push(url);
     }

@@ -1,7 +1,7 @@
 // Where to listen: a port, or host and port in one text.
 
 import { portOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import { isPort } from "../port.ts";
 import type { ConfigNode } from "../tree.ts";
 
@@ -12,13 +12,13 @@ export interface HostPort {
 }
 
 /** Null with an error found when it cannot be read. */
-export function decodeListen(node: ConfigNode, findings: Findings): HostPort | null {
+export function decodeListen(node: ConfigNode, diagnostics: Diagnostics): HostPort | null {
   if (node.content.kind === "integer") {
     return { host: "", port: portOf(node) };
   }
   const parts = node.content.kind === "string" ? splitHostPort(node.content.text) : null;
   if (parts === null || !/^[-+]?[0-9]+$/.test(parts.port) || !isPort(Number(parts.port))) {
-    findings.wrongValue(node, 'a port, or "host:port"');
+    diagnostics.wrongValue(node, 'a port, or "host:port"');
     return null;
   }
   return { host: parts.host, port: Number(parts.port) };

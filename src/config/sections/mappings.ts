@@ -3,7 +3,7 @@
 import { isValidSubject } from "../../subjects/subject.ts";
 import { SubjectTransform } from "../../subjects/transform.ts";
 import { entriesOf, percentOf, stringOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { MappingDestination, MappingOptions } from "../options.ts";
 import { quote } from "../quote.ts";
 import type { ConfigNode } from "../tree.ts";
@@ -16,19 +16,22 @@ import {
   type Writable,
 } from "./block-keys.ts";
 
-export function decodeMappings(node: ConfigNode, findings: Findings): readonly MappingOptions[] {
+export function decodeMappings(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): readonly MappingOptions[] {
   const mappings: MappingOptions[] = [];
   for (const value of entriesOf(node)) {
     const { key: source } = value;
     if (!isValidSubject(source)) {
-      findings.error(node, `Subject ${quote(source)} is not a valid subject`);
+      diagnostics.error(node, `Subject ${quote(source)} is not a valid subject`);
       continue;
     }
-    const destinations = decodeDestinations(value, findings);
-    const fault = destinationsFault(source, destinations);
-    if (fault !== null) {
+    const destinations = decodeDestinations(value, diagnostics);
+    const error = destinationsError(source, destinations);
+    if (error !== null) {
       const to = value.content.kind === "string" ? ` to ${quote(value.content.text)}` : "";
-      findings.error(value, `Error adding mapping for ${quote(source)}${to} : ${fault}`);
+      diagnostics.error(value, `Error adding mapping for ${quote(source)}${to} : ${error}`);
       continue;
     }
     mappings.push({ source, destinations });
@@ -36,12 +39,15 @@ export function decodeMappings(node: ConfigNode, findings: Findings): readonly M
   return mappings;
 }
 
-function decodeDestinations(node: ConfigNode, findings: Findings): readonly MappingDestination[] {
+function decodeDestinations(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): readonly MappingDestination[] {
   switch (node.content.kind) {
     case "array":
-      return node.content.items.flatMap((item) => decodeDestination(item, findings) ?? []);
+      return node.content.items.flatMap((item) => decodeDestination(item, diagnostics) ?? []);
     case "map":
-      return [decodeDestination(node, findings) ?? []].flat();
+      return [decodeDestination(node, diagnostics) ?? []].flat();
     default:
       return [{ destination: stringOf(node), weight: 100, cluster: null }];
   }
@@ -64,29 +70,29 @@ const keys: BlockKeys<Reading> = {
 };
 
 /** Null with an error found. */
-function decodeDestination(node: ConfigNode, findings: Findings): MappingDestination | null {
+function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): MappingDestination | null {
   const reading: Writable<Reading> = { destination: "", weight: null, cluster: null };
   const entries = entriesOf(node, "a block with destination and weight");
   const unknown = (key: string): string => `Unknown field ${quote(key)} for mapping destination`;
-  readEntries(entries, keys, reading, findings, unknown);
+  readEntries(entries, keys, reading, diagnostics, unknown);
   const strangers = entries.filter(({ key }) => !Object.hasOwn(keys, key.toLowerCase()));
   for (const stranger of strangers.filter(({ isUsedVariable }) => isUsedVariable)) {
     // Nothing but what belongs there, as the reference has it.
-    findings.error(stranger, unknown(stranger.key));
+    diagnostics.error(stranger, unknown(stranger.key));
   }
   if (strangers.length > 0) {
     return null;
   }
   const { destination, weight, cluster } = reading;
   if (weight === null) {
-    findings.error(node, `Missing weight for mapping destination ${quote(destination)}`);
+    diagnostics.error(node, `Missing weight for mapping destination ${quote(destination)}`);
     return null;
   }
   return { destination, weight, cluster: cluster === "" ? null : cluster };
 }
 
 /** Weights count for each cluster on its own. */
-function destinationsFault(
+function destinationsError(
   source: string,
   destinations: readonly MappingDestination[],
 ): string | null {

@@ -3,7 +3,7 @@
 
 import { atOnce } from "../../base/gradual.ts";
 import { booleanOf, durationOf, entriesOf, integerOf, stringOrNull } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { MeshOptions } from "../link-options.ts";
 import type { PermissionOptions } from "../options.ts";
 import { type ConfigNode, placeOf } from "../tree.ts";
@@ -14,8 +14,8 @@ import { decodeLinkTls } from "./tls.ts";
 
 export const meshKeys: BlockKeys<MeshOptions> = {
   ...linkKeys,
-  tls: (reading, node, findings) => {
-    const link = decodeLinkTls(node, "servers", findings);
+  tls: (reading, node, diagnostics) => {
+    const link = decodeLinkTls(node, "servers", diagnostics);
     reading.tls = link?.tls ?? null;
     reading.tlsChecksKnownUrls = link?.checksKnownUrls ?? false;
   },
@@ -30,11 +30,11 @@ export function pingInterval(
   links: "routes" | "gateways",
   longestSeconds: number,
 ): BlockKey<MeshOptions> {
-  return (reading, node, findings) => {
-    const millis = durationOf(node, "ping_interval", findings);
+  return (reading, node, diagnostics) => {
+    const millis = durationOf(node, "ping_interval", diagnostics);
     const longestMillis = longestSeconds * 1000;
     if (millis > longestMillis) {
-      findings.warning(
+      diagnostics.warning(
         `${placeOf(node)}: ${what} 'ping_interval' will reset to ${longestSeconds}s which is the max for ${links}`,
       );
     }
@@ -46,11 +46,11 @@ export function pingInterval(
 export function nameOf(
   node: ConfigNode,
   what: "cluster" | "gateway",
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): string | null {
   const name = stringOrNull(node);
   if (name?.includes(" ")) {
-    findings.error(node, `${what} name cannot contain spaces`);
+    diagnostics.error(node, `${what} name cannot contain spaces`);
   }
   return name;
 }
@@ -60,10 +60,10 @@ export function readLogin(
   reading: Writable<MeshOptions>,
   node: ConfigNode,
   what: "Cluster" | "Gateway",
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): PermissionOptions | null {
   const { user, password, token, users, callout, timeoutMillis, defaultPermissions } = atOnce(
-    decodeAuthorization(node, findings),
+    decodeAuthorization(node, diagnostics),
   );
   const refused = [
     users !== null && "allow multiple users",
@@ -71,20 +71,20 @@ export function readLogin(
     callout !== null && "support callouts",
   ].find((part) => part !== false);
   if (refused !== undefined) {
-    findings.error(node, `${what} authorization does not ${refused}`);
+    diagnostics.error(node, `${what} authorization does not ${refused}`);
     return null;
   }
   if (user === null && password !== null) {
-    findings.warning(
+    diagnostics.warning(
       `${placeOf(node)}: "authorization" has no user, so it does not restrict access`,
     );
   }
   for (const entry of entriesOf(node)) {
     const key = entry.key.toLowerCase();
     if (key === "proxy_required" && booleanOf(entry)) {
-      findings.noEffect(entry, "servers do not connect through trusted proxies");
+      diagnostics.noEffect(entry, "servers do not connect through trusted proxies");
     } else if (what === "Gateway" && key.includes("permission")) {
-      findings.noEffect(entry, "gateways have no permissions");
+      diagnostics.noEffect(entry, "gateways have no permissions");
     }
   }
   reading.login = user === null ? null : { user, password: password ?? "" };

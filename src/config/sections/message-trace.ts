@@ -2,7 +2,7 @@
 
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { percentOf, stringOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { MessageTraceOptions } from "../options.ts";
 import { quote } from "../quote.ts";
 import { type ConfigEntries, type ConfigNode, placeOf } from "../tree.ts";
@@ -12,12 +12,12 @@ import { type BlockKeys, readEntries, type Writable } from "./block-keys.ts";
 export function decodeMessageTrace(
   node: ConfigNode,
   key: string,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): MessageTraceOptions | null {
   if (node.content.kind === "map") {
-    return decodeBlock(node, node.content.entries, key, findings);
+    return decodeBlock(node, node.content.entries, key, diagnostics);
   }
-  const destination = decodeDestination(node, findings);
+  const destination = decodeDestination(node, diagnostics);
   return destination === null ? null : { destination, sampling: 100 };
 }
 
@@ -27,11 +27,11 @@ interface Reading {
 }
 
 const keys: BlockKeys<Reading> = {
-  dest: (reading, node, findings) => {
-    reading.destination = decodeDestination(node, findings);
+  dest: (reading, node, diagnostics) => {
+    reading.destination = decodeDestination(node, diagnostics);
   },
-  sampling: (reading, node, findings) => {
-    reading.sampling = findings.guard(() => percentOf(node, 1));
+  sampling: (reading, node, diagnostics) => {
+    reading.sampling = diagnostics.guard(() => percentOf(node, 1));
   },
 };
 
@@ -39,27 +39,27 @@ function decodeBlock(
   node: ConfigNode,
   entries: ConfigEntries,
   blockKey: string,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): MessageTraceOptions | null {
   const reading: Writable<Reading> = { destination: null, sampling: null };
   const where = `parsing account message trace map/struct ${quote(blockKey)}`;
-  readEntries(entries, keys, reading, findings, (key) => `Unknown field ${quote(key)} ${where}`);
+  readEntries(entries, keys, reading, diagnostics, (key) => `Unknown field ${quote(key)} ${where}`);
   const { destination, sampling } = reading;
   if (destination !== null) {
     return { destination, sampling: sampling ?? 100 };
   }
   if (sampling !== null) {
-    findings.warning(
+    diagnostics.warning(
       `${placeOf(node)}: Trace destination sampling ignored since no destination was set`,
     );
   }
   return null;
 }
 
-function decodeDestination(node: ConfigNode, findings: Findings): string | null {
+function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): string | null {
   const text = stringOf(node);
   if (!isValidSubject(text) || hasWildcard(text)) {
-    findings.wrongValue(node, "a subject without wildcards");
+    diagnostics.wrongValue(node, "a subject without wildcards");
     return null;
   }
   return text;

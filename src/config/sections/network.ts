@@ -17,8 +17,8 @@ const httpPort: KeyReader = (node, draft) => {
 };
 
 export const networkKeys: KeyTable = {
-  listen: (node, draft, findings) => {
-    const listen = decodeListen(node, findings);
+  listen: (node, draft, diagnostics) => {
+    const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
       draft.client = {
         host: listen.host || defaultOptions.client.host,
@@ -36,23 +36,23 @@ export const networkKeys: KeyTable = {
   proxy_protocol: (node, draft) => {
     draft.proxyProtocol = booleanOf(node);
   },
-  tls: (node, draft, findings) => {
-    draft.tls = node.content.kind === "null" ? null : decodeTls(node, findings);
+  tls: (node, draft, diagnostics) => {
+    draft.tls = node.content.kind === "null" ? null : decodeTls(node, diagnostics);
   },
-  ...named(["ocsp", "ocsp_cache"], (node, _draft, findings) => refuseOcsp(node, findings)),
+  ...named(["ocsp", "ocsp_cache"], (node, _draft, diagnostics) => refuseOcsp(node, diagnostics)),
   allow_non_tls: (node, draft) => {
     draft.allowsNonTls = booleanOf(node);
   },
-  http: (node, draft, findings) => {
-    const listen = decodeListen(node, findings);
+  http: (node, draft, diagnostics) => {
+    const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
       draft.httpHost = listen.host;
       draft.httpPort = listen.port;
     }
   },
   ...named(["http_port", "monitor_port"], httpPort),
-  https: (node, draft, findings) => {
-    const listen = decodeListen(node, findings);
+  https: (node, draft, diagnostics) => {
+    const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
       draft.httpHost = listen.host;
       draft.httpsPort = listen.port;
@@ -64,8 +64,8 @@ export const networkKeys: KeyTable = {
   http_base_path: (node, draft) => {
     draft.httpBasePath = stringOf(node);
   },
-  http_auth: (node, draft, findings) => {
-    draft.httpAuth = node.content.kind === "null" ? null : decodeHttpAuth(node, findings);
+  http_auth: (node, draft, diagnostics) => {
+    draft.httpAuth = node.content.kind === "null" ? null : decodeHttpAuth(node, diagnostics);
   },
   ...named(["pidfile", "pid_file"], (node, draft) => {
     draft.pidFile = stringOrNull(node);

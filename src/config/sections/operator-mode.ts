@@ -13,7 +13,7 @@ import {
   stringOf,
   stringsOf,
 } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ConfigDisk } from "../include.ts";
 import {
   defaultOperatorMode,
@@ -26,7 +26,7 @@ import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
 import { decodeLinkTls } from "./tls.ts";
 
 /** How every token begins. */
-const tokenBeginning = "eyJ";
+const jwtPrefix = "eyJ";
 const memoryForm = /^mem(?:ory)?$/i;
 const urlForm = /^url\(\s*"?([^\s"]+)"?\s*\)$/i;
 const defaultIntervalMillis = 60_000;
@@ -34,12 +34,12 @@ const defaultTimeoutMillis = 2000;
 
 /** Several keys say parts of it. */
 function part(
-  read: (node: ConfigNode, findings: Findings) => Partial<OperatorModeOptions>,
+  read: (node: ConfigNode, diagnostics: Diagnostics) => Partial<OperatorModeOptions>,
 ): KeyReader {
-  return (node, draft, findings) => {
+  return (node, draft, diagnostics) => {
     draft.operatorMode = {
       ...(draft.operatorMode ?? defaultOperatorMode),
-      ...read(node, findings),
+      ...read(node, diagnostics),
     };
   };
 }
@@ -47,9 +47,9 @@ function part(
 export const operatorModeKeys: KeyTable = {
   ...named(
     ["operator", "operators", "roots", "root", "root_operators", "root_operator"],
-    (node, draft, findings, key) => {
+    (node, draft, diagnostics, key) => {
       draft.operatorsNode = node;
-      part(() => ({ operators: stringsOf(node) }))(node, draft, findings, key);
+      part(() => ({ operators: stringsOf(node) }))(node, draft, diagnostics, key);
     },
   ),
   ...named(
@@ -58,10 +58,10 @@ export const operatorModeKeys: KeyTable = {
   ),
   ...named(
     ["resolver", "account_resolver", "accounts_resolver"],
-    part((node, findings) => ({ resolver: decodeResolver(node, findings) })),
+    part((node, diagnostics) => ({ resolver: decodeResolver(node, diagnostics) })),
   ),
-  resolver_tls: part((node, findings) => ({
-    resolverTls: decodeLinkTls(node, "dialled", findings)?.tls ?? null,
+  resolver_tls: part((node, diagnostics) => ({
+    resolverTls: decodeLinkTls(node, "dialled", diagnostics)?.tls ?? null,
   })),
   resolver_preload: part((node) => ({
     preload: Object.fromEntries(
@@ -76,14 +76,14 @@ export const operatorModeKeys: KeyTable = {
 };
 
 /** An operator stands in the configuration itself, or in a file that it names. */
-export function readOperators(draft: Draft, disk: ConfigDisk, findings: Findings): void {
+export function readOperators(draft: Draft, disk: ConfigDisk, diagnostics: Diagnostics): void {
   const { operatorMode, operatorsNode: node } = draft;
   if (operatorMode === null) {
     return;
   }
   if (operatorMode.operators.length === 0 && operatorMode.trustedKeys.length === 0) {
     if (operatorMode.defaultSentinel === null) {
-      findings.warning("An account resolver has no effect without operators or trusted keys");
+      diagnostics.warning("An account resolver has no effect without operators or trusted keys");
       draft.operatorMode = null;
     }
     return;
@@ -93,11 +93,11 @@ export function readOperators(draft: Draft, disk: ConfigDisk, findings: Findings
   }
   const operators = operatorMode.operators.map((text) => {
     try {
-      const token = text.startsWith(tokenBeginning) ? text : disk.readText(text);
+      const token = text.startsWith(jwtPrefix) ? text : disk.readText(text);
       return decoratedValues(token)[0] ?? token.trim();
     } catch (failure) {
       if (failure instanceof DiskError) {
-        findings.error(node, `error parsing operator JWT: ${failure.message}`);
+        diagnostics.error(node, `error parsing operator JWT: ${failure.message}`);
         return "";
       }
       throw failure;
@@ -106,9 +106,9 @@ export function readOperators(draft: Draft, disk: ConfigDisk, findings: Findings
   draft.operatorMode = { ...operatorMode, operators };
 }
 
-function decodeResolver(node: ConfigNode, findings: Findings): ResolverOptions | null {
+function decodeResolver(node: ConfigNode, diagnostics: Diagnostics): ResolverOptions | null {
   if (node.content.kind === "map") {
-    return decodeBlock(node, findings);
+    return decodeBlock(node, diagnostics);
   }
   const text = stringOf(node).trim();
   if (memoryForm.test(text)) {
@@ -117,7 +117,7 @@ function decodeResolver(node: ConfigNode, findings: Findings): ResolverOptions |
   const url = urlForm.exec(text)?.[1] ?? "";
   if (url !== "") {
     if (!URL.canParse(url) || !/^https?:/i.test(url)) {
-      findings.error(
+      diagnostics.error(
         node,
         "error parsing account resolver url: it must begin with http:// or https://",
       );
@@ -125,7 +125,7 @@ function decodeResolver(node: ConfigNode, findings: Findings): ResolverOptions |
     }
     return { kind: "url", url };
   }
-  findings.wrongValue(node, "MEMORY, URL(...) or a block with type and dir");
+  diagnostics.wrongValue(node, "MEMORY, URL(...) or a block with type and dir");
   return null;
 }
 
@@ -140,7 +140,7 @@ interface Block {
   timeoutMillis: number;
 }
 
-function decodeBlock(node: ConfigNode, findings: Findings): ResolverOptions | null {
+function decodeBlock(node: ConfigNode, diagnostics: Diagnostics): ResolverOptions | null {
   const block: Block = {
     type: "memory",
     directory: "",
@@ -151,13 +151,13 @@ function decodeBlock(node: ConfigNode, findings: Findings): ResolverOptions | nu
     intervalMillis: 0,
     timeoutMillis: 0,
   };
-  readBlock(node, blockKeys, block, findings);
+  readBlock(node, blockKeys, block, diagnostics);
   if (block.type === "memory") {
     return { kind: "memory" };
   }
-  const fault = blockFault(block);
-  if (fault !== null) {
-    findings.error(node, fault);
+  const error = blockError(block);
+  if (error !== null) {
+    diagnostics.error(node, error);
     return null;
   }
   const { directory, limit, mayDelete, removesFiles } = block;
@@ -193,7 +193,7 @@ const blockKeys: BlockKeys<Block> = {
   timeout: field("timeoutMillis", exactDurationOf),
 };
 
-function blockFault(block: Block): string | null {
+function blockError(block: Block): string | null {
   if (block.directory === "") {
     return "dir has no value and needs to point to a directory";
   }

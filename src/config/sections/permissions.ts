@@ -2,7 +2,7 @@
 
 import { isValidSubject } from "../../subjects/subject.ts";
 import { entriesOf, exactDurationOf, integerOf, stringsOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { PermissionOptions, SubjectLists } from "../options.ts";
 import { quote } from "../quote.ts";
 import type { ConfigNode } from "../tree.ts";
@@ -23,14 +23,14 @@ const unknownReason = (key: string): string => `Unknown field ${quote(key)} pars
 
 type PermissionKey = BlockKey<PermissionOptions>;
 
-const publish: PermissionKey = (reading, node, findings) => {
-  reading.publish = decodeLists(node, false, findings);
+const publish: PermissionKey = (reading, node, diagnostics) => {
+  reading.publish = decodeLists(node, false, diagnostics);
 };
-const subscribe: PermissionKey = (reading, node, findings) => {
-  reading.subscribe = decodeLists(node, true, findings);
+const subscribe: PermissionKey = (reading, node, diagnostics) => {
+  reading.subscribe = decodeLists(node, true, diagnostics);
 };
-const responses: PermissionKey = (reading, node, findings) => {
-  reading.responses = decodeResponses(node, findings);
+const responses: PermissionKey = (reading, node, diagnostics) => {
+  reading.responses = decodeResponses(node, diagnostics);
 };
 
 const keys: BlockKeys<PermissionOptions> = {
@@ -39,8 +39,11 @@ const keys: BlockKeys<PermissionOptions> = {
   ...aliases("publish_allow_responses allow_responses", responses),
 };
 
-export function decodePermissions(node: ConfigNode, findings: Findings): PermissionOptions | null {
-  const entries = findings.guard(() => entriesOf(node, "a block with publish and subscribe"));
+export function decodePermissions(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): PermissionOptions | null {
+  const entries = diagnostics.guard(() => entriesOf(node, "a block with publish and subscribe"));
   if (entries === null) {
     return null;
   }
@@ -49,7 +52,7 @@ export function decodePermissions(node: ConfigNode, findings: Findings): Permiss
     subscribe: everything,
     responses: null,
   };
-  readEntries(entries, keys, reading, findings, unknownReason);
+  readEntries(entries, keys, reading, diagnostics, unknownReason);
   // Who may answer, and was allowed nothing by name, may publish nothing else.
   if (reading.responses !== null && reading.publish.allow === null) {
     reading.publish = { ...reading.publish, allow: [] };
@@ -62,26 +65,30 @@ const subscribeKeys: BlockKeys<SubjectLists> = listKeys(true);
 
 function listKeys(takesQueues: boolean): BlockKeys<SubjectLists> {
   return {
-    allow: (lists, node, findings) => {
-      lists.allow = allowOf(decodeSubjects(node, takesQueues, findings));
+    allow: (lists, node, diagnostics) => {
+      lists.allow = allowOf(decodeSubjects(node, takesQueues, diagnostics));
     },
-    deny: (lists, node, findings) => {
-      lists.deny = decodeSubjects(node, takesQueues, findings);
+    deny: (lists, node, diagnostics) => {
+      lists.deny = decodeSubjects(node, takesQueues, diagnostics);
     },
   };
 }
 
 /** A map with allow and deny, or in the old style only what is allowed. */
-function decodeLists(node: ConfigNode, takesQueues: boolean, findings: Findings): SubjectLists {
+function decodeLists(
+  node: ConfigNode,
+  takesQueues: boolean,
+  diagnostics: Diagnostics,
+): SubjectLists {
   if (node.content.kind !== "map") {
-    return { allow: allowOf(decodeSubjects(node, takesQueues, findings)), deny: [] };
+    return { allow: allowOf(decodeSubjects(node, takesQueues, diagnostics)), deny: [] };
   }
   const lists: Writable<SubjectLists> = { ...everything };
   readEntries(
     node.content.entries,
     takesQueues ? subscribeKeys : publishKeys,
     lists,
-    findings,
+    diagnostics,
     (key) =>
       `Unknown field name ${quote(key)} parsing subject permissions, only 'allow' or 'deny' are permitted`,
   );
@@ -96,13 +103,13 @@ function allowOf(subjects: readonly string[]): readonly string[] | null {
 export function decodeSubjects(
   node: ConfigNode,
   takesQueues: boolean,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): readonly string[] {
-  const subjects = subjectsOf(node, findings);
+  const subjects = subjectsOf(node, diagnostics);
   for (const subject of subjects) {
-    const fault = subjectFault(subject, takesQueues);
-    if (fault !== null) {
-      findings.error(node, fault);
+    const error = subjectError(subject, takesQueues);
+    if (error !== null) {
+      diagnostics.error(node, error);
       return [];
     }
   }
@@ -110,16 +117,16 @@ export function decodeSubjects(
 }
 
 /** A boolean alone was hardly meant as a subject. */
-function subjectsOf(node: ConfigNode, findings: Findings): readonly string[] {
+function subjectsOf(node: ConfigNode, diagnostics: Diagnostics): readonly string[] {
   if (node.content.kind === "boolean") {
-    findings.wrongValue(node, "a subject, a list of subjects, or a block with allow and deny");
+    diagnostics.wrongValue(node, "a subject, a list of subjects, or a block with allow and deny");
     return [];
   }
-  return findings.guard(() => stringsOf(node)) ?? [];
+  return diagnostics.guard(() => stringsOf(node)) ?? [];
 }
 
 /** Null when it may stand in a permission. A queue stands behind its subject. */
-export function subjectFault(subject: string, takesQueues: boolean): string | null {
+export function subjectError(subject: string, takesQueues: boolean): string | null {
   if (isValidSubject(subject)) {
     return null;
   }
@@ -134,28 +141,28 @@ export function subjectFault(subject: string, takesQueues: boolean): string | nu
 }
 
 /** true, false, or a map with max and expires; 0 is the default and below 0 no limit. */
-function decodeResponses(node: ConfigNode, findings: Findings): Responses | null {
+function decodeResponses(node: ConfigNode, diagnostics: Diagnostics): Responses | null {
   if (node.content.kind === "boolean") {
     return node.content.value ? defaultResponses : null;
   }
   if (node.content.kind !== "map") {
-    findings.wrongValue(node, "true, false, or a block with max and expires");
+    diagnostics.wrongValue(node, "true, false, or a block with max and expires");
     return null;
   }
   const reading: Writable<Responses> = { ...defaultResponses };
-  readEntries(node.content.entries, responseKeys, reading, findings, unknownReason);
+  readEntries(node.content.entries, responseKeys, reading, diagnostics, unknownReason);
   return reading;
 }
 
 const responseKeys: BlockKeys<Responses> = {
   ...aliases<BlockKey<Responses>>(
     "max max_msgs max_messages max_responses",
-    (reading, node, findings) => {
-      reading.max = limitOf(findings.guard(() => integerOf(node)) ?? 0, defaultResponses.max);
+    (reading, node, diagnostics) => {
+      reading.max = limitOf(diagnostics.guard(() => integerOf(node)) ?? 0, defaultResponses.max);
     },
   ),
-  ...aliases<BlockKey<Responses>>("expires expiration ttl", (reading, node, findings) => {
-    const millis = findings.guard(() => exactDurationOf(node)) ?? 0;
+  ...aliases<BlockKey<Responses>>("expires expiration ttl", (reading, node, diagnostics) => {
+    const millis = diagnostics.guard(() => exactDurationOf(node)) ?? 0;
     reading.millis = limitOf(millis, defaultResponses.millis);
   }),
 };

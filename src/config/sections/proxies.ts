@@ -1,7 +1,7 @@
 // The proxies block: by whose signature it is believed that a client came through a trusted proxy.
 
 import { entriesOf, itemsOf, stringOf } from "../expect.ts";
-import { type Findings, WrongType } from "../findings.ts";
+import { type Diagnostics, WrongType } from "../findings.ts";
 import { isSignerKey } from "../public-key.ts";
 import type { ConfigNode } from "../tree.ts";
 import { wrongKind } from "../wrong-value.ts";
@@ -25,21 +25,21 @@ const proxyKeys: BlockKeys<Proxy> = aliases<BlockKey<Proxy>>("key public_key", (
 });
 
 const keys: BlockKeys<Reading> = {
-  trusted: (reading, node, findings) => {
+  trusted: (reading, node, diagnostics) => {
     const items = itemsOf(node, "a list of blocks with key");
-    const found = items.map((item) => findings.guard(() => proxyOf(item, findings)));
+    const found = items.map((item) => diagnostics.guard(() => proxyOf(item, diagnostics)));
     reading.trusted = found.filter((key) => key !== null);
   },
 };
 
-export function readProxies(node: ConfigNode, draft: Draft, findings: Findings): void {
+export function readProxies(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const reading: Reading = { trusted: [] };
-  readBlock(node, keys, reading, findings);
+  readBlock(node, keys, reading, diagnostics);
   draft.trustedProxies = reading.trusted;
 }
 
-function proxyOf(node: ConfigNode, findings: Findings): string | null {
+function proxyOf(node: ConfigNode, diagnostics: Diagnostics): string | null {
   const reading = { key: "" };
-  readEntries(entriesOf(node, "a block with key"), proxyKeys, reading, findings);
+  readEntries(entriesOf(node, "a block with key"), proxyKeys, reading, diagnostics);
   return reading.key === "" ? null : reading.key;
 }

@@ -1,14 +1,14 @@
 // Top-level keys by which a server is known: its name, tags, metadata and feature flags.
 
 import { booleanOf, entriesOf, stringOf, stringsOf, textsOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ConfigNode } from "../tree.ts";
 import type { Draft, KeyTable } from "./draft.ts";
 
-function readServerName(node: ConfigNode, draft: Draft, findings: Findings): void {
+function readServerName(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const name = stringOf(node);
   if (name.includes(" ")) {
-    findings.error(node, "server name cannot contain spaces");
+    diagnostics.error(node, "server name cannot contain spaces");
     return;
   }
   draft.serverName = name === "" ? null : name;
@@ -20,14 +20,14 @@ function readTags(node: ConfigNode, draft: Draft): void {
   draft.serverTags = [...new Set([...draft.serverTags, ...tags.filter((tag) => tag !== "")])];
 }
 
-function readMetadata(node: ConfigNode, draft: Draft, findings: Findings): void {
-  draft.serverMetadata = { ...draft.serverMetadata, ...textsOf(node, findings) };
+function readMetadata(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
+  draft.serverMetadata = { ...draft.serverMetadata, ...textsOf(node, diagnostics) };
 }
 
-function readFeatureFlags(node: ConfigNode, draft: Draft, findings: Findings): void {
+function readFeatureFlags(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const flags = entriesOf(node, "a block of boolean flags").map((value) => [
     value.key,
-    findings.guard(() => booleanOf(value)),
+    diagnostics.guard(() => booleanOf(value)),
   ]);
   draft.featureFlags = { ...draft.featureFlags, ...Object.fromEntries(flags) };
 }

@@ -2,7 +2,7 @@
 
 import { cipherSuites, curves, laterSuites } from "../cipher-suites.ts";
 import { booleanOf, entriesOf, integerOf, itemsOf, secondsOf, stringOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { DialTlsOptions } from "../link-options.ts";
 import { parseDuration } from "../quantity.ts";
 import { quote } from "../quote.ts";
@@ -56,22 +56,22 @@ const ignoredKeys: Readonly<Record<TlsPeers, readonly [keys: readonly string[], 
     ],
   };
 
-const handshakeFirst: TlsKey = (reading, node, findings) => {
+const handshakeFirst: TlsKey = (reading, node, diagnostics) => {
   const fallback = fallbackOf(node);
   if (fallback === undefined) {
-    findings.wrongValue(node, 'true, false, "auto" or a duration like "300ms"');
+    diagnostics.wrongValue(node, 'true, false, "auto" or a duration like "300ms"');
     return;
   }
   reading.handshakeFirst = fallback !== null;
   reading.fallbackMillis = fallback ?? 0;
 };
 
-const certificates: TlsKey = (reading, node, findings) => {
-  reading.certificates = itemsOf(node).map((pair) => pairOf(pair, findings));
+const certificates: TlsKey = (reading, node, diagnostics) => {
+  reading.certificates = itemsOf(node).map((pair) => pairOf(pair, diagnostics));
 };
 
-const noStore: TlsKey = (_, node, findings) => {
-  findings.error(node, `${quote(node.key)} ${storeReason}`);
+const noStore: TlsKey = (_, node, diagnostics) => {
+  diagnostics.error(node, `${quote(node.key)} ${storeReason}`);
 };
 
 const readers: BlockKeys<Reading> = {
@@ -85,17 +85,17 @@ const readers: BlockKeys<Reading> = {
   insecure: field("isInsecure", booleanOf),
   verify: field("verifiesClients", booleanOf),
   verify_and_map: field("mapsUsers", booleanOf),
-  verify_cert_and_check_known_urls: (reading, node, findings) => {
+  verify_cert_and_check_known_urls: (reading, node, diagnostics) => {
     reading.checksKnownUrls = booleanOf(node);
     if (reading.checksKnownUrls && reading.peers !== "servers") {
-      findings.error(node, "verify_cert_and_check_known_urls not supported in this context");
+      diagnostics.error(node, "verify_cert_and_check_known_urls not supported in this context");
     }
   },
   allow_insecure_cipher_suites: field("allowsWeakCiphers", booleanOf),
   cipher_suites: readCiphers,
-  curve_preferences: (reading, node, findings) => {
-    reading.curves = namesIn(node, findings).flatMap((item) =>
-      curveOf(item, stringOf(item), findings),
+  curve_preferences: (reading, node, diagnostics) => {
+    reading.curves = namesIn(node, diagnostics).flatMap((item) =>
+      curveOf(item, stringOf(item), diagnostics),
     );
   },
   timeout: (reading, node) => {
@@ -104,21 +104,21 @@ const readers: BlockKeys<Reading> = {
   connection_rate_limit: (reading, node) => {
     reading.connectionRateLimit = Math.max(0, integerOf(node));
   },
-  pinned_certs: (reading, node, findings) => {
+  pinned_certs: (reading, node, diagnostics) => {
     reading.pinnedKeys = itemsOf(node).map((item) => {
       const text = stringOf(item).toLowerCase();
       if (!pinnedKey.test(text)) {
-        findings.error(item, `'pinned_certs' key ${text} ${pinnedForm}`);
+        diagnostics.error(item, `'pinned_certs' key ${text} ${pinnedForm}`);
       }
       return text;
     });
   },
-  min_version: (reading, node, findings) => {
+  min_version: (reading, node, diagnostics) => {
     const text = node.content.kind === "string" ? node.content.text : "";
     if (text === "1.2" || text === "1.3") {
       reading.minVersion = text;
     } else {
-      findings.error(node, '"min_version" takes "1.2" or "1.3", in quotes');
+      diagnostics.error(node, '"min_version" takes "1.2" or "1.3", in quotes');
     }
   },
   handshake_first: handshakeFirst,
@@ -129,22 +129,22 @@ const readers: BlockKeys<Reading> = {
   cert_match: noStore,
   ca_certs_match: noStore,
   cert_match_skip_invalid: noStore,
-  ocsp_peer: (_, node, findings) => refuseOcsp(node, findings),
+  ocsp_peer: (_, node, diagnostics) => refuseOcsp(node, diagnostics),
 };
 
 const pinnedForm =
   "does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo" as const;
 
 /** Revoked certificates cannot be told here, so nobody shall think that they are. */
-export function refuseOcsp(node: ConfigNode, findings: Findings): void {
+export function refuseOcsp(node: ConfigNode, diagnostics: Diagnostics): void {
   if (!isOff(node, plainValue)) {
-    findings.error(node, `${quote(node.key)} ${ocspReason}`);
+    diagnostics.error(node, `${quote(node.key)} ${ocspReason}`);
   }
 }
 
 /** Of a listener for clients. Null with errors found when it cannot be had so. */
-export function decodeTls(node: ConfigNode, findings: Findings): TlsOptions | null {
-  const reading = readTls(node, "clients", findings);
+export function decodeTls(node: ConfigNode, diagnostics: Diagnostics): TlsOptions | null {
+  const reading = readTls(node, "clients", diagnostics);
   return reading && finished(reading);
 }
 
@@ -157,9 +157,9 @@ export interface LinkTls {
 export function decodeLinkTls(
   node: ConfigNode,
   peers: "servers" | "dialled",
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): LinkTls | null {
-  const reading = readTls(node, peers, findings);
+  const reading = readTls(node, peers, diagnostics);
   if (reading === null) {
     return null;
   }
@@ -167,7 +167,7 @@ export function decodeLinkTls(
   return { tls: { ...finished(reading), verifiesClients: true, isInsecure }, checksKnownUrls };
 }
 
-function readTls(node: ConfigNode, peers: TlsPeers, findings: Findings): Reading | null {
+function readTls(node: ConfigNode, peers: TlsPeers, diagnostics: Diagnostics): Reading | null {
   const reading: Reading = {
     ...defaultTlsOptions,
     place: placeOf(node),
@@ -180,22 +180,22 @@ function readTls(node: ConfigNode, peers: TlsPeers, findings: Findings): Reading
     weakCiphers: [],
     onlyLaterCiphers: false,
   };
-  readBlock(node, readers, reading, findings);
+  readBlock(node, readers, reading, diagnostics);
   for (const entry of entriesOf(node).filter((one) => !isOff(one, plainValue))) {
     const [keys, reason] = ignoredKeys[peers];
     if (keys.includes(entry.key.toLowerCase())) {
-      findings.noEffect(entry, reason);
+      diagnostics.noEffect(entry, reason);
     }
   }
-  const fault = faultOf(reading);
-  if (fault !== null) {
-    findings.error(node, fault);
+  const error = errorOf(reading);
+  if (error !== null) {
+    diagnostics.error(node, error);
     return null;
   }
   return reading;
 }
 
-function faultOf(reading: Reading): string | null {
+function errorOf(reading: Reading): string | null {
   const { certificateFile, keyFile, weakCiphers } = reading;
   if (reading.certificates.length > 0 && certificateFile !== "") {
     return "error parsing tls config, cannot combine 'cert_file' option with 'certs' option";
@@ -230,14 +230,14 @@ function finished(reading: Reading): TlsOptions {
   };
 }
 
-function readCiphers(reading: Reading, node: ConfigNode, findings: Findings): void {
-  const names = namesIn(node, findings).map((item) => {
+function readCiphers(reading: Reading, node: ConfigNode, diagnostics: Diagnostics): void {
+  const names = namesIn(node, diagnostics).map((item) => {
     const name = stringOf(item);
     const suite = cipherSuites.get(name);
     if (suite === undefined && !laterSuites.has(name)) {
-      findings.error(item, `unrecognized cipher ${name}`);
+      diagnostics.error(item, `unrecognized cipher ${name}`);
     } else if (suite?.openssl === null) {
-      findings.error(item, `cipher ${name} is not supported by this runtime`);
+      diagnostics.error(item, `cipher ${name} is not supported by this runtime`);
     }
     return name;
   });
@@ -247,20 +247,20 @@ function readCiphers(reading: Reading, node: ConfigNode, findings: Findings): vo
   reading.onlyLaterCiphers = known.length === 0;
 }
 
-function curveOf(item: ConfigNode, name: string, findings: Findings): readonly string[] {
+function curveOf(item: ConfigNode, name: string, diagnostics: Diagnostics): readonly string[] {
   const curve = curves.get(name);
   if (curve === undefined) {
-    findings.error(item, `unrecognized curve preference ${name}`);
+    diagnostics.error(item, `unrecognized curve preference ${name}`);
   } else if (curve === null) {
-    findings.error(item, `curve ${name} is not supported by this runtime`);
+    diagnostics.error(item, `curve ${name} is not supported by this runtime`);
   }
   return curve ? [curve] : [];
 }
 
-function namesIn(node: ConfigNode, findings: Findings): readonly ConfigNode[] {
+function namesIn(node: ConfigNode, diagnostics: Diagnostics): readonly ConfigNode[] {
   const items = itemsOf(node);
   if (items.length === 0) {
-    findings.error(node, `error parsing tls config, '${node.key}' cannot be empty`);
+    diagnostics.error(node, `error parsing tls config, '${node.key}' cannot be empty`);
   }
   return items;
 }
@@ -270,11 +270,11 @@ const pairKeys: BlockKeys<CertificateFiles> = {
   key_file: field("key", stringOf),
 };
 
-function pairOf(node: ConfigNode, findings: Findings): CertificateFiles {
+function pairOf(node: ConfigNode, diagnostics: Diagnostics): CertificateFiles {
   const files: Writable<CertificateFiles> = { certificate: "", key: "" };
-  readEntries(entriesOf(node), pairKeys, files, findings);
+  readEntries(entriesOf(node), pairKeys, files, diagnostics);
   if (files.certificate === "" || files.key === "") {
-    findings.error(node, "each certificate requires both 'cert_file' and 'key_file'");
+    diagnostics.error(node, "each certificate requires both 'cert_file' and 'key_file'");
   }
   return files;
 }

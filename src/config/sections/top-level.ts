@@ -2,7 +2,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { booleanOf, stringOrNull, textsOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ConfigEntries, ConfigNode } from "../tree.ts";
 import { readAccounts } from "./accounts.ts";
 import { readAuthorization } from "./authorization.ts";
@@ -34,8 +34,8 @@ const systemAccount: KeyReader = (node, draft) => {
 };
 
 const tenancyKeys: KeyTable = {
-  ...named(["mappings", "maps"], (node, draft, findings) => {
-    draft.mappings = [...draft.mappings, ...decodeMappings(node, findings)];
+  ...named(["mappings", "maps"], (node, draft, diagnostics) => {
+    draft.mappings = [...draft.mappings, ...decodeMappings(node, diagnostics)];
   }),
   proxies: readProxies,
   no_auth_user: (node, draft) => {
@@ -53,8 +53,8 @@ const linkKeys: KeyTable = {
   cluster: readCluster,
   gateway: readGateway,
   ...named(["leafnodes", "leaf"], readLeafnodes),
-  default_js_domain: (node, draft, findings) => {
-    draft.defaultJetStreamDomains = textsOf(node, findings);
+  default_js_domain: (node, draft, diagnostics) => {
+    draft.defaultJetStreamDomains = textsOf(node, diagnostics);
   },
 };
 
@@ -91,29 +91,29 @@ export const topLevelKeys: readonly string[] = [
 ];
 
 /** All that can be read is read; what is wrong is in the findings. */
-export function* decodeTopLevel(entries: ConfigEntries, findings: Findings): Gradual<Draft> {
+export function* decodeTopLevel(entries: ConfigEntries, diagnostics: Diagnostics): Gradual<Draft> {
   const draft = newDraft();
   for (const node of entries) {
     const { key } = node;
     const readLong = longReaders.get(key.toLowerCase());
     if (readLong === undefined) {
-      findings.guard(() => readKey(key, node, draft, findings));
+      diagnostics.guard(() => readKey(key, node, draft, diagnostics));
     } else {
-      yield* findings.guardGradual(readLong(node, draft, findings));
+      yield* diagnostics.guardGradual(readLong(node, draft, diagnostics));
     }
   }
   return draft;
 }
 
-function readKey(key: string, node: ConfigNode, draft: Draft, findings: Findings): void {
+function readKey(key: string, node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const name = key.toLowerCase();
   const reader = readers.get(name);
   const unbuilt = unbuiltTopKeys.get(name);
   if (reader !== undefined) {
-    reader(node, draft, findings, key);
+    reader(node, draft, diagnostics, key);
   } else if (unbuilt === undefined) {
-    findings.unknownField(node, key, topLevelKeys);
+    diagnostics.unknownField(node, key, topLevelKeys);
   } else {
-    refuseUnlessOff(node, key, unbuilt, findings);
+    refuseUnlessOff(node, key, unbuilt, diagnostics);
   }
 }

@@ -1,7 +1,7 @@
 // Refuses keys of features that are not built, so that nobody believes them in force; but not where the value switches
 // the feature off anyway.
 
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ConfigEntries, ConfigNode } from "../tree.ts";
 import type { UnbuiltKey } from "./unbuilt.ts";
 
@@ -12,25 +12,25 @@ export function refuseUnlessOff(
   node: ConfigNode,
   key: string,
   unbuilt: UnbuiltKey,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): void {
   if (node.content.kind === "map" && unbuilt.blockKeys !== null) {
-    refuseUnknown(node.content.entries, unbuilt.blockKeys, findings);
+    refuseUnknown(node.content.entries, unbuilt.blockKeys, diagnostics);
   }
   if (!isOff(node, unbuilt)) {
-    findings.notSupported(node, key);
+    diagnostics.notSupported(node, key);
   }
 }
 
 function refuseUnknown(
   entries: ConfigEntries,
   known: ReadonlySet<string>,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): void {
   for (const value of entries) {
     const { key } = value;
     if (!known.has(key.toLowerCase())) {
-      findings.unknownField(value, key, [...known]);
+      diagnostics.unknownField(value, key, [...known]);
     }
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Gradual } from "../../base/gradual.ts";
 import { booleanOf, choiceOf, entriesOf, itemsOf, publicKeyOf, stringOf } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import type { ConnectionType, PermissionOptions, UserOptions } from "../options.ts";
 import type { ConfigEntries, ConfigNode } from "../tree.ts";
 import {
@@ -27,14 +27,14 @@ const connectionTypes: readonly ConnectionType[] = [
 /** Null with an error found when the list as a whole cannot be used. */
 export function* decodeUsers(
   node: ConfigNode,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): Gradual<readonly UserOptions[] | null> {
-  const items = findings.guard(() => itemsOf(node, "a list of users"));
+  const items = diagnostics.guard(() => itemsOf(node, "a list of users"));
   if (items === null) {
     return null;
   }
-  const users = yield* findings.guardEach(items, (item) =>
-    decodeUser(item, entriesOf(item, "a block with user and password, or nkey"), findings),
+  const users = yield* diagnostics.guardEach(items, (item) =>
+    decodeUser(item, entriesOf(item, "a block with user and password, or nkey"), diagnostics),
   );
   return users.some((user) => user === null) ? null : users.filter((user) => user !== null);
 }
@@ -60,14 +60,14 @@ const keys: BlockKeys<Reading> = {
   }),
   ...aliases<BlockKey<Reading>>(
     "permission permissions authorization",
-    (reading, node, findings) => {
-      reading.permissions = decodePermissions(node, findings);
+    (reading, node, diagnostics) => {
+      reading.permissions = decodePermissions(node, diagnostics);
     },
   ),
   ...aliases<BlockKey<Reading>>(
     "allowed_connection_types connection_types clients",
-    (reading, node, findings) => {
-      reading.allowedConnectionTypes = decodeConnectionTypes(node, findings);
+    (reading, node, diagnostics) => {
+      reading.allowedConnectionTypes = decodeConnectionTypes(node, diagnostics);
     },
   ),
   proxy_required: (reading, node) => {
@@ -78,7 +78,7 @@ const keys: BlockKeys<Reading> = {
 function decodeUser(
   node: ConfigNode,
   entries: ConfigEntries,
-  findings: Findings,
+  diagnostics: Diagnostics,
 ): UserOptions | null {
   const reading: Writable<Reading> = {
     name: "",
@@ -88,11 +88,11 @@ function decodeUser(
     allowedConnectionTypes: [],
     needsProxy: false,
   };
-  readEntries(entries, keys, reading, findings);
+  readEntries(entries, keys, reading, diagnostics);
   const { name, password, nkey, permissions, allowedConnectionTypes } = reading;
-  const fault = userFault(name, password, nkey);
-  if (fault !== null) {
-    findings.error(entries.at(-1) ?? node, fault);
+  const error = userError(name, password, nkey);
+  if (error !== null) {
+    diagnostics.error(entries.at(-1) ?? node, error);
     return null;
   }
   const rest = {
@@ -105,7 +105,7 @@ function decodeUser(
     : { name: null, password: null, nkey, ...rest };
 }
 
-function userFault(name: string, password: string | null, nkey: string): string | null {
+function userError(name: string, password: string | null, nkey: string): string | null {
   if (nkey === "") {
     return name === "" ? "User entry requires a user" : null;
   }
@@ -114,9 +114,12 @@ function userFault(name: string, password: string | null, nkey: string): string 
     : null;
 }
 
-function decodeConnectionTypes(node: ConfigNode, findings: Findings): readonly ConnectionType[] {
+function decodeConnectionTypes(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): readonly ConnectionType[] {
   const items = node.content.kind === "array" ? node.content.items : [node];
-  const types = items.map((item) => findings.guard(() => choiceOf(item, connectionTypes)));
+  const types = items.map((item) => diagnostics.guard(() => choiceOf(item, connectionTypes)));
   return connectionTypes.filter((type) => types.includes(type));
 }
 

@@ -12,7 +12,7 @@ import {
   stringsOf,
   textsOf,
 } from "../expect.ts";
-import type { Findings } from "../findings.ts";
+import type { Diagnostics } from "../findings.ts";
 import { defaultOptions } from "../options.ts";
 import type { ConfigNode } from "../tree.ts";
 import { defaultWebsocketOptions, type WebsocketOptions } from "../websocket-options.ts";
@@ -37,13 +37,13 @@ type WebsocketKey = BlockKey<WebsocketOptions>;
 const origins: WebsocketKey = field("allowedOrigins", stringsOf);
 const compression: WebsocketKey = field("compression", booleanOf);
 const host: WebsocketKey = field("host", stringOf);
-const authorization: WebsocketKey = (reading, node, findings) => {
-  readEntries(entriesOf(node), loginKeys, reading, findings);
+const authorization: WebsocketKey = (reading, node, diagnostics) => {
+  readEntries(entriesOf(node), loginKeys, reading, diagnostics);
 };
 
 const readers: BlockKeys<WebsocketOptions> = {
-  listen: (reading, node, findings) => {
-    const listen = decodeListen(node, findings);
+  listen: (reading, node, diagnostics) => {
+    const listen = decodeListen(node, diagnostics);
     if (listen !== null) {
       reading.host = listen.host;
       reading.port = listen.port;
@@ -54,8 +54,8 @@ const readers: BlockKeys<WebsocketOptions> = {
   net: host,
   advertise: field("advertise", stringOrNull),
   no_tls: field("noTls", booleanOf),
-  tls: (reading, node, findings) => {
-    reading.tls = decodeTls(node, findings);
+  tls: (reading, node, diagnostics) => {
+    reading.tls = decodeTls(node, diagnostics);
   },
   same_origin: field("sameOrigin", booleanOf),
   allowed_origins: origins,
@@ -76,18 +76,18 @@ const readers: BlockKeys<WebsocketOptions> = {
   pass_cookie: field("passwordCookie", stringOrNull),
   token_cookie: field("tokenCookie", stringOrNull),
   no_auth_user: field("noAuthUser", stringOrNull),
-  headers: (reading, node, findings) => {
-    reading.headers = textsOf(node, findings);
+  headers: (reading, node, diagnostics) => {
+    reading.headers = textsOf(node, diagnostics);
   },
-  ping_interval: (reading, node, findings) => {
-    reading.pingIntervalMillis = durationOf(node, "ping_interval", findings);
+  ping_interval: (reading, node, diagnostics) => {
+    reading.pingIntervalMillis = durationOf(node, "ping_interval", diagnostics);
   },
 };
 
 /** Without a port there is no listener, whatever else the block says; as in the reference. */
-export function readWebsocket(node: ConfigNode, draft: Draft, findings: Findings): void {
+export function readWebsocket(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const options: Reading = { ...defaultWebsocketOptions };
-  readBlock(node, readers, options, findings);
+  readBlock(node, readers, options, diagnostics);
   draft.websocket =
     options.port === 0
       ? null

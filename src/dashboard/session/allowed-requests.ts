@@ -1,7 +1,7 @@
 // Which requests may act for somebody: those of the dashboard's own page, not of pages from elsewhere that a browser has
 // open, too. And who may come in without credentials.
 
-import { splitPlace } from "../../base/http-origin.ts";
+import { splitHostPort } from "../../base/http-origin.ts";
 import type { HttpRequest } from "../../ports/http.ts";
 
 type Asking = Pick<HttpRequest, "header" | "remoteAddress">;
@@ -32,7 +32,7 @@ export function foreignRefusal(request: Asking): string | null {
  * loopback, not through a proxy, and not from a page whose name was made to lead here.
  */
 export function openRefusal(request: Asking, clientHost: string): string | null {
-  const host = splitPlace(request.header("host"), false)?.host ?? "";
+  const host = splitHostPort(request.header("host"), false)?.host ?? "";
   const isPlainHost = address.test(host) || !host.includes(".") || host.endsWith(".localhost");
   const isProxied = ["forwarded", "x-forwarded-for", "via"].some(
     (name) => request.header(name) !== "",

@@ -11,9 +11,9 @@ import { headerBlock, headerEntries, statusOf } from "../../protocol/headers.ts"
 import { type ServerLine, WireReader } from "./wire-reader.ts";
 
 /** Of one answer. */
-const answerBytesMost: number = 16 * 1024 * 1024;
-const pendingMost = 32;
-const answersMost = 1000;
+const maxAnswerBytes: number = 16 * 1024 * 1024;
+const maxPending = 32;
+const maxAnswers = 1000;
 /** One behind CONNECT, one behind the subscription for answers. */
 const pongsToJoin = 2;
 const tokenBytes = 12;
@@ -64,7 +64,7 @@ export class SessionClient {
   #info: JsonObject | undefined;
   readonly #deps: ClientDeps;
   readonly #socket: Socket;
-  readonly #reader: WireReader = new WireReader(answerBytesMost);
+  readonly #reader: WireReader = new WireReader(maxAnswerBytes);
   readonly #pending: Map<string, Pending> = new Map();
   readonly #greeted: PromiseWithResolvers<void> = Promise.withResolvers();
   readonly #onClosed: () => void;
@@ -138,7 +138,7 @@ export class SessionClient {
     if (this.#isClosed) {
       return Promise.resolve(refused("the server closed the connection"));
     }
-    if (this.#pending.size >= pendingMost) {
+    if (this.#pending.size >= maxPending) {
       return Promise.resolve(refused("too many concurrent requests"));
     }
     const { promise, resolve } = Promise.withResolvers<Outcome>();
@@ -205,11 +205,11 @@ export class SessionClient {
       this.close();
     }
     for (const line of lines ?? []) {
-      this.#hear(line);
+      this.#onLine(line);
     }
   }
 
-  #hear(line: ServerLine): void {
+  #onLine(line: ServerLine): void {
     switch (line.kind) {
       case "info": {
         const info = parseJsonObject(line.json);
@@ -262,7 +262,7 @@ export class SessionClient {
     }
     const headers = header.length === 0 ? [] : headerEntries(header);
     pending.answers.push({ status, headers, payload });
-    if (!pending.isForAll || pending.answers.length >= answersMost) {
+    if (!pending.isForAll || pending.answers.length >= maxAnswers) {
       pending.finish(accepted(pending.answers));
     }
   }

@@ -12,7 +12,7 @@ import type { SessionClient } from "./session-client.ts";
 import { Sessions, type SessionsDeps, tooMany } from "./sessions.ts";
 import { StoredMessages } from "./stored-messages.ts";
 
-const bodyBytesMost: number = 2 * 1024 * 1024;
+const maxBodyBytes: number = 2 * 1024 * 1024;
 /** Below the time after which the port gives up on who is silent. */
 const requestMillis = 8000;
 const gatherMillis = 1000;
@@ -67,19 +67,19 @@ export class SessionPages implements Disposable {
   /** Null: there is no such page. */
   answer(name: string, request: HttpRequest): Promise<HttpResponse> | null {
     const answer = this.#answers.get(name);
-    return answer === undefined ? null : this.#judged(answer, request);
+    return answer === undefined ? null : this.#validated(answer, request);
   }
 
   [Symbol.dispose](): void {
     this.#sessions[Symbol.dispose]();
   }
 
-  async #judged(answer: Answer, request: HttpRequest): Promise<HttpResponse> {
+  async #validated(answer: Answer, request: HttpRequest): Promise<HttpResponse> {
     const foreign = foreignRefusal(request);
     if (foreign !== null) {
       return refusal(forbidden, foreign);
     }
-    const body = await request.body(bodyBytesMost);
+    const body = await request.body(maxBodyBytes);
     if (body === null) {
       return refusal(tooLarge, "the request is too large");
     }
@@ -106,13 +106,13 @@ export class SessionPages implements Disposable {
     const credentials = credentialsIn(fields);
     const inboxPrefix = fields.string("inbox", "") || usualInbox;
     const policy = this.#deps.loginPolicy();
-    const fault = fields.problem ?? policyFault(policy);
-    if (fault !== null || !word.test(inboxPrefix)) {
-      return refusal(forbidden, fault ?? "invalid inbox prefix");
+    const error = fields.problem ?? policyError(policy);
+    if (error !== null || !word.test(inboxPrefix)) {
+      return refusal(forbidden, error ?? "invalid inbox prefix");
     }
     // Only the server can tell whether the fields prove anything, so it is told whether it may accept an anonymous login.
-    const anonymousFault = policy.isPortGuarded ? null : openRefusal(request, policy.clientHost);
-    const requiresSecret = anonymousFault !== null;
+    const anonymousError = policy.isPortGuarded ? null : openRefusal(request, policy.clientHost);
+    const requiresSecret = anonymousError !== null;
     const found = await this.#sessions.finish({
       login,
       fields: credentials,
@@ -122,8 +122,8 @@ export class SessionPages implements Disposable {
     if (found.ok) {
       return jsonAnswer(found.value);
     }
-    if (anonymousFault !== null && found.refusal === violation.secretRequired.text) {
-      return refusal(forbidden, anonymousFault);
+    if (anonymousError !== null && found.refusal === violation.secretRequired.text) {
+      return refusal(forbidden, anonymousError);
     }
     return refusal(found.refusal === tooMany ? tooManyRequests : unauthorized, found.refusal);
   }
@@ -180,7 +180,7 @@ export class SessionPages implements Disposable {
   }
 }
 
-function policyFault({ notReady, needsCertificate }: LoginPolicy): string | null {
+function policyError({ notReady, needsCertificate }: LoginPolicy): string | null {
   const noCertificate = "this server requires client certificates, so the dashboard is read-only";
   return notReady ?? (needsCertificate ? noCertificate : null);
 }

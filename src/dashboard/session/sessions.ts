@@ -7,15 +7,15 @@ import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { type ClientDeps, type Joined, SessionClient } from "./session-client.ts";
 
-const sessionsMost = 64;
+const maxSessions = 64;
 /** Logins that were begun, and whose credentials have not come yet: of all, and of one address. */
-const begunMost = 32;
-const begunOfOneMost = 8;
+const maxPendingLogins = 32;
+const maxPendingLoginsPerAddress = 8;
 const begunMillis = 10_000;
 const idleMillis = 900_000;
 const secretBytes = 32;
 /** Of one address in a minute. */
-const failuresMost = 10;
+const maxFailures = 10;
 const failureMillis = 60_000;
 export const tooMany = "too many login attempts: try again in a minute";
 
@@ -26,7 +26,7 @@ interface Held {
   readonly timer: Disposable;
 }
 
-export interface Begun {
+export interface PendingLogin {
   readonly login: string;
   /** What a key signs; "" when the server wants no signatures. */
   readonly nonce: string;
@@ -65,10 +65,10 @@ export class Sessions implements Disposable {
   }
 
   /** Opens a connection that waits for credentials. */
-  async begin(address: string): Promise<Result<Begun, string>> {
+  async begin(address: string): Promise<Result<PendingLogin, string>> {
     const ofOne = [...this.#begun.values()].filter((held) => held.address === address).length;
-    const isFull = this.#begun.size >= begunMost || this.#hasNoRoom;
-    if (isFull || ofOne >= begunOfOneMost || !this.#mayTry(address)) {
+    const isFull = this.#begun.size >= maxPendingLogins || this.#hasNoRoom;
+    if (isFull || ofOne >= maxPendingLoginsPerAddress || !this.#mayTry(address)) {
       return refused(tooMany);
     }
     const login = this.#newSecret();
@@ -166,11 +166,11 @@ export class Sessions implements Disposable {
 
   #mayTry(address: string): boolean {
     const checking = [...this.#checking.values()].filter((from) => from === address).length;
-    return (this.#failures.get(address) ?? 0) + checking < failuresMost;
+    return (this.#failures.get(address) ?? 0) + checking < maxFailures;
   }
 
   get #hasNoRoom(): boolean {
-    return this.#sessions.size + this.#checking.size >= sessionsMost;
+    return this.#sessions.size + this.#checking.size >= maxSessions;
   }
 
   #noteFailure(address: string): void {

@@ -8,15 +8,15 @@ import type { Clock } from "../../ports/clock.ts";
 import { type SessionClient, unanswered } from "./session-client.ts";
 
 /** So many messages are looked at for one answer, and for so long. */
-const readsMost = 1000;
+const maxReads = 1000;
 const readingMillis = 6000;
 const answerMillis = 1000;
-const messagesMost = 100;
+const maxMessages = 100;
 const noMessageFound = 10_037;
 /** Characters of base64: 48 KiB. */
-const shownMost = 65_536;
+const maxPreviewLength = 65_536;
 
-export interface MessagesWanted {
+export interface MessagesQuery {
   readonly stream: string;
   /** Between the account's prefix and the request: "$JS.API", or that of a domain. */
   readonly prefix: string;
@@ -52,14 +52,14 @@ type Messages = Result<readonly StoredMessage[], string>;
 export class StoredMessages {
   readonly #client: Pick<SessionClient, "request">;
   readonly #clock: Pick<Clock, "monotonicMillis">;
-  readonly #wanted: MessagesWanted;
+  readonly #wanted: MessagesQuery;
   readonly #end: number;
   #reads = 0;
 
   constructor(
     client: Pick<SessionClient, "request">,
     clock: Pick<Clock, "monotonicMillis">,
-    wanted: MessagesWanted,
+    wanted: MessagesQuery,
   ) {
     this.#client = client;
     this.#clock = clock;
@@ -70,7 +70,7 @@ export class StoredMessages {
   read(): Promise<Messages> {
     const { lastOf, before, since, from } = this.#wanted;
     if (lastOf.length > 0) {
-      return this.#lastOfEach(lastOf.slice(0, messagesMost));
+      return this.#lastOfEach(lastOf.slice(0, maxMessages));
     }
     if (before > 0) {
       return this.#before(before);
@@ -80,11 +80,11 @@ export class StoredMessages {
   }
 
   get #count(): number {
-    return Math.min(Math.max(1, this.#wanted.count), messagesMost);
+    return Math.min(Math.max(1, this.#wanted.count), maxMessages);
   }
 
   get #isOver(): boolean {
-    return this.#reads >= readsMost || this.#clock.monotonicMillis() >= this.#end;
+    return this.#reads >= maxReads || this.#clock.monotonicMillis() >= this.#end;
   }
 
   async #lastOfEach(subjects: readonly string[]): Promise<Messages> {
@@ -211,13 +211,13 @@ export class StoredMessages {
     }
     const fields = new Fields(message);
     const data = fields.string("data", "");
-    const isCut = !this.#wanted.isWhole && data.length > shownMost;
+    const isCut = !this.#wanted.isWhole && data.length > maxPreviewLength;
     const stored = {
       seq: fields.number("seq", 0),
       subject: fields.string("subject", ""),
       time: fields.string("time", ""),
       headers: fields.string("hdrs", ""),
-      data: isCut ? data.slice(0, shownMost) : data,
+      data: isCut ? data.slice(0, maxPreviewLength) : data,
       size: Math.floor((trimEnd(data, "=").length * 3) / 4),
       isCut,
     };

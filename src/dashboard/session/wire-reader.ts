@@ -20,15 +20,15 @@ const lineEndBytes = 2;
 const empty: Uint8Array = new Uint8Array(0);
 
 export class WireReader {
-  readonly #bytesMost: number;
+  readonly #maxBytes: number;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   /** Nothing can be read from less. */
   #neededBytes = 1;
 
   /** Messages longer than this are refused. */
-  constructor(bytesMost: number) {
-    this.#bytesMost = bytesMost;
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
   }
 
   /** Null: what comes is too long to be held. */
@@ -50,7 +50,7 @@ export class WireReader {
       }
       const words = utf8Text(bytes.subarray(at, end)).trimEnd();
       const size = sizeOf(words);
-      if (size > this.#bytesMost) {
+      if (size > this.#maxBytes) {
         return null;
       }
       const next = end + 1 + (size < 0 ? 0 : size + lineEndBytes);

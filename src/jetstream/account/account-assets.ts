@@ -126,14 +126,14 @@ export class AccountAssets implements ApiAccount {
       }
       this.host.create(
         { config: checked.value, createdNanos: this.#deps.clock.wallNanos() },
-        (hosted) => {
-          if (hosted !== null) {
+        (local) => {
+          if (local !== null) {
             this.advisories.stream(wanted.name, "create");
           }
           // The reason is only logged, because it names files.
           done(
-            hosted === null ? apiErrors.streamCreate("error creating store for stream") : null,
-            hosted,
+            local === null ? apiErrors.streamCreate("error creating store for stream") : null,
+            local,
           );
         },
       );
@@ -142,19 +142,19 @@ export class AccountAssets implements ApiAccount {
 
   updateStream(wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
     this.#changes.runThen(wanted.name, onDone, (done) => {
-      const hosted = this.stream(wanted.name);
-      if (hosted?.offlineReason !== "") {
+      const local = this.stream(wanted.name);
+      if (local?.offlineReason !== "") {
         done(
-          hosted === null
+          local === null
             ? missingStreamError(this.validationScope, wanted, isPedantic)
-            : apiErrors.streamOfflineReason(hosted.offlineReason),
+            : apiErrors.streamOfflineReason(local.offlineReason),
           null,
         );
         return;
       }
-      const former = hosted.access.config;
+      const former = local.access.config;
       const consumerError = changesConsumerLimits(former, wanted)
-        ? consumerLimitError(hosted.hosted.all, wanted.consumerLimits)
+        ? consumerLimitError(local.local.all, wanted.consumerLimits)
         : null;
       const checked = validateUpdate(
         this.validationScope,
@@ -164,8 +164,8 @@ export class AccountAssets implements ApiAccount {
         consumerError,
       );
       if (checked.ok) {
-        this.host.reconfigure(hosted, checked.value, (error) =>
-          done(error, error === null ? hosted : null),
+        this.host.reconfigure(local, checked.value, (error) =>
+          done(error, error === null ? local : null),
         );
       } else {
         done(checked.refusal, null);
@@ -175,12 +175,12 @@ export class AccountAssets implements ApiAccount {
 
   deleteStream(name: string, onDone: OnApiDone): void {
     this.#changes.runThen(name, onDone, (done) => {
-      const hosted = this.stream(name);
-      if (hosted === null) {
+      const local = this.stream(name);
+      if (local === null) {
         done(apiErrors.streamNotFound);
         return;
       }
-      this.host.erase(hosted, (failure) => {
+      this.host.erase(local, (failure) => {
         if (failure === null) {
           this.advisories.stream(name, "delete");
         }
@@ -241,13 +241,13 @@ export class AccountAssets implements ApiAccount {
     isPedantic: boolean,
     onDone: OnConsumer,
   ): void {
-    const hosted = this.host.streams.get(stream.access.name);
-    if (hosted === undefined) {
+    const local = this.host.streams.get(stream.access.name);
+    if (local === undefined) {
       onDone(apiErrors.streamNotFound, null);
-    } else if (hosted.offlineReason !== "") {
-      onDone(apiErrors.streamOfflineReason(hosted.offlineReason), null);
+    } else if (local.offlineReason !== "") {
+      onDone(apiErrors.streamOfflineReason(local.offlineReason), null);
     } else {
-      hosted.hosted.create(config, action, isPedantic, onDone);
+      local.local.create(config, action, isPedantic, onDone);
     }
   }
 
@@ -257,20 +257,20 @@ export class AccountAssets implements ApiAccount {
     config: ConsumerConfig,
     onDone: OnApiDone,
   ): void {
-    const hosted = this.host.streams.get(stream.access.name);
-    if (hosted === undefined) {
+    const local = this.host.streams.get(stream.access.name);
+    if (local === undefined) {
       onDone(apiErrors.streamNotFound);
     } else {
-      hosted.hosted.reconfigure(consumer.name, config, onDone);
+      local.local.reconfigure(consumer.name, config, onDone);
     }
   }
 
   deleteConsumer(stream: ApiStream, consumer: ApiConsumer, onDone: OnApiDone): void {
-    const hosted = this.host.streams.get(stream.access.name);
-    if (hosted === undefined) {
+    const local = this.host.streams.get(stream.access.name);
+    if (local === undefined) {
       onDone(apiErrors.streamNotFound);
     } else {
-      hosted.hosted.remove(consumer.name, "asked", onDone);
+      local.local.remove(consumer.name, "asked", onDone);
     }
   }
 
@@ -282,7 +282,7 @@ export class AccountAssets implements ApiAccount {
     this.resources.granted = limits ?? noAccountLimits;
     if (limits === null) {
       // Other servers may count on the replicas that are here.
-      await this.#closeStreams((hosted) => !hosted.isReplicated);
+      await this.#closeStreams((local) => !local.isReplicated);
     }
   }
 
@@ -292,9 +292,9 @@ export class AccountAssets implements ApiAccount {
     await this.#closeStreams(() => true);
   }
 
-  async #closeStreams(isMeant: (hosted: AccountStream) => boolean): Promise<void> {
+  async #closeStreams(isMeant: (local: AccountStream) => boolean): Promise<void> {
     const all = [...this.host.streams.values()].filter(isMeant);
-    const closing = all.map((hosted) => this.host.close(hosted, "shutdown"));
+    const closing = all.map((local) => this.host.close(local, "shutdown"));
     await Promise.all([...[...this.#restores].map((restore) => restore.close()), ...closing]);
   }
 

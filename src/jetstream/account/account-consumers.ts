@@ -38,7 +38,7 @@ import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.t
 import { LogConsumerStore } from "../consumer/state/log-consumer-store.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
 import { seeded } from "../store/seeded-journal.ts";
-import type { StreamPlace } from "../store/stores.ts";
+import type { StreamLocation } from "../store/stores.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import { type AccountResources, nothing } from "../tenancy.ts";
 import type { AccountDeps } from "./account-deps.ts";
@@ -46,7 +46,7 @@ import { KeyedQueue } from "./keyed-queue.ts";
 
 export interface ConsumersDeps {
   readonly accountDeps: AccountDeps;
-  readonly place: StreamPlace;
+  readonly place: StreamLocation;
   readonly stream: StreamAccess;
   readonly advisories: Advisories;
   readonly resources: AccountResources;
@@ -312,17 +312,17 @@ export class AccountConsumers {
       if (begun !== undefined) {
         this.#remove(begun, "asked", () => undefined);
       }
-      onDone(this.#storeFault(name, messageOf(failure)), null);
+      onDone(this.#storeError(name, messageOf(failure)), null);
       return;
     }
     // Who may be gone in seconds anyway need not survive a loss of power.
     const isAwaited = config.durable !== "" || this.#deps.log !== undefined;
     this.#describe(consumer, config, (failure) => {
       if (failure !== null) {
-        const fault = this.#storeFault(name, failure);
+        const error = this.#storeError(name, failure);
         if (isAwaited) {
           this.#remove(consumer, "asked", () => undefined);
-          onDone(fault, null);
+          onDone(error, null);
         } else {
           this.remove(name, "asked", () => undefined);
         }
@@ -332,7 +332,7 @@ export class AccountConsumers {
         return;
       }
       consumer.whenDurable((lost) =>
-        lost === null ? onDone(null, consumer) : onDone(this.#storeFault(name, lost), null),
+        lost === null ? onDone(null, consumer) : onDone(this.#storeError(name, lost), null),
       );
     });
     if (!isAwaited) {
@@ -414,18 +414,18 @@ export class AccountConsumers {
   #change(consumer: Consumer, config: ConsumerConfig, onDone: OnApiDone): void {
     this.#describe(consumer, config, (failure) => {
       if (failure !== null) {
-        onDone(this.#storeFault(consumer.name, failure));
+        onDone(this.#storeError(consumer.name, failure));
         return;
       }
       consumer.update(config);
       consumer.whenDurable((lost) =>
-        onDone(lost === null ? null : this.#storeFault(consumer.name, lost)),
+        onDone(lost === null ? null : this.#storeError(consumer.name, lost)),
       );
     });
   }
 
   /** The reason is for the log: it names files. */
-  #storeFault(name: string, reason: string): ApiError {
+  #storeError(name: string, reason: string): ApiError {
     const { accountDeps, place } = this.#deps;
     const where = `'${place.account} > ${place.stream} > ${name}'`;
     accountDeps.log.warn(`Consumer create failed for ${where}: ${reason}`);

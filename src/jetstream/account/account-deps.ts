@@ -9,7 +9,7 @@ import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
 import type { Stores } from "../store/stores.ts";
-import type { FeatureMaker } from "../stream/feature-maker.ts";
+import type { FeatureFactory } from "../stream/feature-maker.ts";
 import type { RecorderOf } from "../stream/stream-parts.ts";
 import type { ServerResources } from "../tenancy.ts";
 
@@ -33,7 +33,7 @@ export interface AccountDeps {
   /** Changes of streams that take many turns. */
   readonly longWork: TurnWork;
   readonly interests: InterestWatch;
-  readonly features: FeatureMaker;
+  readonly features: FeatureFactory;
   readonly resources: ServerResources;
   /** As they count now: a reload may change some. */
   readonly settings: EngineSettings;

@@ -47,28 +47,28 @@ export function recoverStream(
   const { config } = read.description;
   const began = clock.monotonicMillis();
   log.notice(`  Starting restore for stream ${where}`);
-  let hosted: AccountStream;
+  let local: AccountStream;
   try {
-    hosted = assets.host.open(read.description);
+    local = assets.host.open(read.description);
   } catch (failure) {
     const reason = `recovery failed: ${messageOf(failure)}`;
     log.warn(`  Error recreating stream ${JSON.stringify(config.name)}: ${messageOf(failure)}`);
     return hostOffline(assets, read.description, reason, found);
   }
-  const { messages } = hosted.access.store.state;
+  const { messages } = local.access.store.state;
   const took = goDuration(Math.round(clock.monotonicMillis() - began) * nanosPerMilli);
   log.notice(`  Restored ${withCommas(messages)} messages for stream ${where} in ${took}`);
-  reportLost(hosted, where, deps);
-  recoverConsumers(hosted, found, where, deps);
+  reportLost(local, where, deps);
+  recoverConsumers(local, found, where, deps);
   // What a consumer that takes no part still needs, nobody else knows.
-  if (hosted.offlineReason === "") {
-    hosted.stream?.reconcile();
+  if (local.offlineReason === "") {
+    local.stream?.reconcile();
   }
-  return hosted;
+  return local;
 }
 
-function reportLost(hosted: AccountStream, where: string, { log }: AccountDeps): void {
-  const { lost } = hosted.access.store;
+function reportLost(local: AccountStream, where: string, { log }: AccountDeps): void {
+  const { lost } = local.access.store;
   if (lost !== null) {
     const count = lost.sequences.length;
     log.error(
@@ -83,17 +83,17 @@ function hostOffline(
   reason: string,
   found: FoundStream,
 ): AccountStream {
-  const hosted = assets.host.openOffline(description, reason);
+  const local = assets.host.openOffline(description, reason);
   for (const consumer of found.consumers) {
     const { description: itself } = readConsumer(consumer);
     const { name, config, createdNanos } = itself;
-    hosted.hosted.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
+    local.local.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
   }
-  return hosted;
+  return local;
 }
 
 function recoverConsumers(
-  hosted: AccountStream,
+  local: AccountStream,
   found: FoundStream,
   where: string,
   { log }: AccountDeps,
@@ -106,35 +106,35 @@ function recoverConsumers(
     const read = readConsumer(consumer);
     const { description } = read;
     if (read.kind === "well") {
-      adopt(hosted, description, where, log);
+      adopt(local, description, where, log);
       continue;
     }
     const { name, config, createdNanos } = description;
     log.warn(`  Detected unsupported consumer ${where.slice(0, -1)} > ${name}': ${read.reason}`);
     // A damaged one takes its stream along only where that would remove what nobody else wants.
-    if (consumer.description !== null || hosted.access.config.retention !== "limits") {
-      hosted.takeOffline(`stopped - unsupported consumer ${JSON.stringify(name)}`);
+    if (consumer.description !== null || local.access.config.retention !== "limits") {
+      local.takeOffline(`stopped - unsupported consumer ${JSON.stringify(name)}`);
     }
-    hosted.hosted.adoptOffline(new OfflineConsumer(name, config, createdNanos, read.reason));
+    local.local.adoptOffline(new OfflineConsumer(name, config, createdNanos, read.reason));
   }
 }
 
 function adopt(
-  hosted: AccountStream,
+  local: AccountStream,
   description: ConsumerDescription,
   where: string,
   log: AccountDeps["log"],
 ): void {
   try {
-    hosted.hosted.adopt(description);
+    local.local.adopt(description);
   } catch (failure) {
     const { name, config, createdNanos } = description;
     const reason = `recovery failed: ${messageOf(failure)}`;
-    if (hosted.access.config.retention !== "limits") {
-      hosted.takeOffline(`stopped - consumer ${JSON.stringify(name)} could not be recovered`);
+    if (local.access.config.retention !== "limits") {
+      local.takeOffline(`stopped - consumer ${JSON.stringify(name)} could not be recovered`);
     }
     log.warn(`    Error adding consumer ${where.slice(0, -1)} > ${name}': ${messageOf(failure)}`);
-    hosted.hosted.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
+    local.local.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
   }
 }
 

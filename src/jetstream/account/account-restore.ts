@@ -18,7 +18,7 @@ export interface RestoreOptions {
   /** Called once, when the stream runs or nothing is left of it. */
   readonly onEnd: (isRestored: boolean) => void;
   /** What remains to be done with the running stream before the client gets its reply. */
-  readonly complete?: (hosted: AccountStream, onDone: OnStream) => void;
+  readonly complete?: (local: AccountStream, onDone: OnStream) => void;
 }
 
 export class AccountRestore implements StreamRestore {
@@ -33,7 +33,7 @@ export class AccountRestore implements StreamRestore {
   readonly #consumers: RestoredConsumer[] = [];
   /** Resolves when its store is closed; null: it is not abandoned. */
   #abandoned: Promise<void> | null = null;
-  #isHosted = false;
+  #isLocal = false;
 
   constructor(
     account: HostAccount & { readonly host: StreamHost },
@@ -98,25 +98,25 @@ export class AccountRestore implements StreamRestore {
         config: this.config,
         createdNanos: this.createdNanos ?? this.#startNanos,
       };
-      let hosted: AccountStream;
+      let local: AccountStream;
       try {
-        hosted = this.#account.host.open(description, this.store);
+        local = this.#account.host.open(description, this.store);
       } catch (thrown) {
         this.abandon();
         onDone(apiErrors.streamStoreFailed(messageOf(thrown)), null);
         return;
       }
-      this.#isHosted = true;
+      this.#isLocal = true;
       this.#account.host.persist(description, (reason) =>
         reason === null
-          ? this.#restoreConsumers(hosted, onDone)
-          : this.#fail(hosted, apiErrors.streamStoreFailed(reason), onDone),
+          ? this.#restoreConsumers(local, onDone)
+          : this.#fail(local, apiErrors.streamStoreFailed(reason), onDone),
       );
     });
   }
 
   abandon(): void {
-    if (!this.#isHosted) {
+    if (!this.#isLocal) {
       const place = { account: this.#account.name, stream: this.config.name };
       const remove = (): void =>
         this.#deps.stores.removeStream(place, () => this.#options.onEnd(false));
@@ -145,32 +145,32 @@ export class AccountRestore implements StreamRestore {
     check();
   }
 
-  #restoreConsumers(hosted: AccountStream, onDone: OnStream): void {
+  #restoreConsumers(local: AccountStream, onDone: OnStream): void {
     const consumer = this.#consumers.shift();
     if (consumer === undefined) {
-      hosted.stream?.reconcile();
+      local.stream?.reconcile();
       if (this.store.state.lastSequence === 0) {
         // This sets its first sequence to 1.
-        hosted.stream?.purgeNow({ filter: "", sequence: 0, keep: 0 });
+        local.stream?.purgeNow({ filter: "", sequence: 0, keep: 0 });
       }
-      hosted.start();
+      local.start();
       const { onEnd, complete } = this.#options;
-      this.#account.advisories.stream(hosted.name, "create");
+      this.#account.advisories.stream(local.name, "create");
       onEnd(true);
-      complete === undefined ? onDone(null, hosted) : complete(hosted, onDone);
+      complete === undefined ? onDone(null, local) : complete(local, onDone);
       return;
     }
-    hosted.hosted.restore(consumer, (failure) => {
+    local.local.restore(consumer, (failure) => {
       if (failure === null) {
-        this.#restoreConsumers(hosted, onDone);
+        this.#restoreConsumers(local, onDone);
       } else {
-        this.#fail(hosted, failure, onDone);
+        this.#fail(local, failure, onDone);
       }
     });
   }
 
-  #fail(hosted: AccountStream, failure: ApiError, onDone: OnStream): void {
-    this.#account.host.erase(hosted, () => this.#options.onEnd(false));
+  #fail(local: AccountStream, failure: ApiError, onDone: OnStream): void {
+    this.#account.host.erase(local, () => this.#options.onEnd(false));
     onDone(failure, null);
   }
 }

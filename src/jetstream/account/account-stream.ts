@@ -9,7 +9,7 @@ import type { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamBudget } from "../tenancy.ts";
 import { AccountConsumers, type ConsumersDeps } from "./account-consumers.ts";
-import type { LedConsumers } from "./led-consumers.ts";
+import type { LeaderConsumers } from "./led-consumers.ts";
 
 export class AccountStream implements ApiStream {
   readonly access: StreamAccess;
@@ -24,7 +24,7 @@ export class AccountStream implements ApiStream {
   readonly #deps: ConsumersDeps;
   readonly #consumers: AccountConsumers;
   /** Of a stream with replicas. */
-  readonly #led: LedConsumers | null;
+  readonly #leaderConsumers: LeaderConsumers | null;
 
   constructor(
     access: StreamAccess,
@@ -32,20 +32,20 @@ export class AccountStream implements ApiStream {
     budget: StreamBudget,
     deps: Omit<ConsumersDeps, "stream">,
     offlineReason: string,
-    led: LedConsumers | null = null,
+    leaderConsumers: LeaderConsumers | null = null,
   ) {
     this.access = access;
     this.stream = stream;
     this.budget = budget;
     this.#deps = { ...deps, stream: access };
     this.#consumers = new AccountConsumers(this.#deps);
-    this.#led = led;
+    this.#leaderConsumers = leaderConsumers;
     this.#offlineReason = offlineReason;
   }
 
   /** None where the stream is led elsewhere. */
-  get hosted(): AccountConsumers {
-    return this.#led?.current ?? this.#consumers;
+  get local(): AccountConsumers {
+    return this.#leaderConsumers?.current ?? this.#consumers;
   }
 
   /** For one leadership: the log has them. */
@@ -55,7 +55,7 @@ export class AccountStream implements ApiStream {
 
   /** A log of several servers has it. */
   get isReplicated(): boolean {
-    return this.#led !== null;
+    return this.#leaderConsumers !== null;
   }
 
   get name(): string {
@@ -136,22 +136,22 @@ export class AccountStream implements ApiStream {
   }
 
   consumer(name: string): ApiConsumer | null {
-    const followed = this.#led?.followed?.find((consumer) => consumer.name === name);
-    return followed ?? this.hosted.find(name);
+    const followed = this.#leaderConsumers?.followed?.find((consumer) => consumer.name === name);
+    return followed ?? this.local.find(name);
   }
 
   consumers(): Iterable<ApiConsumer> {
-    return this.#led?.followed ?? this.hosted.shown();
+    return this.#leaderConsumers?.followed ?? this.local.shown();
   }
 
   get consumerCount(): number {
-    return this.#led?.followedCount ?? this.hosted.shownCount;
+    return this.#leaderConsumers?.followedCount ?? this.local.shownCount;
   }
 
   /** The server stops: what was written stays. */
   async close(reason: StopReason): Promise<void> {
     this.stream?.stop();
-    await this.hosted.stop(reason);
+    await this.local.stop(reason);
     await this.stream?.close();
   }
 }

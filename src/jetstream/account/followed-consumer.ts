@@ -8,7 +8,7 @@ import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 
-export class FollowedConsumer implements ApiConsumer {
+export class FollowerConsumer implements ApiConsumer {
   readonly name: string;
   readonly config: ConsumerConfig;
   readonly offlineReason: string = "";

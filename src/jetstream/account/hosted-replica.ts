@@ -4,17 +4,17 @@ import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import { ReplicatedStream } from "../cluster/replicated-stream.ts";
-import type { StreamPlace } from "../store/stores.ts";
+import type { StreamLocation } from "../store/stores.ts";
 import type { StreamDescription } from "../stream/config/stream-config-json.ts";
 import type { AccountAssets } from "./account-assets.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import type { AccountStream } from "./account-stream.ts";
-import { LedConsumers } from "./led-consumers.ts";
+import { LeaderConsumers } from "./led-consumers.ts";
 
 export interface ReplicaToHost {
   readonly description: StreamDescription;
   /** Where its files are: a replica has its own, whatever its stream is called. */
-  readonly files: StreamPlace;
+  readonly files: StreamLocation;
   /** They are to be described next, as the stream is now. */
   readonly isNew: boolean;
   readonly openFile: (content: () => Uint8Array) => ReplacedFile;
@@ -26,8 +26,8 @@ export interface ReplicaToHost {
   readonly copyBytes: CopyBytes;
 }
 
-export interface HostedReplica {
-  readonly hosted: AccountStream;
+export interface LocalReplica {
+  readonly local: AccountStream;
   readonly replicated: ReplicatedStream;
 }
 
@@ -36,7 +36,7 @@ export function hostReplica(
   assets: AccountAssets,
   deps: AccountDeps,
   { description, files, isNew, openFile, onLead, onTurnEnded, onHalted, copyBytes }: ReplicaToHost,
-): HostedReplica {
+): LocalReplica {
   const { config, createdNanos } = description;
   const { storage, compression, firstSequence } = config;
   // What is replicated is on disk in the journal anyway: replicas of memory streams survive a restart, too, and what is written here
@@ -46,23 +46,23 @@ export function hostReplica(
     cost: storage,
     compression,
     isAsync: true,
-    isRetold: true,
+    isReplayable: true,
     isNew,
     firstSequence: Math.max(firstSequence, 1),
   });
-  const made: { hosted: AccountStream | null } = { hosted: null };
-  const consumers = new LedConsumers({
+  const made: { local: AccountStream | null } = { local: null };
+  const consumers = new LeaderConsumers({
     make: (log) => {
-      assert(made.hosted !== null, "a replica cannot become leader without its stream");
-      return made.hosted.consumersWith(log);
+      assert(made.local !== null, "a replica cannot become leader without its stream");
+      return made.local.consumersWith(log);
     },
     onTurnEnded,
   });
   const replicated = new ReplicatedStream({
     makeStream: (makeCommitter) => {
-      made.hosted = assets.host.open(description, store, { makeCommitter, consumers, files });
-      assert(made.hosted.stream !== null, "the stream is unexpectedly offline");
-      return made.hosted.stream;
+      made.local = assets.host.open(description, store, { makeCommitter, consumers, files });
+      assert(made.local.stream !== null, "the stream is unexpectedly offline");
+      return made.local.stream;
     },
     createdNanos,
     clock: {
@@ -75,7 +75,7 @@ export function hostReplica(
     },
     consumers: {
       lead: (replica, log) => {
-        made.hosted?.forgetUpdate();
+        made.local?.forgetUpdate();
         consumers.lead(replica, log);
         onLead();
       },
@@ -86,6 +86,6 @@ export function hostReplica(
     copyBytes,
   });
   consumers.replica = replicated.replica;
-  assert(made.hosted !== null, "the stream was not created");
-  return { hosted: made.hosted, replicated };
+  assert(made.local !== null, "the stream was not created");
+  return { local: made.local, replicated };
 }

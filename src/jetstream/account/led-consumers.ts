@@ -6,9 +6,9 @@ import type { ConsumerHost } from "../cluster/replicated-stream.ts";
 import type { StreamReplica } from "../cluster/stream-replica.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { AccountConsumers } from "./account-consumers.ts";
-import { FollowedConsumer } from "./followed-consumer.ts";
+import { FollowerConsumer } from "./followed-consumer.ts";
 
-export interface LedConsumersDeps {
+export interface LeaderConsumersDeps {
   /** None is in them yet. */
   readonly make: (log: ConsumerLog) => AccountConsumers;
   /** Consumers did something in this turn: it goes into the log at its end. */
@@ -20,13 +20,13 @@ interface Leadership {
   readonly consumers: AccountConsumers;
 }
 
-export class LedConsumers implements ConsumerHost {
-  readonly #deps: LedConsumersDeps;
+export class LeaderConsumers implements ConsumerHost {
+  readonly #deps: LeaderConsumersDeps;
   #leadership: Leadership | null = null;
   /** What follows the log. */
   replica: StreamReplica | null = null;
 
-  constructor(deps: LedConsumersDeps) {
+  constructor(deps: LeaderConsumersDeps) {
     this.#deps = deps;
   }
 
@@ -36,7 +36,7 @@ export class LedConsumers implements ConsumerHost {
   }
 
   /** Those that clients see, as the log has them; null: they run here. */
-  get followed(): readonly FollowedConsumer[] | null {
+  get followed(): readonly FollowerConsumer[] | null {
     const { replica } = this;
     return this.#leadership !== null || replica === null
       ? null
@@ -44,7 +44,7 @@ export class LedConsumers implements ConsumerHost {
           const { config } = consumer;
           return config === null || config.direct
             ? []
-            : new FollowedConsumer(name, config, consumer, replica.clock);
+            : new FollowerConsumer(name, config, consumer, replica.clock);
         });
   }
 

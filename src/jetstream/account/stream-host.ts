@@ -9,7 +9,7 @@ import type { OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { OnDone, StreamPlace } from "../store/stores.ts";
+import type { OnDone, StreamLocation } from "../store/stores.ts";
 import type { CommitTarget, Committer } from "../stream/committer.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import {
@@ -22,7 +22,7 @@ import type { AccountDeps } from "./account-deps.ts";
 import { OfflineStream } from "./account-offline.ts";
 import { openStore } from "./account-stores.ts";
 import { AccountStream } from "./account-stream.ts";
-import type { LedConsumers } from "./led-consumers.ts";
+import type { LeaderConsumers } from "./led-consumers.ts";
 import { TakenSubjects } from "./taken-subjects.ts";
 
 export interface HostAccount {
@@ -33,10 +33,10 @@ export interface HostAccount {
 }
 
 /** What only a stream with a Raft group has. */
-export interface ReplicaParts {
+export interface ReplicaDeps {
   readonly makeCommitter: (target: CommitTarget) => Committer;
-  readonly consumers: LedConsumers;
-  readonly files: StreamPlace;
+  readonly consumers: LeaderConsumers;
+  readonly files: StreamLocation;
 }
 
 export class StreamHost {
@@ -62,27 +62,27 @@ export class StreamHost {
   }
 
   /** Creates and starts a stream without a Raft group. After a failure nothing is left of it. */
-  create(description: StreamDescription, onDone: (hosted: AccountStream | null) => void): void {
+  create(description: StreamDescription, onDone: (local: AccountStream | null) => void): void {
     const { config } = description;
     const { stores, log } = this.#deps;
     const report = (reason: string): void =>
       log.warn(`Stream create failed for '${this.#account.name} > ${config.name}': ${reason}`);
-    let hosted: AccountStream;
+    let local: AccountStream;
     try {
-      hosted = this.open(description, openStore(stores, this.#account.name, config, true));
+      local = this.open(description, openStore(stores, this.#account.name, config, true));
     } catch (failure) {
       report(messageOf(failure));
       onDone(null);
       return;
     }
     // It subscribes at once, for publishers that retry; acknowledgements wait until the configuration is on disk.
-    hosted.start();
+    local.start();
     this.persist(description, (failure) => {
       if (failure === null) {
-        onDone(hosted);
+        onDone(local);
       } else {
         report(failure);
-        this.erase(hosted, () => onDone(null));
+        this.erase(local, () => onDone(null));
       }
     });
   }
@@ -91,7 +91,7 @@ export class StreamHost {
   open(
     { config, createdNanos }: StreamDescription,
     store: MessageStore = openStore(this.#deps.stores, this.#account.name, config),
-    replica: ReplicaParts | null = null,
+    replica: ReplicaDeps | null = null,
   ): AccountStream {
     const deps = this.#deps;
     const { clock, timers, longWork, random, log, settings, stores } = deps;
@@ -113,7 +113,7 @@ export class StreamHost {
       random,
       log,
       events: {
-        onConfigured: (current) => this.#claim(hosted, current),
+        onConfigured: (current) => this.#claim(local, current),
         onFailed: (reason) => deps.onFailed({ ...place, consumer: "", reason }),
         onBatchAbandoned: (batch, reason) => advisories.batchAbandoned(config.name, batch, reason),
       },
@@ -132,7 +132,7 @@ export class StreamHost {
       ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),
     });
     const consumerDeps = { accountDeps: deps, place, advisories, resources };
-    const hosted: AccountStream = new AccountStream(
+    const local: AccountStream = new AccountStream(
       stream,
       stream,
       budget,
@@ -140,9 +140,9 @@ export class StreamHost {
       "",
       replica?.consumers,
     );
-    this.#streams.set(config.name, hosted);
-    this.#claim(hosted, config);
-    return hosted;
+    this.#streams.set(config.name, local);
+    this.#claim(local, config);
+    return local;
   }
 
   /** Lists a stream that cannot be served. Its subjects stay free. */
@@ -158,15 +158,15 @@ export class StreamHost {
     const empty = this.#deps.stores.openMessages(place, options);
     const access = new OfflineStream(accountClient, config, createdNanos, empty);
     const consumerDeps = { accountDeps: this.#deps, place, advisories, resources };
-    const hosted = new AccountStream(
+    const local = new AccountStream(
       access,
       null,
       resources.budgetFor("memory"),
       consumerDeps,
       reason,
     );
-    this.#streams.set(config.name, hosted);
-    return hosted;
+    this.#streams.set(config.name, local);
+    return local;
   }
 
   /** Writes the configuration of a file stream without a Raft group, which makes the stream survive a restart. */
@@ -184,25 +184,25 @@ export class StreamHost {
   }
 
   /** Applies a validated configuration, on the stream's leader. Done when it is durable and its limits are enforced. */
-  reconfigure(hosted: AccountStream, config: StreamConfig, onDone: OnApiDone): void {
+  reconfigure(local: AccountStream, config: StreamConfig, onDone: OnApiDone): void {
     const apply = (): void => {
-      hosted.configure(config);
-      hosted.whenConfigured((error) => {
+      local.configure(config);
+      local.whenConfigured((error) => {
         if (error === null) {
-          this.#account.advisories.stream(hosted.name, "modify");
+          this.#account.advisories.stream(local.name, "modify");
         }
         onDone(error);
       });
     };
-    if (hosted.isReplicated) {
+    if (local.isReplicated) {
       // The Raft log makes it durable.
       apply();
       return;
     }
     // Until the new configuration is on disk, no other stream may take what either one needs.
-    const { config: former, createdNanos } = hosted.access;
+    const { config: former, createdNanos } = local.access;
     const subjects = [...new Set([...former.subjects, ...config.subjects])];
-    this.#claim(hosted, {
+    this.#claim(local, {
       ...former,
       subjects,
       maxBytes: Math.max(former.maxBytes, config.maxBytes),
@@ -213,39 +213,39 @@ export class StreamHost {
       if (failure === null) {
         apply();
       } else {
-        this.#claim(hosted, former);
+        this.#claim(local, former);
         onDone(apiErrors.streamUpdate(failure));
       }
     });
   }
 
   /** Frees the stream's name and subjects at once. */
-  unlist(hosted: AccountStream): void {
-    if (this.#streams.get(hosted.name) === hosted) {
-      this.#streams.delete(hosted.name);
-      this.subjects.take(hosted, []);
+  unlist(local: AccountStream): void {
+    if (this.#streams.get(local.name) === local) {
+      this.#streams.delete(local.name);
+      this.subjects.take(local, []);
     }
   }
 
   /** Unlists the stream and closes its files, from which it can be recovered. */
-  async close(hosted: AccountStream, reason: StopReason): Promise<void> {
-    this.unlist(hosted);
-    await hosted.close(reason);
-    hosted.budget[Symbol.dispose]();
+  async close(local: AccountStream, reason: StopReason): Promise<void> {
+    this.unlist(local);
+    await local.close(reason);
+    local.budget[Symbol.dispose]();
   }
 
   /** Unlists the stream, deletes its consumers and removes its files. */
   erase(
-    hosted: AccountStream,
+    local: AccountStream,
     onDone: OnDone,
-    files: StreamPlace = this.#placeOf(hosted.name),
+    files: StreamLocation = this.#placeOf(local.name),
   ): void {
     const release = async (): Promise<void> => {
-      this.unlist(hosted);
-      hosted.stream?.abandon();
-      await hosted.hosted.removeAll();
-      await hosted.stream?.close();
-      hosted.budget[Symbol.dispose]();
+      this.unlist(local);
+      local.stream?.abandon();
+      await local.local.removeAll();
+      await local.stream?.close();
+      local.budget[Symbol.dispose]();
     };
     release().then(
       () => this.#deps.stores.removeStream(files, onDone),
@@ -254,15 +254,15 @@ export class StreamHost {
   }
 
   /** Gives the stream the subjects and the reservation of this configuration. */
-  #claim(hosted: AccountStream, config: StreamConfig): void {
-    if (this.#streams.get(config.name) === hosted) {
-      this.subjects.take(hosted, config.subjects);
-      hosted.budget.reserve(config.maxBytes);
-      hosted.budget.replicas = hosted.isReplicated ? config.replicas : 1;
+  #claim(local: AccountStream, config: StreamConfig): void {
+    if (this.#streams.get(config.name) === local) {
+      this.subjects.take(local, config.subjects);
+      local.budget.reserve(config.maxBytes);
+      local.budget.replicas = local.isReplicated ? config.replicas : 1;
     }
   }
 
-  #placeOf(stream: string): StreamPlace {
+  #placeOf(stream: string): StreamLocation {
     return { account: this.#account.name, stream };
   }
 }

@@ -8,15 +8,15 @@ export class TakenSubjects {
   readonly #owners: Map<string, AccountStream> = new Map();
 
   /** In place of those that it had. */
-  take(hosted: AccountStream, subjects: readonly string[]): void {
-    this.#tree.remove(hosted.takenSubjects);
-    for (const subject of hosted.takenSubjects) {
+  take(local: AccountStream, subjects: readonly string[]): void {
+    this.#tree.remove(local.takenSubjects);
+    for (const subject of local.takenSubjects) {
       this.#owners.delete(subject);
     }
-    hosted.takenSubjects = subjects;
+    local.takenSubjects = subjects;
     this.#tree.add(subjects);
     for (const subject of subjects) {
-      this.#owners.set(subject, hosted);
+      this.#owners.set(subject, local);
     }
   }
 

@@ -375,10 +375,10 @@ export class ApiRouter {
     for (const { call } of queue) {
       call.drop();
     }
-    this.#tellDropped(queue.length, isInfo);
+    this.#warnDropped(queue.length, isInfo);
   }
 
-  #tellDropped(dropped: number, isInfo: boolean): void {
+  #warnDropped(dropped: number, isInfo: boolean): void {
     const { log, systemClient, clock, serverName, domain } = this.#context;
     const name = isInfo ? "JetStream API info queue" : "JetStream API queue";
     log.warn(`${name} limit reached, dropping ${dropped} requests`);

@@ -25,7 +25,7 @@ export interface ClusterStatus {
   /** The `cluster` block of infos; undefined: this server has nothing of the stream. */
   shown(account: string, stream: string): object | undefined;
   /** The same for a consumer of the stream that has so many replicas: with one there is no more to say than where it is. */
-  shownOfConsumer(account: string, stream: string, replicas: number): object | undefined;
+  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined;
   /** The name of the stream's group; undefined: the same. */
   groupOf(account: string, stream: string): string | undefined;
   /** Whether this server answers for the stream. */
@@ -35,7 +35,7 @@ export interface ClusterStatus {
   /** Those of an account by name, as /raftz has them; the group of all servers is the system account's. */
   groups(account: string): Readonly<Record<string, object>>;
   /** Why this server may not know what the cluster decided; null: it does. */
-  trouble(): string | null;
+  problem(): string | null;
   /** Replicas here that are not up to date. */
   lagging(): readonly LaggingReplica[];
 }

@@ -117,7 +117,7 @@ export function rescueMeta(call: ApiCall): void {
     return;
   }
   const { serverName: server, serverId, isStrict } = call.context;
-  const tell = (error: ApiError | null, fields: object = {}): void =>
+  const respond = (error: ApiError | null, fields: object = {}): void =>
     call.answer({
       error: error === null ? undefined : errorJson(error),
       server,
@@ -126,17 +126,17 @@ export function rescueMeta(call: ApiCall): void {
     });
   const wanted = decodeRequest(call.text, rescueKind, { isStrict });
   if (call.isEmpty) {
-    tell(apiErrors.badRequest);
+    respond(apiErrors.badRequest);
   } else if (wanted.ok) {
     const rescued = admin.rescue(wanted.value.quorum_needed);
     if (rescued.ok) {
       const { before, now } = rescued.value;
-      tell(null, { prev_quorum: before, new_quorum: now });
+      respond(null, { prev_quorum: before, new_quorum: now });
     } else {
-      tell(rescued.refusal);
+      respond(rescued.refusal);
     }
   } else {
-    tell(apiErrors.invalidJson(wanted.refusal));
+    respond(apiErrors.invalidJson(wanted.refusal));
   }
 }
 

@@ -79,11 +79,11 @@ function create(call: ApiCall, named: Named): void {
   }
   const wanted = former === null ? config : keeping(config, former.config);
   // Not among the checks of a configuration: what a backup holds is taken, and delivers nothing.
-  const fault = isReservedDestination(wanted.deliverSubject)
+  const error = isReservedDestination(wanted.deliverSubject)
     ? apiErrors.consumerInvalidDeliverSubject
-    : deadLetterFault(call, stream, wanted, former?.config ?? null);
-  if (fault !== null) {
-    call.refuse(fault);
+    : deadLetterError(call, stream, wanted, former?.config ?? null);
+  if (error !== null) {
+    call.refuse(error);
     return;
   }
   const { action, isPedantic } = request;
@@ -104,7 +104,7 @@ function create(call: ApiCall, named: Named): void {
  * Who asks again for what is there is not refused, whatever became of the streams. There may be thousands: they are looked at only
  * where there are to be dead letters.
  */
-function deadLetterFault(
+function deadLetterError(
   call: ApiCall,
   stream: ApiStream,
   config: ConsumerConfig,
@@ -137,8 +137,8 @@ function refuseFollower(call: ApiCall, stream: ApiStream): void {
     [identityHeader, identity],
     [lastSequenceHeader, lastSequence],
   ] as const;
-  const isTold = call.header(lastSequenceHeader) !== null;
-  call.refuse(apiErrors.consumerStreamIdentityMismatch(identity), isTold ? headers : []);
+  const hasHeader = call.header(lastSequenceHeader) !== null;
+  call.refuse(apiErrors.consumerStreamIdentityMismatch(identity), hasHeader ? headers : []);
 }
 
 /** Null: subject and request agree. */

@@ -3,7 +3,7 @@
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
-import { shownMetadata, withDeadLetterStatus } from "../asset-level.ts";
+import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerPosition, PriorityGroupStatus } from "../consumer/consumer-status.ts";
@@ -20,7 +20,7 @@ export function consumerInfoJson(
 ): Readonly<Record<string, unknown>> {
   const { config } = consumer;
   const status = consumer.status();
-  const metadata = shownMetadata(config.metadata, context.version, context.apiLevel);
+  const metadata = reportedMetadata(config.metadata, context.version, context.apiLevel);
   const shown = isList
     ? config
     : { ...config, metadata: withDeadLetterStatus(metadata, status.deadLetters) };
@@ -47,12 +47,12 @@ export function consumerInfoJson(
 /** An ephemeral one has one replica as a rule; where messages wait for it, it has as many as its stream. */
 function clusterOf(
   { catalog }: ApiContext,
-  { account, name, config: { replicas: most, retention } }: StreamAccess,
+  { account, name, config: { replicas: max, retention } }: StreamAccess,
   { replicas, durable }: ConsumerConfig,
 ): object | undefined {
-  const isSole = replicas === 0 && durable === "" && retention === "limits";
-  const wanted = isSole ? 1 : replicas || most;
-  return catalog.consumerClusterInfo(account, name, Math.min(wanted, most));
+  const isUnreplicated = replicas === 0 && durable === "" && retention === "limits";
+  const wanted = isUnreplicated ? 1 : replicas || max;
+  return catalog.consumerClusterInfo(account, name, Math.min(wanted, max));
 }
 
 function positionJson(position: ConsumerPosition): object {

@@ -17,8 +17,8 @@ export type Serve = (call: ApiCall) => void;
 export class SlowRequests {
   readonly #clock: Clock;
   readonly #log: Log;
-  #toldMillis = Number.NEGATIVE_INFINITY;
-  #untold = 0;
+  #loggedMillis = Number.NEGATIVE_INFINITY;
+  #suppressed = 0;
 
   constructor(clock: Clock, log: Log) {
     this.#clock = clock;
@@ -34,7 +34,7 @@ export class SlowRequests {
       const end = this.#clock.monotonicMillis();
       if (end - made >= slowMillis) {
         const work = worked ?? end - begun;
-        this.#tell(call.subject, [begun - made, work, end - begun - work]);
+        this.#warn(call.subject, [begun - made, work, end - begun - work]);
       }
     };
     return (one): void => {
@@ -44,10 +44,10 @@ export class SlowRequests {
     };
   }
 
-  #tell(subject: string, [waited, worked, later]: readonly [number, number, number]): void {
+  #warn(subject: string, [waited, worked, later]: readonly [number, number, number]): void {
     const now = this.#clock.monotonicMillis();
-    if (now - this.#toldMillis < quietMillis) {
-      this.#untold++;
+    if (now - this.#loggedMillis < quietMillis) {
+      this.#suppressed++;
       return;
     }
     const parts = [
@@ -56,13 +56,15 @@ export class SlowRequests {
       `${shown(later)} waiting for disk, other servers or deferred work`,
     ];
     const others =
-      this.#untold === 0 ? "" : `; ${this.#untold} more slow requests since the last report`;
+      this.#suppressed === 0
+        ? ""
+        : `; ${this.#suppressed} more slow requests since the last report`;
     const whole = shown(waited + worked + later);
     this.#log.warn(
       `JetStream API request ${JSON.stringify(subject)} took ${whole}: ${parts.join(", ")}${others}`,
     );
-    this.#toldMillis = now;
-    this.#untold = 0;
+    this.#loggedMillis = now;
+    this.#suppressed = 0;
   }
 }
 

@@ -5,7 +5,7 @@ import { omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { apiErrors } from "../api-error.ts";
-import { shownMetadata } from "../asset-level.ts";
+import { reportedMetadata } from "../asset-level.ts";
 import { exactInteger } from "../exact-json.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
@@ -18,7 +18,7 @@ import type { ApiContext, ApiStream, SourceStatus } from "./api-context.ts";
 /** Subjects in one answer. */
 export const maxSubjectDetails = 100_000;
 /** Subjects counted in one step: a millisecond. */
-const subjectsAtOnce = 1000;
+const subjectBatchSize = 1000;
 /** Sequences of deleted messages in one answer: more would take too much memory to say. */
 const maxDeletedDetails = 1_000_000;
 
@@ -48,7 +48,7 @@ export function streamInfoJson(
       ? config
       : {
           ...config,
-          metadata: shownMetadata(config.metadata, context.version, context.apiLevel),
+          metadata: reportedMetadata(config.metadata, context.version, context.apiLevel),
         };
   return {
     config: streamConfigJson(shown),
@@ -168,7 +168,7 @@ class SubjectCount {
 
   /** Gives whether all are counted. */
   goOn(): boolean {
-    const end = this.#total + subjectsAtOnce;
+    const end = this.#total + subjectBatchSize;
     const visit = (subject: string, { messages }: SubjectTotals): boolean => {
       if (this.#total >= this.#offset && this.#listed < maxSubjectDetails) {
         this.#subjects[readableText(subject)] = messages;

@@ -29,8 +29,8 @@ import type { StreamRestore } from "./backup/stream-restore.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
 import { changeOf } from "./streams.ts";
 
-const chunkBounds = { least: 1024, most: 1 << 20, usual: 128 << 10 };
-const windowBounds = { least: 1024, most: 32 << 20, usual: 8 << 20 };
+const chunkBounds = { min: 1024, max: 1 << 20, usual: 128 << 10 };
+const windowBounds = { min: 1024, max: 32 << 20, usual: 8 << 20 };
 const pathSeparators = /[\\/]/;
 const createdType = "io.nats.jetstream.api.v1.stream_create_response";
 
@@ -92,7 +92,7 @@ export function snapshotStream(call: ApiCall): void {
 }
 
 function within(bounds: typeof chunkBounds, wanted: number): number {
-  return Math.min(Math.max(bounds.least, wanted === 0 ? bounds.usual : wanted), bounds.most);
+  return Math.min(Math.max(bounds.min, wanted === 0 ? bounds.usual : wanted), bounds.max);
 }
 
 interface SnapshotRequest {

@@ -349,29 +349,29 @@ export class MetaCatalog implements StreamCatalog {
     const finish = (error: ApiError | null): void =>
       reply(error === null ? {} : { error: errorJson(error) });
     const known = this.#find(account, stream);
-    const hosted = known && this.#deps.local.configured(known);
+    const local = known && this.#deps.local.configured(known);
     if (known === null) {
       // It was deleted under a later meta leader, so its info is no longer available.
       finish(apiErrors.clusterNotAvail);
-    } else if (hosted === null) {
+    } else if (local === null) {
       execution.finish({ kind: "retry" });
-    } else if (hosted.offlineReason !== "") {
-      finish(apiErrors.streamOfflineReason(hosted.offlineReason));
+    } else if (local.offlineReason !== "") {
+      finish(apiErrors.streamOfflineReason(local.offlineReason));
     } else if (operation.kind === "checkConsumers") {
       const { inactiveNanos, maxAckPending } = operation;
       const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
-      const error = consumerLimitError(hosted.hosted.all, limits);
+      const error = consumerLimitError(local.local.all, limits);
       if (error === null) {
         const untilMillis = this.#deps.context().clock.monotonicMillis() + consumerHoldMillis;
-        this.#checked.set(hosted, { config: hosted.access.config, untilMillis });
+        this.#checked.set(local, { config: local.access.config, untilMillis });
       }
       finish(error);
     } else {
-      hosted.whenConfigured((error) => {
+      local.whenConfigured((error) => {
         if (!execution.isCurrent()) {
           execution.finish({ kind: "retry" });
         } else if (error === null) {
-          reply(streamInfoJson(this.#deps.context(), hosted, { form: operation.form }));
+          reply(streamInfoJson(this.#deps.context(), local, { form: operation.form }));
         } else {
           finish(error);
         }
@@ -458,7 +458,7 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
-    return this.#deps.view.shownOfConsumer(account, stream, replicas);
+    return this.#deps.view.consumerClusterInfo(account, stream, replicas);
   }
 
   alternates(account: string, stream: string): readonly StreamAlternate[] {

@@ -12,7 +12,7 @@ export interface ClusterHealthDeps {
   readonly replicator: Replicator;
   readonly serverName: string;
   /** Whether this server serves the stream as its only replica, without a log. */
-  readonly isSoleHere: (account: string, stream: string) => boolean;
+  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
 }
 
 export interface UnreadyStream {
@@ -25,8 +25,8 @@ export interface UnreadyStream {
 export function metaProblem(deps: ClusterHealthDeps): string | null {
   const { meta, replicator } = deps;
   const { group, state } = meta;
-  if (group?.fault) {
-    return `JetStream meta layer write error: ${group.fault}`;
+  if (group?.error) {
+    return `JetStream meta layer write error: ${group.error}`;
   }
   if (group === null || group.leader === "") {
     return "JetStream has not established contact with a meta leader";
@@ -58,20 +58,20 @@ export function unreadyStreams(deps: ClusterHealthDeps): readonly UnreadyStream[
 }
 
 function streamProblem(
-  { replicator, isSoleHere }: ClusterHealthDeps,
+  { replicator, isLocalUnreplicated }: ClusterHealthDeps,
   { stream, replicas }: PlacedStream,
   own: readonly PeerId[],
 ): string | null {
   const assigned = replicas.find((id) => own.includes(peerOf(id)));
-  if (assigned === undefined || isSoleHere(stream.account, stream.name)) {
+  if (assigned === undefined || isLocalUnreplicated(stream.account, stream.name)) {
     return null;
   }
   const group = replicator.group(stream.group);
   if (group?.id !== assigned) {
     return "group node missing";
   }
-  if (group.fault !== null) {
-    return `node write error: ${group.fault}`;
+  if (group.error !== null) {
+    return `node write error: ${group.error}`;
   }
   if (group.leader === "") {
     return "group node unhealthy";
@@ -84,7 +84,7 @@ function streamProblem(
 /** This server's peer id and its former ones. A former identity need not be silent yet: it is enough that it was never heard. */
 function ownPeers({ meta, replicator, serverName }: ClusterHealthDeps): readonly PeerId[] {
   const former = [...(meta.state?.servers.values() ?? [])]
-    .filter(({ name, peer }) => name === serverName && !replicator.isHeard(peer))
+    .filter(({ name, peer }) => name === serverName && !replicator.isActive(peer))
     .map(({ peer }) => peer);
   return [replicator.peer, ...former];
 }

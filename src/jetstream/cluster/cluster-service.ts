@@ -21,7 +21,7 @@ const allTicks = 15;
 
 export interface ClusterServiceDeps {
   readonly storage: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   /** Of entries. */
   readonly sealer: Sealer | null;
   /** Of groups. */
@@ -33,7 +33,7 @@ export interface ClusterServiceDeps {
   /** Servers of this cluster have a vote in the meta group. */
   readonly mayDecide: (cluster: string) => boolean;
   /** What others are to know of this server. */
-  readonly facts: () => Omit<MetaServer, "peer">;
+  readonly describeServer: () => Omit<MetaServer, "peer">;
   readonly host: ReplicaHost;
   /** This server decides for all, or no longer. */
   readonly onLeading: (isLeading: boolean) => void;
@@ -59,12 +59,21 @@ export class ClusterService {
 
   /** Throws ServerError when it cannot be read what this server has and promised: that is never taken for nothing. */
   constructor(deps: ClusterServiceDeps) {
-    const { storage, folder, sealer, frames, messages, others, facts, host } = deps;
+    const {
+      storage,
+      directory,
+      sealer,
+      frames,
+      messages,
+      others,
+      describeServer: facts,
+      host,
+    } = deps;
     const { segmentBytes, wantTurnEnd } = deps;
     this.#deps = deps;
     this.replicator = new Replicator({
       storage,
-      folder: `${folder}/journal`,
+      directory: `${directory}/journal`,
       sealer,
       transport: frames,
       ...(segmentBytes === undefined ? {} : { segmentBytes }),
@@ -96,15 +105,15 @@ export class ClusterService {
       isAtRest: () => this.meta.isSettled,
       onTick: () => this.#tick(),
     });
-    const metaFolder = `${folder}/meta`;
+    const metaDirectory = `${directory}/meta`;
     this.meta = new MetaGroup({
       storage,
-      folder: metaFolder,
+      directory: metaDirectory,
       sealer,
       replicator,
       messages,
       others,
-      facts,
+      describeServer: facts,
       listener,
       mayDecide: deps.mayDecide,
     });

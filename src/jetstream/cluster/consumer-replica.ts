@@ -24,7 +24,7 @@ export class ConsumerReplica implements StreamListener {
   config: ConsumerConfig | null = null;
   createdNanos = 0n;
   /** It runs on this server, which asks that one what is needed. */
-  isLedHere = false;
+  isLocalLeader = false;
   ledger: ConsumerLedger = new ConsumerLedger();
   /** The last entry that was applied. */
   index = 0;
@@ -99,7 +99,7 @@ export class ConsumerReplica implements StreamListener {
   }
 
   needs(): boolean {
-    return !this.isLedHere;
+    return !this.isLocalLeader;
   }
 
   #configure(bytes: Uint8Array): boolean {

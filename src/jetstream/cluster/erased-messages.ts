@@ -2,7 +2,7 @@
 // a replica that was down receives a snapshot instead of the entry. The snapshot therefore begins with these erasures.
 
 import { VarintWriter } from "../../base/varint-writer.ts";
-import type { CopySource } from "../../replication/replicated-state.ts";
+import type { SnapshotSource } from "../../replication/replicated-state.ts";
 import { entryKind, entryVersion, removeMark } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 
@@ -37,7 +37,7 @@ export class ErasedMessages {
   }
 
   /** The same snapshot with the erasures as its first piece. */
-  prependTo(snapshot: CopySource): CopySource {
+  prependTo(snapshot: SnapshotSource): SnapshotSource {
     const writer = new VarintWriter();
     for (const entry of this.entries) {
       writer.range(entry, 0, entry.length);

@@ -11,10 +11,10 @@ import { nextMembership } from "./meta/membership-step.ts";
 import type { MetaStream } from "./meta/meta-entry.ts";
 import type { MetaGroup } from "./meta/meta-group.ts";
 import {
+  assignmentsIn,
   type MetaState,
-  ordersIn,
   type PlacedStream,
-  type ReplicaOrder,
+  type ReplicaAssignment,
 } from "./meta/meta-state.ts";
 import { quorumOfRest } from "./meta/rescue.ts";
 
@@ -82,13 +82,15 @@ export class PlacedReplicas {
     state.changed.clear();
     for (const name of [...this.#open]) {
       const placed = state.streams.get(name);
-      const orders = placed === undefined ? [] : ordersIn(placed, replicator.peer);
-      const done = orders.map((order) => placed && this.#carryOut(order, placed, state, hasLost));
+      const assignments = placed === undefined ? [] : assignmentsIn(placed, replicator.peer);
+      const done = assignments.map(
+        (assignment) => placed && this.#carryOut(assignment, placed, state, hasLost),
+      );
       if (!done.includes(false)) {
         this.#open.delete(name);
       }
     }
-    if (!replicator.isSure && meta.group?.hasCaughtUp && this.#hasAllReplicas(state)) {
+    if (!replicator.isComplete && meta.group?.hasCaughtUp && this.#hasAllReplicas(state)) {
       replicator.confirmGroups();
     }
   }
@@ -98,7 +100,7 @@ export class PlacedReplicas {
     return [...state.streams.values()].every(
       (placed) =>
         isOnly(placed) ||
-        ordersIn(placed, replicator.peer).every(
+        assignmentsIn(placed, replicator.peer).every(
           ({ group }) => replicator.replicaOf(group) !== undefined,
         ),
     );
@@ -121,15 +123,15 @@ export class PlacedReplicas {
 
   /** False: it is to be looked at again before long. */
   #carryOut(
-    order: ReplicaOrder,
+    assignment: ReplicaAssignment,
     placed: PlacedStream,
     state: MetaState,
     hasLost: boolean,
   ): boolean {
     const { replicator, host } = this.#deps;
-    const group = replicator.group(order.group) ?? this.#begin(order, placed, state);
+    const group = replicator.group(assignment.group) ?? this.#begin(assignment, placed, state);
     if (group === null) {
-      return host.isSettled(order.replica, placed.stream);
+      return host.isSettled(assignment.replica, placed.stream);
     }
     this.#reviewMembers(group, placed, state);
     if (hasLost || group.log.loweredQuorum > 0) {
@@ -141,28 +143,32 @@ export class PlacedReplicas {
     }
     const isDone = this.#lead(group, placed);
     if (isOnly(placed) && isLeftAlone(group, state)) {
-      host.separate(order.replica, () => {
-        replicator.remove(order.group, () => undefined);
+      host.separate(assignment.replica, () => {
+        replicator.remove(assignment.group, () => undefined);
         this.#deps.lookSoon();
       });
     }
     return isDone && !isOnly(placed);
   }
 
-  #begin(order: ReplicaOrder, placed: PlacedStream, state: MetaState): ReplicaGroup | null {
+  #begin(
+    assignment: ReplicaAssignment,
+    placed: PlacedStream,
+    state: MetaState,
+  ): ReplicaGroup | null {
     const { replicator, host, meta } = this.#deps;
-    const hasGroup = replicator.replicaOf(order.group) !== undefined;
+    const hasGroup = replicator.replicaOf(assignment.group) !== undefined;
     if (!hasGroup && isInherited(placed, state)) {
       return null;
     }
-    if (!isOnly(placed) || !host.serve(order.replica, placed.stream, hasGroup)) {
-      return this.#place(order, placed, state);
+    if (!isOnly(placed) || !host.serve(assignment.replica, placed.stream, hasGroup)) {
+      return this.#place(assignment, placed, state);
     }
     if (hasGroup) {
-      replicator.remove(order.group, () => undefined);
+      replicator.remove(assignment.group, () => undefined);
     }
     if (placed.origin !== null) {
-      meta.tell({ kind: "settled", group: order.group, placement: placed.placement });
+      meta.report({ kind: "settled", group: assignment.group, placement: placed.placement });
     }
     return null;
   }
@@ -184,7 +190,7 @@ export class PlacedReplicas {
       if (isDone === undefined) {
         this.#eraseOne(replica, state.erasing.get(replica) ?? "");
       } else if (isDone) {
-        meta.tell({ kind: "erased", replica });
+        meta.report({ kind: "erased", replica });
       }
     }
   }
@@ -205,9 +211,13 @@ export class PlacedReplicas {
     }
   }
 
-  #place(order: ReplicaOrder, placed: PlacedStream, state: MetaState): ReplicaGroup | null {
+  #place(
+    assignment: ReplicaAssignment,
+    placed: PlacedStream,
+    state: MetaState,
+  ): ReplicaGroup | null {
     const { replicator, host } = this.#deps;
-    const { group: name, replica } = order;
+    const { group: name, replica } = assignment;
     const there = replicator.replicaOf(name);
     if (there !== undefined && state.erasing.has(there)) {
       return null;
@@ -222,26 +232,33 @@ export class PlacedReplicas {
       return null;
     }
     const isIntact = opened.durableIndex >= replicator.markedIndex(name);
-    const group = isKnown ? replicator.resume(name, opened, isIntact) : this.#create(order, opened);
+    const group = isKnown
+      ? replicator.resume(name, opened, isIntact)
+      : this.#create(assignment, opened);
     assert(typeof group !== "string", "the replica is missing from the journal");
     host.placed(group);
     return group;
   }
 
   /** Begins a replica that the journal does not list. */
-  #create({ group, replica, founders }: ReplicaOrder, opened: ReplicatedState): ReplicaGroup {
+  #create(
+    { group, replica, initialMembers }: ReplicaAssignment,
+    opened: ReplicatedState,
+  ): ReplicaGroup {
     const { replicator } = this.#deps;
-    if (replicator.isSure) {
+    if (replicator.isComplete) {
       return replicator.begin(
         group,
         replica,
-        opened.durableIndex > 0 ? [replica] : founders,
+        opened.durableIndex > 0 ? [replica] : initialMembers,
         opened,
       );
     }
     // A state at index 1 is that of an unreplicated stream which is being scaled up. A later state belongs to the lost log.
     const origin =
-      opened.durableIndex === 1 ? { founders: [replica], index: 1 } : { founders, index: 0 };
+      opened.durableIndex === 1
+        ? { initialMembers: [replica], index: 1 }
+        : { initialMembers, index: 0 };
     return replicator.beginRecovering(group, replica, opened, origin);
   }
 
@@ -251,7 +268,7 @@ export class PlacedReplicas {
     if (replicas.includes(replica)) {
       const by = this.#successors.get(replica) ?? replicator.newReplica();
       this.#successors.set(replica, by);
-      meta.tell({ kind: "replaced", group: stream.group, replica, by });
+      meta.report({ kind: "replaced", group: stream.group, replica, by });
     }
   }
 
@@ -264,10 +281,10 @@ export class PlacedReplicas {
       group.changeMembers(step.voters, step.learners);
     } else if (step.kind === "done" && group.committed >= group.log.membersIndex) {
       for (const replica of leaving) {
-        this.#deps.meta.tell({ kind: "release", group: group.name, replica, placement });
+        this.#deps.meta.report({ kind: "release", group: group.name, replica, placement });
       }
       if (leaving.length === 0 && origin !== null) {
-        this.#deps.meta.tell({ kind: "settled", group: group.name, placement });
+        this.#deps.meta.report({ kind: "settled", group: group.name, placement });
       }
     }
     return step.kind === "done" && leaving.length === 0 && origin === null;

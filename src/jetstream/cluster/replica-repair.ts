@@ -1,7 +1,7 @@
 // Connects a stream replica's repair of lost messages and its digest comparison to the replica group: it decodes what peers send,
 // and decides when the replica's state is settled enough to be compared.
 
-import type { Talk } from "../../replication/frame.ts";
+import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { StoreIntegrity } from "../store/store-integrity.ts";
@@ -77,13 +77,13 @@ export class ReplicaRepair {
     this.#lost.confirmRemoval(first, last);
   }
 
-  hear(talk: Talk): void {
+  receive(talk: ReplicaMessage): void {
     const { from, bytes } = talk;
     if (!this.#replica.stream.isAlive) {
       return;
     }
     if (!isRepairMessage(bytes)) {
-      this.#hearLegacy(talk);
+      this.#receiveLegacy(talk);
       return;
     }
     const message = decodeRepair(bytes);
@@ -99,7 +99,7 @@ export class ReplicaRepair {
     }
   }
 
-  #hearLegacy({ kind, from, bytes }: Talk): void {
+  #receiveLegacy({ kind, from, bytes }: ReplicaMessage): void {
     if (kind === "question") {
       this.#talk("answer", from, this.#lost.answerLegacy(bytes));
     } else {
@@ -108,7 +108,7 @@ export class ReplicaRepair {
     }
   }
 
-  #talk(kind: Talk["kind"], to: ReplicaId, bytes: Uint8Array | null): void {
+  #talk(kind: ReplicaMessage["kind"], to: ReplicaId, bytes: Uint8Array | null): void {
     if (bytes !== null) {
       this.#replica.group?.talk(kind, to, bytes);
     }
@@ -118,7 +118,7 @@ export class ReplicaRepair {
   get #position(): LogPosition | null {
     const { group } = this.#replica;
     const isSettled =
-      group?.isServed && group.isUpToDate && group.fault === null && this.#settleTicks === 0;
+      group?.isServed && group.isUpToDate && group.error === null && this.#settleTicks === 0;
     return isSettled ? { applied: group.applied, lastIndex: group.log.lastIndex } : null;
   }
 }

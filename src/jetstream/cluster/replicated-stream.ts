@@ -5,13 +5,13 @@ import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../base/varint-reader.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
-import type { Talk } from "../../replication/frame.ts";
+import type { ReplicaMessage } from "../../replication/frame.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type {
   CommittedEntry,
-  CopySource,
-  CopyTarget,
   ReplicatedState,
+  SnapshotSource,
+  SnapshotTarget,
 } from "../../replication/replicated-state.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
@@ -25,7 +25,7 @@ import { lastSequenceIn } from "./log-coverage.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { ReplicaRepair } from "./replica-repair.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
-import { eachEntry, isOfEnd, StreamCopy } from "./stream-copy.ts";
+import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-copy.ts";
 import { StreamReplica } from "./stream-replica.ts";
 
 /** Who runs the consumers of a stream that is led here. */
@@ -155,7 +155,7 @@ export class ReplicatedStream implements ReplicatedState {
 
   lead(_term: number): void {
     this.#isLeading = true;
-    this.replica.isLedHere = true;
+    this.replica.isLocalLeader = true;
     this.#committer.settled = this.#applied;
     this.#deps.consumers.lead(this.replica, this.#committer.consumers);
     this.stream.start();
@@ -167,7 +167,7 @@ export class ReplicatedStream implements ReplicatedState {
   stopLeading(): void {
     if (this.#isLeading) {
       this.#isLeading = false;
-      this.replica.isLedHere = false;
+      this.replica.isLocalLeader = false;
       this.#committer.abandon();
       this.stream.stop();
       this.#deps.consumers.stopLeading();
@@ -272,18 +272,18 @@ export class ReplicatedStream implements ReplicatedState {
     this.durableIndex = stored;
   }
 
-  hear(talk: Talk): void {
-    this.#repair?.hear(talk);
+  receive(talk: ReplicaMessage): void {
+    this.#repair?.receive(talk);
   }
 
   // --- copies
 
-  openCopy(): CopySource {
-    return this.#erased.prependTo(new StreamCopy(this.stream, this.replica.consumerEntries()));
+  openSnapshot(): SnapshotSource {
+    return this.#erased.prependTo(new StreamSnapshot(this.stream, this.replica.consumerEntries()));
   }
 
   /** What comes is applied to what is there: as much of it as came does no harm. */
-  receiveCopy(index: number): CopyTarget {
+  receiveSnapshot(index: number): SnapshotTarget {
     const { stream, replica } = this;
     this.#reads.stop();
     const receiver = new SnapshotReceiver(stream, (first, end) =>

@@ -6,7 +6,7 @@ import type { VarintWriter } from "../../base/varint-writer.ts";
 import { DraftRun, type PublishRows } from "../stream/publish/draft-run.ts";
 
 /** No length says more. */
-const countMost = 1_000_000;
+const maxCount = 1_000_000;
 
 /** The run is at its beginning, before and after. */
 export function writeRun(writer: VarintWriter, run: DraftRun): void {
@@ -29,7 +29,7 @@ export function writeRun(writer: VarintWriter, run: DraftRun): void {
 export function readRun(reader: VarintReader, bytes: Uint8Array): DraftRun | null {
   const [total, firstSequence, firstMicros] = [reader.number(), reader.number(), reader.number()];
   // Each has a length at least.
-  if (total === 0 || total > Math.min(countMost, reader.bytesLeft)) {
+  if (total === 0 || total > Math.min(maxCount, reader.bytesLeft)) {
     return null;
   }
   const rows = new EntryRows(bytes, total);
@@ -83,8 +83,8 @@ class EntryRows implements PublishRows {
     return this.#subjects.get(row)?.subject ?? "";
   }
 
-  sameSubject(row: number, most: number): number {
-    return Math.min(this.#subjects.get(row)?.count ?? 1, most);
+  sameSubject(row: number, max: number): number {
+    return Math.min(this.#subjects.get(row)?.count ?? 1, max);
   }
 
   headerStart(): number {

@@ -10,7 +10,7 @@ import { IdHash } from "../stream/publish/id-hash.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { PurgeEntry } from "../stream/stream-entry.ts";
 import { readEntry } from "./entry-reader.ts";
-import { copyMark, recordKind } from "./stream-copy.ts";
+import { recordKind, snapshotTag } from "./stream-copy.ts";
 
 /**
  * A snapshot of the previous release calls everything before its first readable message removed, including lost messages. This many
@@ -32,7 +32,7 @@ export class SnapshotReceiver {
 
   /** Returns false if the bytes cannot be understood. */
   take(bytes: Uint8Array): boolean {
-    if (bytes[0] === copyMark) {
+    if (bytes[0] === snapshotTag) {
       return this.#takeRecord(bytes[1], bytes.subarray(2));
     }
     const entry = readEntry(bytes);

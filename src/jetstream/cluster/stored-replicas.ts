@@ -7,10 +7,10 @@ import type { Replicator } from "../../replication/replicator.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import {
   type FoundStream,
-  type ReplicaMark,
+  type ReplicaMarker,
   replicaFiles,
   type Stores,
-  type StreamPlace,
+  type StreamLocation,
 } from "../store/stores.ts";
 import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
 import type { MetaGroup } from "./meta/meta-group.ts";
@@ -19,22 +19,22 @@ import type { MetaState, PlacedStream } from "./meta/meta-state.ts";
 export interface StoredReplicasDeps {
   readonly storage: LogDeps;
   /** The cluster's own directory. */
-  readonly folder: string;
+  readonly directory: string;
   readonly stores: Stores;
   readonly meta: MetaGroup;
   readonly replicator: Replicator;
-  readonly marks: MarkRegistry;
+  readonly markers: MarkerRegistry;
 }
 
-interface MarkRegistry {
-  at(place: StreamPlace): ReplicaMark | null;
+interface MarkerRegistry {
+  at(place: StreamLocation): ReplicaMarker | null;
   /** The directory no longer exists, so the stream's name is free. */
-  gone(place: StreamPlace): void;
+  gone(place: StreamLocation): void;
 }
 
 /** A replica with a Raft log whose assignment has not been seen yet. */
 interface Unconfirmed {
-  readonly place: StreamPlace;
+  readonly place: StreamLocation;
   readonly id: string;
   readonly createdNanos: bigint | null;
 }
@@ -63,7 +63,7 @@ export class StoredReplicas {
           (one) => `${one.stream.account} ${one.stream.name}`,
         );
         const candidates = known.get(`${place.account} ${place.stream}`) ?? [];
-        replica = this.#restoreMark(place, replica, description, candidates, elsewhere);
+        replica = this.#restoreMarker(place, replica, description, candidates, elsewhere);
         description ??= this.#restoreDescription(place, replica, candidates);
       }
       const id = isStoredById(stream) ? place.stream : replica?.isShared && replica.id;
@@ -85,13 +85,13 @@ export class StoredReplicas {
     });
   }
 
-  #restoreMark(
-    place: StreamPlace,
-    stored: ReplicaMark | null,
+  #restoreMarker(
+    place: StreamLocation,
+    stored: ReplicaMarker | null,
     description: Uint8Array | null,
     candidates: readonly PlacedStream[],
     elsewhere: ReadonlySet<string>,
-  ): ReplicaMark | null {
+  ): ReplicaMarker | null {
     const { replicator, stores, storage } = this.#deps;
     const created = createdOf(description);
     // A directory without a marker may be from before this server joined the cluster, so only the creation time can identify it.
@@ -108,23 +108,26 @@ export class StoredReplicas {
       return stored;
     }
     const isReplicated = placed.replicas.length > 1 && placed.origin === null;
-    const mark = { id, isShared: isReplicated || replicator.replicaOf(placed.stream.group) === id };
+    const marker = {
+      id,
+      isShared: isReplicated || replicator.replicaOf(placed.stream.group) === id,
+    };
     storage.log.warn(
       `JetStream stream ${nameOf(place)}: its replica marker is restored from the meta group`,
     );
-    stores.markReplica(place, mark, () => undefined);
-    return mark;
+    stores.markReplica(place, marker, () => undefined);
+    return marker;
   }
 
   /** A replica with a log gets its stored configuration when it is opened. */
   #restoreDescription(
-    place: StreamPlace,
-    mark: ReplicaMark | null,
+    place: StreamLocation,
+    marker: ReplicaMarker | null,
     candidates: readonly PlacedStream[],
   ): Uint8Array | null {
     const { stores, storage } = this.#deps;
-    const placed = candidates.find((one) => replicasOf(one).some((id) => id === mark?.id));
-    if (placed === undefined || mark?.isShared !== false) {
+    const placed = candidates.find((one) => replicasOf(one).some((id) => id === marker?.id));
+    if (placed === undefined || marker?.isShared !== false) {
       return null;
     }
     const { description } = placed.stream;
@@ -146,7 +149,7 @@ export class StoredReplicas {
     const assigned = new Set<string>([...state.streams.values()].flatMap(replicasOf));
     for (const [key, replica] of this.#unconfirmed) {
       // The replica may have been erased meanwhile, and its directory reused.
-      const isGone = this.#deps.marks.at(replica.place)?.id !== replica.id;
+      const isGone = this.#deps.markers.at(replica.place)?.id !== replica.id;
       if (isGone || this.#isSettled(replica, state, assigned)) {
         this.#unconfirmed.delete(key);
       }
@@ -181,8 +184,8 @@ export class StoredReplicas {
   }
 
   #dispose({ place, id }: Unconfirmed, isRedundant: boolean): void {
-    const { stores, storage, folder, replicator, marks } = this.#deps;
-    const aside = `${folder}/aside/${id || replicator.newReplica()}`;
+    const { stores, storage, directory, replicator, markers } = this.#deps;
+    const aside = `${directory}/aside/${id || replicator.newReplica()}`;
     const onDone = (failure: string | null): void => {
       if (failure !== null) {
         storage.log.error(
@@ -196,7 +199,7 @@ export class StoredReplicas {
       storage.log.warn(
         `JetStream stream ${nameOf(place)}: a replica that the meta group does not list ${outcome}`,
       );
-      marks.gone(place);
+      markers.gone(place);
     };
     if (isRedundant) {
       stores.removeStream(place, onDone);
@@ -207,7 +210,7 @@ export class StoredReplicas {
 }
 
 /** A replica is stored under its id when another directory had the stream's name. */
-function isStoredById({ place }: { readonly place: StreamPlace }): boolean {
+function isStoredById({ place }: { readonly place: StreamLocation }): boolean {
   return place.account === replicaFiles;
 }
 
@@ -220,6 +223,6 @@ function createdOf(description: Uint8Array | null): bigint | null {
   return decoded?.ok ? decoded.value.createdNanos : null;
 }
 
-function nameOf({ account, stream }: StreamPlace): string {
+function nameOf({ account, stream }: StreamLocation): string {
   return `'${account} > ${stream}'`;
 }

@@ -4,7 +4,7 @@
 
 import { VarintReader } from "../../base/varint-reader.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
-import type { CopySource } from "../../replication/replicated-state.ts";
+import type { SnapshotSource } from "../../replication/replicated-state.ts";
 import { attemptRead } from "../store/message-reads.ts";
 import { messageTag } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -17,10 +17,10 @@ import { entryKind } from "./entry-layout.ts";
 import { EntryWriter, originEntries } from "./entry-writer.ts";
 
 /** A piece ends behind the message that makes it so long, or behind so many: publishers wait while it is made, and taken in. */
-const pieceBytesMost = 256 * 1024;
-const pieceMessagesMost = 500;
+const maxPieceBytes = 256 * 1024;
+const maxPieceMessages = 500;
 
-export class StreamCopy implements CopySource {
+export class StreamSnapshot implements SnapshotSource {
   isBroken = false;
   readonly #stream: Stream;
   readonly #writer: EntryWriter;
@@ -70,11 +70,11 @@ export class StreamCopy implements CopySource {
     this.#piece.clear();
     this.#add(this.#head);
     this.#head = [];
-    let room = pieceMessagesMost;
-    for (; this.#next <= this.#last && this.#piece.length < pieceBytesMost && room > 0; room--) {
+    let room = maxPieceMessages;
+    for (; this.#next <= this.#last && this.#piece.length < maxPieceBytes && room > 0; room--) {
       this.#addMessage();
     }
-    if (this.#next > this.#last && this.#piece.length < pieceBytesMost) {
+    if (this.#next > this.#last && this.#piece.length < maxPieceBytes) {
       this.#add(this.#tail);
       this.#tail = [];
     }
@@ -157,7 +157,7 @@ function tagsOf(headers: NatsHeaders): number {
 }
 
 /** The first byte of a snapshot record. A log entry has its version there, which is never 0. */
-export const copyMark = 0;
+export const snapshotTag = 0;
 export const recordKind = {
   /** From, below: these sequences were removed. */
   gap: 1,
@@ -177,7 +177,7 @@ function lostRecord(from: number, below: number): Uint8Array {
 
 function recordOf(kind: number, numbers: readonly number[]): Uint8Array {
   const writer = new VarintWriter();
-  writer.byte(copyMark);
+  writer.byte(snapshotTag);
   writer.byte(kind);
   for (const number of numbers) {
     writer.number(number);
@@ -189,7 +189,7 @@ function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Arra
   const found = idsBetween(ids.duplicates, from, below);
   const isEmpty = readIds(found).length === 0;
   const record = new Uint8Array(found.length + 2);
-  record.set([copyMark, recordKind.ids]);
+  record.set([snapshotTag, recordKind.ids]);
   record.set(found, 2);
   return isEmpty ? [] : [record];
 }
@@ -197,7 +197,7 @@ function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Arra
 /** Whether it is of the state that counts when all messages are there. */
 export function isOfEnd(entry: Uint8Array): boolean {
   const [mark, kind] = entry;
-  return mark !== copyMark && (kind === entryKind.consumer || kind === entryKind.origins);
+  return mark !== snapshotTag && (kind === entryKind.consumer || kind === entryKind.origins);
 }
 
 /** Gives each entry of a piece; false: it is not whole, or not taken. */

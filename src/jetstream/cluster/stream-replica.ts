@@ -12,7 +12,7 @@ export class StreamReplica {
   readonly stream: Stream;
   readonly consumers: Map<string, ConsumerReplica> = new Map();
   readonly clock: StateClock;
-  #isLedHere = false;
+  #isLocalLeader = false;
 
   /** The stream must not run. */
   constructor(stream: Stream, clock: StateClock) {
@@ -38,10 +38,10 @@ export class StreamReplica {
   }
 
   /** Whether the consumers run on this server, beside what the log says of them. */
-  set isLedHere(isLedHere: boolean) {
-    this.#isLedHere = isLedHere;
+  set isLocalLeader(isLocalLeader: boolean) {
+    this.#isLocalLeader = isLocalLeader;
     for (const consumer of this.consumers.values()) {
-      consumer.isLedHere = isLedHere;
+      consumer.isLocalLeader = isLocalLeader;
     }
   }
 
@@ -97,7 +97,7 @@ export class StreamReplica {
       return true;
     }
     const consumer = known ?? new ConsumerReplica(this.stream, this.clock);
-    consumer.isLedHere = this.#isLedHere;
+    consumer.isLocalLeader = this.#isLocalLeader;
     this.consumers.set(name, consumer);
     consumer.index = index;
     return consumer.apply(change, bytes);

@@ -3,14 +3,14 @@
 import { utf8Bytes } from "../../base/bytes.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
 import type { StateJournal } from "../store/state-journal.ts";
-import type { Stores, StreamPlace } from "../store/stores.ts";
+import type { Stores, StreamLocation } from "../store/stores.ts";
 import { consumerChange } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 
 /** `entries` make them. What was there of others goes. Null: all of them are durable. */
 export async function writeConsumers(
   stores: Stores,
-  place: StreamPlace,
+  place: StreamLocation,
   entries: readonly Uint8Array[],
 ): Promise<string | null> {
   const found = stores.find(place.account).find((one) => one.place.stream === place.stream);
@@ -40,7 +40,7 @@ function directName(bytes: Uint8Array): readonly string[] {
 /** Descriptions and states stand in entries as they do on disk. */
 async function write(
   stores: Stores,
-  place: StreamPlace,
+  place: StreamLocation,
   entry: Uint8Array,
 ): Promise<string | null> {
   const read = readEntry(entry);

@@ -32,11 +32,11 @@ export interface CoreOwner extends StreamListener {
   /** A request waits. */
   onRequest(): void;
   /** Nobody heard a message that was pushed. */
-  onUnheard(): void;
+  onNoInterest(): void;
 }
 
 export class ConsumerCore {
-  readonly parts: ConsumerDeps;
+  readonly deps: ConsumerDeps;
   readonly owner: CoreOwner;
   readonly sender: MessageSender;
   readonly ledger: ConsumerLedger = new ConsumerLedger();
@@ -62,7 +62,7 @@ export class ConsumerCore {
 
   constructor(deps: ConsumerDeps, owner: CoreOwner) {
     const { stream } = deps;
-    this.parts = deps;
+    this.deps = deps;
     this.owner = owner;
     this.config = deps.config;
     this.sender = new MessageSender(stream.accountClient, this);
@@ -71,7 +71,7 @@ export class ConsumerCore {
   }
 
   get ackParts(): AckSubjectParts {
-    const { stream, name, settings } = this.parts;
+    const { stream, name, settings } = this.deps;
     return {
       stream: stream.name,
       consumer: name,
@@ -82,7 +82,7 @@ export class ConsumerCore {
   }
 
   get advisories(): ConsumerAdvisories {
-    const { stream, name, settings, events } = this.parts;
+    const { stream, name, settings, events } = this.deps;
     return new ConsumerAdvisories(events, {
       account: stream.account,
       stream: stream.name,
@@ -98,34 +98,34 @@ export class ConsumerCore {
   }
 
   get streamDurable(): number {
-    return this.parts.stream.store.durable;
+    return this.deps.stream.store.durable;
   }
 
   onJournalFailed(reason: string): void {
-    this.parts.events.onFailed(reason);
+    this.deps.events.onFailed(reason);
   }
 
   writeLater(action: () => void): void {
-    this.parts.turns.addLater(action);
+    this.deps.turns.addLater(action);
   }
 
   /** Milliseconds that never go back. */
   get now(): number {
-    return this.parts.clock.monotonicMillis();
+    return this.deps.clock.monotonicMillis();
   }
 
   get wallMillis(): number {
-    return this.parts.clock.wallMillis();
+    return this.deps.clock.wallMillis();
   }
 
   /** Where it stands in the account, for the log. */
   get where(): string {
-    const { account, name } = this.parts.stream;
-    return `'${account} > ${name} > ${this.parts.name}'`;
+    const { account, name } = this.deps.stream;
+    return `'${account} > ${name} > ${this.deps.name}'`;
   }
 
   /** The forms of acknowledgements it understands: the short one always, for messages of before. */
-  get heardAcks(): readonly AckSubjectParts[] {
+  get acceptedAckSubjects(): readonly AckSubjectParts[] {
     const { ackParts } = this;
     return ackParts.namesDomain ? [{ ...ackParts, namesDomain: false }, ackParts] : [ackParts];
   }
@@ -135,7 +135,7 @@ export class ConsumerCore {
   }
 
   get keepsUntilAcknowledged(): boolean {
-    return this.parts.stream.config.retention !== "limits";
+    return this.deps.stream.config.retention !== "limits";
   }
 
   /** As much is unacknowledged as may be. */
@@ -147,15 +147,15 @@ export class ConsumerCore {
   // --- what a pull consumer's requests ask
 
   get clock(): ConsumerDeps["clock"] {
-    return this.parts.clock;
+    return this.deps.clock;
   }
 
   get timers(): ConsumerDeps["timers"] {
-    return this.parts.timers;
+    return this.deps.timers;
   }
 
   get random(): ConsumerDeps["random"] {
-    return this.parts.random;
+    return this.deps.random;
   }
 
   get pending(): number {
@@ -179,19 +179,19 @@ export class ConsumerCore {
   }
 
   hasInterest(subject: string): boolean {
-    return this.parts.stream.accountClient.hasInterest(subject);
+    return this.deps.stream.accountClient.hasInterest(subject);
   }
 
   get flowControlPrefix(): string {
     return flowControlPrefix(this.ackParts);
   }
 
-  onUnheard(): void {
-    this.owner.onUnheard();
+  onNoInterest(): void {
+    this.owner.onNoInterest();
   }
 
   get logged(): LoggedConsumer {
-    const { name, createdNanos } = this.parts;
+    const { name, createdNanos } = this.deps;
     const { config, ledger, resume } = this;
     return { name, createdNanos, config, ledger, resume, clock: this };
   }
@@ -201,12 +201,12 @@ export class ConsumerCore {
   acknowledge(sequence: number): void {
     this.hasAcknowledged = true;
     if (this.#letGo(sequence) && this.keepsUntilAcknowledged) {
-      this.parts.stream.acknowledged(this.owner, sequence);
+      this.deps.stream.acknowledged(this.owner, sequence);
     }
   }
 
   /** A message that was delivered is gone from the stream. */
-  terminateDeleted(index: number, isTold = true): void {
+  terminateDeleted(index: number, shouldNotify = true): void {
     const { pending } = this.ledger;
     const sequence = pending.sequence(index);
     const consumerSequence = pending.consumerSequence(index);
@@ -215,10 +215,10 @@ export class ConsumerCore {
     if (this.isFull) {
       this.owner.wantPump();
     }
-    this.removedTicket = this.parts.stream.store.written;
+    this.removedTicket = this.deps.stream.store.written;
     this.ledger.dropRemoved(index, this.removedTicket);
     this.owner.touch();
-    if (isTold) {
+    if (shouldNotify) {
       this.advisories.terminated(consumerSequence, sequence, deliveries, deletedReason);
     }
   }
@@ -279,11 +279,11 @@ export class ConsumerCore {
   dropPurged(): void {
     const { ledger } = this;
     this.purgeBelowFirst();
-    dropMissing(ledger, this.parts.stream.store, (index) => ledger.dropPurged(index));
+    dropMissing(ledger, this.deps.stream.store, (index) => ledger.dropPurged(index));
   }
 
   purgeBelowFirst(): void {
-    const { store } = this.parts.stream;
+    const { store } = this.deps.stream;
     this.removedTicket = store.written;
     this.ledger.purgeBelow(firstExisting(store));
   }
@@ -291,7 +291,7 @@ export class ConsumerCore {
   /** At the start: the stream lost messages, or they were removed and that was never written down. */
   dropMissing(): void {
     const { ledger } = this;
-    dropMissing(ledger, this.parts.stream.store, (_, sequence) => ledger.acknowledge(sequence));
+    dropMissing(ledger, this.deps.stream.store, (_, sequence) => ledger.acknowledge(sequence));
   }
 
   /** How long acknowledgements may take, as configured. */

@@ -22,7 +22,7 @@ import { Pacing } from "./pacing.ts";
 import { Pause } from "./pause.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
-import { PushLife } from "./receive/push-life.ts";
+import { PushLifecycle } from "./receive/push-life.ts";
 import { releaseUnwanted, startOfReset } from "./restart.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 
@@ -42,7 +42,7 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly #acks: AckHandler;
   readonly #requests: NextHandler;
   readonly #delivery: Delivery;
-  readonly #push: PushLife | null;
+  readonly #push: PushLifecycle | null;
   readonly #redeliveryTimer: RedeliveryTimer;
   readonly #inactivity: Inactivity;
   readonly #pause: Pause;
@@ -75,7 +75,7 @@ export class Consumer implements StreamListener, CoreOwner {
       core.pull = new PullReceiver(core);
       this.#delivery = new Delivery(core, core.pull);
     } else {
-      this.#push = new PushLife(core, {
+      this.#push = new PushLifecycle(core, {
         onActive: (isActive): void => this.#onActive(isActive),
         onReceived: (stream, consumer): void => {
           this.#acks.acknowledge(stream, consumer, false);
@@ -119,9 +119,9 @@ export class Consumer implements StreamListener, CoreOwner {
     applySettings(core, this.#acks);
     const { accountClient } = stream;
     if (core.config.ackPolicy === "explicit" || core.config.ackPolicy === "all") {
-      for (const parts of core.heardAcks) {
-        const heard = this.#acks.hears(ackPrefix(parts).length);
-        this.#owned.push(accountClient.subscribe(ackPattern(parts), heard));
+      for (const parts of core.acceptedAckSubjects) {
+        const subscriber = this.#acks.subscriberFor(ackPrefix(parts).length);
+        this.#owned.push(accountClient.subscribe(ackPattern(parts), subscriber));
       }
     }
     this.#owned.push(accountClient.subscribe(nextSubject(stream.name, name), this.#requests));
@@ -350,8 +350,8 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#serve();
   }
 
-  onUnheard(): void {
-    this.#push?.onUnheard();
+  onNoInterest(): void {
+    this.#push?.onNoInterest();
   }
 
   get now(): number {
@@ -524,12 +524,12 @@ function statusOf(core: ConsumerCore): ConsumerStatus {
 /** Null is never. */
 function wallNanosOf(core: ConsumerCore, time: number): bigint | null {
   const ago = Math.round((core.now - time) * nanosPerMilli);
-  return time === 0 ? null : core.parts.clock.wallNanos() - BigInt(Math.max(0, ago));
+  return time === 0 ? null : core.deps.clock.wallNanos() - BigInt(Math.max(0, ago));
 }
 
 function pauseLeft(core: ConsumerCore): bigint {
   const { pauseUntilNanos } = core.config;
-  const left = pauseUntilNanos === null ? 0n : pauseUntilNanos - core.parts.clock.wallNanos();
+  const left = pauseUntilNanos === null ? 0n : pauseUntilNanos - core.deps.clock.wallNanos();
   return left > 0n ? left : 0n;
 }
 

@@ -24,7 +24,7 @@ const serverPrefix = "Nats-";
 const letterPrefix = "Nats-Dead-Letter-";
 const roundHeader = `${letterPrefix}Round`;
 /** A message that was a dead letter so often goes round: no other one is made of it. */
-const roundsMost = 8;
+const maxRounds = 8;
 /** They tell a server what to do with a message, and would do it again. */
 const actingHeaders: ReadonlySet<string> = new Set(
   natsHeaderNames.filter((name) => name.startsWith(serverPrefix)),
@@ -62,7 +62,7 @@ export function deadLetterHeaders(message: MessageView, origin: DeadLetterOrigin
  * often it was one, since headers go along on all these ways.
  */
 export function goesRound(headers: Uint8Array): boolean {
-  return roundsOf(headers) >= roundsMost;
+  return roundsOf(headers) >= maxRounds;
 }
 
 /** 0 is no dead letter. */

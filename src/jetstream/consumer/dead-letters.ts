@@ -8,7 +8,7 @@ import type { PassingMessage } from "../../broker/message.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { MessageView } from "../store/message-view.ts";
-import type { Keeper } from "../stream/held-messages.ts";
+import type { RemovalGuard } from "../stream/held-messages.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import type { DeadLetterStatus } from "./consumer-status.ts";
 import {
@@ -21,13 +21,13 @@ import {
 import { StoredLetters } from "./stored-letters.ts";
 
 /** Dead letters of one consumer on their way. As many failures in a row, and all wait for the next try. */
-const onTheirWayMost = 64;
+const maxInFlight = 64;
 /** How long a stream may take to answer. */
 const answerWithinMillis = 5000;
 /** Of more that are released it is looked which are gone: a stream holds no more at a time. */
-const rememberedMost = 1000;
+const maxRemembered = 1000;
 /** What goes on failing is told so often. */
-const tellEveryMillis = 60_000;
+const logIntervalMillis = 60_000;
 
 const noAnswer = "no stream responded";
 const reserved = "the subject is reserved by the server";
@@ -38,7 +38,7 @@ interface Given {
   readonly description: string;
 }
 
-export class DeadLetters implements Keeper {
+export class DeadLetters implements RemovalGuard {
   readonly #core: ConsumerCore;
   readonly #retry: RetryTimer;
   readonly #view: MessageView = new MessageView();
@@ -61,8 +61,8 @@ export class DeadLetters implements Keeper {
   #stored: Set<number> | null = null;
   #search: StoredLetters | null = null;
   #failuresInRow = 0;
-  #toldAt = Number.NEGATIVE_INFINITY;
-  #toldOfRoundsAt = Number.NEGATIVE_INFINITY;
+  #loggedAt = Number.NEGATIVE_INFINITY;
+  #loopLoggedAt = Number.NEGATIVE_INFINITY;
   #problem = "";
   #isWanted = false;
   #hasEnded = false;
@@ -71,9 +71,9 @@ export class DeadLetters implements Keeper {
   constructor(core: ConsumerCore, subject: string) {
     this.#core = core;
     this.#subject = subject;
-    this.#retry = new RetryTimer(core.parts.timers);
+    this.#retry = new RetryTimer(core.deps.timers);
     this.#due = [...core.ledger.exceeded.keys()];
-    this.#keeping = core.parts.stream.held?.keep(core.owner, this);
+    this.#keeping = core.deps.stream.held?.keep(core.owner, this);
     this.#want();
   }
 
@@ -140,7 +140,7 @@ export class DeadLetters implements Keeper {
   #want(): void {
     if (!this.#isWanted) {
       this.#isWanted = true;
-      this.#core.parts.turns.add(() => {
+      this.#core.deps.turns.add(() => {
         this.#isWanted = false;
         this.#go();
       });
@@ -149,12 +149,12 @@ export class DeadLetters implements Keeper {
 
   /** Only when it is durable that the message was given up does its letter leave: it is not delivered again after that. */
   #go(): void {
-    const room = onTheirWayMost - this.#onTheirWay.size;
-    if (this.#hasEnded || this.#failuresInRow >= onTheirWayMost || room <= 0) {
+    const room = maxInFlight - this.#onTheirWay.size;
+    if (this.#hasEnded || this.#failuresInRow >= maxInFlight || room <= 0) {
       return;
     }
     if (isReservedDestination(this.#subject)) {
-      this.#tellOfReserved();
+      this.#warnReservedSubject();
       return;
     }
     if (this.#stored === null && this.#due.length > 0) {
@@ -168,18 +168,18 @@ export class DeadLetters implements Keeper {
     // Also without any: what was stored is then done with for good.
     this.#core.stateStore.whenDurable((failure) => {
       if (taken.length > 0) {
-        this.#core.parts.turns.add(() => this.#sendAll(taken, failure));
+        this.#core.deps.turns.add(() => this.#sendAll(taken, failure));
       }
     });
   }
 
   /** Of a subject that was stored unchecked. What is due waits for another one. */
-  #tellOfReserved(): void {
+  #warnReservedSubject(): void {
     if (this.#problem !== reserved) {
-      const { where, parts } = this.#core;
+      const { where, deps } = this.#core;
       const subject = JSON.stringify(readableText(this.#subject));
       this.#problem = reserved;
-      parts.log.warn(
+      deps.log.warn(
         `JetStream consumer ${where}: dead letters cannot be stored on ${subject}: ${reserved}. ` +
           "The messages are kept until the consumer is given another dead letter subject",
       );
@@ -191,8 +191,8 @@ export class DeadLetters implements Keeper {
     if (this.#search !== null || this.#retry.isWaiting) {
       return;
     }
-    const { ledger, parts } = this.#core;
-    const { stream, name, createdNanos } = parts;
+    const { ledger, deps } = this.#core;
+    const { stream, name, createdNanos } = deps;
     this.#search = new StoredLetters({
       accountClient: stream.accountClient,
       subject: this.#subject,
@@ -202,7 +202,7 @@ export class DeadLetters implements Keeper {
         this.#search = null;
         this.#stored = stored;
         if (stored === null) {
-          this.#complain(noAnswer);
+          this.#warn(noAnswer);
         } else {
           this.#want();
         }
@@ -225,8 +225,8 @@ export class DeadLetters implements Keeper {
   }
 
   #send(sequence: number): void {
-    const { ledger, parts, cursor } = this.#core;
-    const { stream, name, createdNanos } = parts;
+    const { ledger, deps, cursor } = this.#core;
+    const { stream, name, createdNanos } = deps;
     const isWaiting = this.#undelivered.has(sequence) && sequence >= cursor.next;
     const deliveries = ledger.exceeded.get(sequence) ?? (isWaiting ? 0 : undefined);
     const view = this.#view;
@@ -271,26 +271,26 @@ export class DeadLetters implements Keeper {
 
   /** Whether nothing more is done for it: it may expire. */
   #isEnded(sequence: number): boolean {
-    const isRead = this.#core.parts.stream.store.read(sequence, this.#passing);
+    const isRead = this.#core.deps.stream.store.read(sequence, this.#passing);
     const isEnded = isRead && goesRound(this.#passing.headers);
     if (isEnded) {
-      this.#tellOfRounds(sequence);
+      this.#warnLoop(sequence);
     }
     return isEnded;
   }
 
   /** It stays where it is, as what is given up does where nobody wants dead letters. */
   #end(sequence: number): void {
-    this.#tellOfRounds(sequence);
+    this.#warnLoop(sequence);
     this.#forget(sequence);
-    this.#core.parts.stream.held?.release(sequence);
+    this.#core.deps.stream.held?.release(sequence);
   }
 
-  #tellOfRounds(sequence: number): void {
-    const { now, where, parts } = this.#core;
-    if (now - this.#toldOfRoundsAt >= tellEveryMillis) {
-      this.#toldOfRoundsAt = now;
-      parts.log.warn(
+  #warnLoop(sequence: number): void {
+    const { now, where, deps } = this.#core;
+    if (now - this.#loopLoggedAt >= logIntervalMillis) {
+      this.#loopLoggedAt = now;
+      deps.log.warn(
         `JetStream consumer ${where}: dead letter loop detected: message ${sequence} was dead-lettered too many times and is not stored again. ` +
           `Check what routes messages from ${JSON.stringify(readableText(this.#subject))} back to this stream: ` +
           "a republish setting, a source, or a consumer of the dead letter stream",
@@ -300,12 +300,12 @@ export class DeadLetters implements Keeper {
 
   /** Of the message in the view, which was given up in a former life: the ledger does not say why. */
   #likelyReason(deliveries: number): DeadLetterReason {
-    const { config, parts, wallMillis } = this.#core;
+    const { config, deps, wallMillis } = this.#core;
     const { timeMicros, expiresMicros } = this.#view;
     if (config.maxDeliver > 0 && deliveries >= config.maxDeliver) {
       return "max_deliver";
     }
-    const maxAgeMicros = Number(parts.stream.config.maxAgeNanos / bigNanosPerMicro);
+    const maxAgeMicros = Number(deps.stream.config.maxAgeNanos / bigNanosPerMicro);
     const endsMicros = Math.min(
       maxAgeMicros > 0 ? timeMicros + maxAgeMicros : Number.POSITIVE_INFINITY,
       expiresMicros > 0 ? expiresMicros : Number.POSITIVE_INFINITY,
@@ -334,12 +334,12 @@ export class DeadLetters implements Keeper {
     this.#forget(sequence);
     this.#core.acknowledge(sequence);
     this.#core.raiseFloor();
-    this.#core.parts.stream.held?.release(sequence);
+    this.#core.deps.stream.held?.release(sequence);
     if (this.#failed.length === 0 && this.#problem !== "") {
       this.#problem = "";
       this.#retry.succeeded();
-      this.#toldAt = Number.NEGATIVE_INFINITY;
-      this.#core.parts.log.notice(
+      this.#loggedAt = Number.NEGATIVE_INFINITY;
+      this.#core.deps.log.notice(
         `JetStream consumer ${this.#core.where}: storing of dead letters has resumed`,
       );
     }
@@ -347,8 +347,8 @@ export class DeadLetters implements Keeper {
 
   #noteReleased(sequence: number): void {
     this.#released.add(sequence);
-    if (this.#released.size > rememberedMost) {
-      const { store } = this.#core.parts.stream;
+    if (this.#released.size > maxRemembered) {
+      const { store } = this.#core.deps.stream;
       for (const one of this.#released) {
         if (!store.isPresent(one)) {
           this.#released.delete(one);
@@ -369,17 +369,17 @@ export class DeadLetters implements Keeper {
     this.#onTheirWay.delete(sequence);
     this.#failed.push(sequence);
     this.#failuresInRow++;
-    this.#complain(problem);
+    this.#warn(problem);
     this.#want();
   }
 
-  #complain(problem: string): void {
-    const { now, where, parts } = this.#core;
+  #warn(problem: string): void {
+    const { now, where, deps } = this.#core;
     this.#problem = problem;
-    if (now - this.#toldAt >= tellEveryMillis) {
-      this.#toldAt = now;
+    if (now - this.#loggedAt >= logIntervalMillis) {
+      this.#loggedAt = now;
       const subject = JSON.stringify(readableText(this.#subject));
-      parts.log.warn(
+      deps.log.warn(
         `JetStream consumer ${where}: dead letters cannot be stored on ${subject}: ${problem}. ` +
           "The messages are kept and will be retried",
       );

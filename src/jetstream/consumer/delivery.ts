@@ -10,8 +10,8 @@ import type { ConsumerCore } from "./consumer-core.ts";
 import type { Receiver } from "./receive/receiver.ts";
 
 /** A turn of one consumer; others want theirs. */
-const turnMessagesMax = 512;
-const turnBytesMax = 1024 * 1024;
+const maxMessagesPerTurn = 512;
+const maxBytesPerTurn = 1024 * 1024;
 /** Messages of the stream that are passed, wanted or not, before the consumers' time of this turn is looked at. */
 const passedAtATime = 64;
 
@@ -47,8 +47,8 @@ export class Delivery {
   constructor(core: ConsumerCore, receiver: Receiver) {
     this.#core = core;
     this.#receiver = receiver;
-    this.#accountClient = core.parts.stream.accountClient;
-    this.#retry = new RetryTimer(core.parts.timers);
+    this.#accountClient = core.deps.stream.accountClient;
+    this.#retry = new RetryTimer(core.deps.timers);
   }
 
   start(): void {
@@ -92,24 +92,24 @@ export class Delivery {
       this.#retry[Symbol.dispose]();
       this.pump();
     };
-    this.#core.parts.stream.store.integrity?.whenRepaired(this.#onRepaired);
+    this.#core.deps.stream.store.integrity?.whenRepaired(this.#onRepaired);
   }
 
   /** Gives the outcome of the last step, or of 0 and above when the turn is over. */
   #run(): number {
     const core = this.#core;
     const receiver = this.#receiver;
-    const stored = core.parts.stream.storedFor(core.owner);
+    const stored = core.deps.stream.storedFor(core.owner);
     const { now } = core;
     this.#onWritable ??= (): void => {
       this.#isStalled = false;
       core.owner.wantPump();
     };
     const onWritable = this.#onWritable;
-    const { cursor, parts } = core;
+    const { cursor, deps } = core;
     let bytes = 0;
     let passed = 0;
-    for (let messages = 0; messages < turnMessagesMax && bytes < turnBytesMax; ) {
+    for (let messages = 0; messages < maxMessagesPerTurn && bytes < maxBytesPerTurn; ) {
       if (!receiver.isReady) {
         return outcome.nobodyTakesIt;
       }
@@ -128,7 +128,7 @@ export class Delivery {
       }
       if (passed >= passedAtATime) {
         passed = 0;
-        if (parts.turns.isSpent) {
+        if (deps.turns.isSpent) {
           break;
         }
       }
@@ -144,7 +144,7 @@ export class Delivery {
     const index = ledger.redelivery.queued > 0 ? ledger.redelivery.peek() : -1;
     let deliveries = 1;
     if (index !== -1) {
-      const { store } = core.parts.stream;
+      const { store } = core.deps.stream;
       const sequence = ledger.pending.sequence(index);
       const result = readMessage(store, sequence, view);
       if (result === "unavailable") {
@@ -219,7 +219,7 @@ export class Delivery {
       if (core.config.ackPolicy === "none") {
         ledger.deliverUnacknowledged(sequence);
         if (core.keepsUntilAcknowledged) {
-          core.parts.stream.acknowledged(core.owner, sequence);
+          core.deps.stream.acknowledged(core.owner, sequence);
         }
       } else {
         ledger.deliver(sequence, now);
@@ -230,11 +230,11 @@ export class Delivery {
 
   /** The stream alone knows who is awake: with another filter the consumer begins to listen anew, asleep. */
   #setAwake(isAwake: boolean): void {
-    this.#core.parts.stream.setAwake(this.#core.owner, isAwake);
+    this.#core.deps.stream.setAwake(this.#core.owner, isAwake);
   }
 
   #waitFor(millis: number): void {
-    this.#pauseTimer = this.#core.parts.timers.after(Math.max(1, Math.ceil(millis)), () => {
+    this.#pauseTimer = this.#core.deps.timers.after(Math.max(1, Math.ceil(millis)), () => {
       this.#pauseTimer = null;
       this.pump();
     });

@@ -9,7 +9,7 @@ import type { Timers } from "../../ports/timers.ts";
 const graceMillis = 100;
 const graceRangeMillis = 900;
 
-export interface InactivityQuestions {
+export interface InactivityChecks {
   readonly now: number;
   /** When it was last used; Infinity is right now, and nobody knows until when. */
   readonly lastUsed: number;
@@ -19,11 +19,11 @@ export interface InactivityQuestions {
 export class Inactivity {
   readonly #timers: Timers;
   readonly #random: Random;
-  readonly #questions: InactivityQuestions;
+  readonly #questions: InactivityChecks;
   #thresholdMillis = 0;
   #timer: Disposable | null = null;
 
-  constructor(timers: Timers, random: Random, questions: InactivityQuestions) {
+  constructor(timers: Timers, random: Random, questions: InactivityChecks) {
     this.#timers = timers;
     this.#random = random;
     this.#questions = questions;

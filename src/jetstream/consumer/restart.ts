@@ -8,7 +8,7 @@ import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 
 /** Messages looked at in one step: a millisecond or two. */
-const releasedAtOnce = 500;
+const releaseBatchSize = 500;
 
 const highest = BigInt(Number.MAX_SAFE_INTEGER - 1);
 
@@ -18,7 +18,7 @@ export function startOfReset(core: ConsumerCore, sequence: bigint): number | str
     return core.ledger.floorStream + 1;
   }
   const { config } = core;
-  const { store } = core.parts.stream;
+  const { store } = core.deps.stream;
   const wanted = Number(sequence > highest ? highest : sequence);
   switch (config.deliverPolicy) {
     case "all":
@@ -41,7 +41,7 @@ export function releaseUnwanted(
   from: number,
   isUnwanted: (message: MessageView) => boolean,
 ): void {
-  const { stream, turns } = core.parts;
+  const { stream, turns } = core.deps;
   if (stream.config.retention !== "interest") {
     return;
   }
@@ -49,7 +49,7 @@ export function releaseUnwanted(
   const { lastSequence } = stream.store.state;
   let next = from;
   const step = (): boolean => {
-    for (let looked = 0; looked < releasedAtOnce; looked++) {
+    for (let looked = 0; looked < releaseBatchSize; looked++) {
       const isThere = !core.hasEnded && stream.store.next(SubjectFilter.all, next, view);
       if (!isThere || view.sequence > lastSequence) {
         return false;

@@ -8,7 +8,7 @@ import { headerValue } from "../../protocol/headers.ts";
 import type { AccountClient } from "../account-client.ts";
 
 /** No more letters are looked at: a few times as many as one consumer has on their way. */
-const lookedAtMost = 256;
+const maxScanned = 256;
 const answerWithinMillis = 5000;
 const noMessage = 404;
 
@@ -69,7 +69,7 @@ export class StoredLetters implements Disposable {
       }
       const isKnown = letter > 0 && !this.#stored.has(letter);
       this.#looked += 1;
-      if (isKnown || sequence <= 1 || this.#looked >= lookedAtMost) {
+      if (isKnown || sequence <= 1 || this.#looked >= maxScanned) {
         this.#end(this.#stored);
       } else {
         this.#look(stream, { seq: sequence - 1 });

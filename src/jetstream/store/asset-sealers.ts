@@ -23,7 +23,7 @@ export class AssetSealers {
    * `isNew`: the asset has no stored configuration yet. Throws DiskError or SealError.
    */
   of(
-    folder: string,
+    directory: string,
     context: string,
     compression: "none" | "s2" | null,
     isNew: () => boolean,
@@ -36,17 +36,17 @@ export class AssetSealers {
       context,
       compression: compression ?? "none",
       acceptsPlaintext: compression === null,
-      savedKey: readKeyFile(deps, folder),
+      savedKey: readKeyFile(deps, directory),
       saveKey: (key) => {
-        const path = `${folder}/${keyName}`;
+        const path = `${directory}/${keyName}`;
         if (isNew()) {
           // Nothing of it is acknowledged before its description is durable, which the journal has behind this.
-          this.#small.replaceAtOnce(path, key);
+          this.#small.replaceSync(path, key);
         } else {
-          replaceFileNow(deps, folder, keyName, key);
+          replaceFileNow(deps, directory, keyName, key);
           this.#small.renew(path, key);
         }
-        writeKeyCopy(deps, folder, key);
+        writeKeyCopy(deps, directory, key);
       },
     });
   }

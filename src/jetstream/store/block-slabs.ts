@@ -9,7 +9,7 @@ export type Pages = Pick<Memory, "preferLargePages" | "release">;
 export const fullBlockBytes: number = 512 * 1024;
 const slabBytes = 16 * 1024 * 1024;
 /** A store of four megabytes needs no slab. */
-const aloneMost = 8;
+const maxBlocksWithoutSlab = 8;
 
 export class BlockSlabs {
   readonly #pages: Pages | null;
@@ -27,7 +27,7 @@ export class BlockSlabs {
   /** Zeros, as long as a full block. */
   take(): Uint32Array<ArrayBuffer> {
     this.#taken++;
-    if (this.#pages === null || this.#taken <= aloneMost) {
+    if (this.#pages === null || this.#taken <= maxBlocksWithoutSlab) {
       return new Uint32Array(fullBlockBytes / 4);
     }
     if (this.#used === this.#slab.byteLength) {

@@ -4,7 +4,7 @@
 import type { SubjectFilter } from "./subject-filter.ts";
 
 /** Filters whose last count is kept. */
-const filtersMost = 64;
+const maxFilters = 64;
 
 interface Counted {
   readonly from: number;
@@ -17,7 +17,7 @@ interface Counted {
 /** How many messages from a first to a last sequence the filter wants. */
 type Look = (first: number, last: number) => number;
 
-export interface CountQuestion {
+export interface CountQuery {
   readonly filter: SubjectFilter;
   readonly from: number;
   readonly firstSequence: number;
@@ -25,32 +25,32 @@ export interface CountQuestion {
   /** Messages ever removed that were not the first one. */
   readonly gaps: number;
   /** More than so many messages are not looked at to correct what is known. */
-  readonly most: number;
+  readonly max: number;
 }
 
-export class CountMemory {
+export class CountCache {
   /** The longest unused first. */
   readonly #known: Map<string, Counted> = new Map();
 
   /** -1: nothing near it is known. */
-  countBy(question: CountQuestion, look: Look): number {
-    const { filter, from, firstSequence, lastSequence, gaps, most } = question;
+  countBy(question: CountQuery, look: Look): number {
+    const { filter, from, firstSequence, lastSequence, gaps, max } = question;
     const known = this.#known.get(filter.patterns.join(" "));
     if (known === undefined || known.gaps !== gaps || known.from < firstSequence) {
       return -1;
     }
     const distance = Math.abs(from - known.from) + lastSequence - known.upTo;
-    if (distance >= most) {
+    if (distance >= max) {
       return -1;
     }
     const before = from < known.from ? look(from, known.from - 1) : -look(known.from, from - 1);
     return before + known.count + look(known.upTo + 1, lastSequence);
   }
 
-  learn({ filter, from, lastSequence, gaps }: CountQuestion, count: number): void {
+  learn({ filter, from, lastSequence, gaps }: CountQuery, count: number): void {
     const key = filter.patterns.join(" ");
     this.#known.delete(key);
-    if (this.#known.size >= filtersMost) {
+    if (this.#known.size >= maxFilters) {
       for (const longestUnused of this.#known.keys()) {
         this.#known.delete(longestUnused);
         break;

@@ -4,13 +4,13 @@ import { ServerError } from "../../base/server-error.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 
 /** A disk that fails is told of no more often. */
-const toldEveryMillis = 10_000;
+const logIntervalMillis = 10_000;
 
 export class FailedReads {
   count = 0;
   readonly #deps: LogDeps;
   readonly #name: string;
-  #toldMillis = Number.NEGATIVE_INFINITY;
+  #loggedMillis = Number.NEGATIVE_INFINITY;
 
   /** `name`: whose messages they are. */
   constructor(deps: LogDeps, name: string) {
@@ -26,8 +26,8 @@ export class FailedReads {
     this.count++;
     const { clock, log } = this.#deps;
     const now = clock.monotonicMillis();
-    if (now - this.#toldMillis >= toldEveryMillis) {
-      this.#toldMillis = now;
+    if (now - this.#loggedMillis >= logIntervalMillis) {
+      this.#loggedMillis = now;
       log.error(
         `JetStream: ${this.#name}: messages are temporarily unreadable: ${failure.message}`,
       );

@@ -5,17 +5,17 @@ import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import { writeCheckpoint } from "../../storage/log/checkpoint-file.ts";
 import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
-import { checkpointName, type FileStoreParts } from "./file-store-recovery.ts";
+import { checkpointName, type FileStoreContext } from "./file-store-recovery.ts";
 import type { LostList } from "./lost-list.ts";
 import type { MessageIndex } from "./message-index.ts";
 
 /** Not before so many times the size of the index was written, but then at the latest after as many times the least. */
 const indexTimes = 8;
 /** A larger index is written at the end only: it would hold everybody up. */
-const indexMost = 1 << 27;
+const maxIndexBytes = 1 << 27;
 
 export class FileCheckpoints {
-  readonly #parts: FileStoreParts;
+  readonly #context: FileStoreContext;
   readonly #log: SegmentedLog;
   readonly #index: MessageIndex;
   readonly #lost: LostList;
@@ -30,13 +30,13 @@ export class FileCheckpoints {
   isExact: () => boolean = () => true;
 
   constructor(
-    parts: FileStoreParts,
+    context: FileStoreContext,
     log: SegmentedLog,
     index: MessageIndex,
     lost: LostList,
     recoveredBytes: number,
   ) {
-    this.#parts = parts;
+    this.#context = context;
     this.#log = log;
     this.#index = index;
     this.#lost = lost;
@@ -47,10 +47,10 @@ export class FileCheckpoints {
 
   /** Deletes the checkpoint durably. Throws DiskError. */
   discard(): void {
-    const { disk } = this.#parts.deps;
+    const { disk } = this.#context.deps;
     if (disk.exists(this.#path)) {
       disk.remove(this.#path);
-      disk.syncDirectoryNow(this.#parts.folder);
+      disk.syncDirectoryNow(this.#context.directory);
     }
   }
 
@@ -59,13 +59,13 @@ export class FileCheckpoints {
     this.#bytes += number === this.#segment ? end - this.#end : end;
     this.#segment = number;
     this.#end = end;
-    const { checkpointBytes } = this.#parts.deps;
+    const { checkpointBytes } = this.#context.deps;
     if (this.#bytes < checkpointBytes || this.#aside !== null || !this.isExact()) {
       return;
     }
     const { memoryBytes } = this.#index;
     const wanted = Math.min(memoryBytes, checkpointBytes) * indexTimes;
-    if (memoryBytes <= indexMost && this.#bytes >= wanted) {
+    if (memoryBytes <= maxIndexBytes && this.#bytes >= wanted) {
       this.#putAside();
     }
   }
@@ -99,7 +99,7 @@ export class FileCheckpoints {
   }
 
   get #path(): string {
-    return `${this.#parts.folder}/${checkpointName}`;
+    return `${this.#context.directory}/${checkpointName}`;
   }
 
   #putAside(): void {
@@ -110,7 +110,7 @@ export class FileCheckpoints {
     this.#attempt(() => {
       const owned = [...this.#index.dump(), this.#lost.dump()];
       const path = `${this.#path}.tmp`;
-      const { deps, sealer } = this.#parts;
+      const { deps, sealer } = this.#context;
       this.#aside = writeCheckpoint(deps, path, checkpoint, owned, sealer);
       this.#ticket = this.#log.written;
       this.#bytes = 0;
@@ -118,7 +118,7 @@ export class FileCheckpoints {
   }
 
   #settle(isSynced: boolean): void {
-    const { disk } = this.#parts.deps;
+    const { disk } = this.#context.deps;
     const file = this.#aside;
     if (file === null) {
       return;
@@ -128,7 +128,7 @@ export class FileCheckpoints {
     if (isSynced) {
       this.#attempt(() => {
         disk.rename(file.path, this.#path);
-        disk.syncDirectory(this.#parts.folder, () => undefined);
+        disk.syncDirectory(this.#context.directory, () => undefined);
       });
     }
   }
@@ -142,8 +142,8 @@ export class FileCheckpoints {
   #attempt(work: () => void): void {
     const failure = failureOf(work);
     if (failure !== null) {
-      const { log } = this.#parts.deps;
-      log.warn(`JetStream: ${this.#parts.name}: cannot write a checkpoint: ${failure.message}`);
+      const { log } = this.#context.deps;
+      log.warn(`JetStream: ${this.#context.name}: cannot write a checkpoint: ${failure.message}`);
     }
   }
 }

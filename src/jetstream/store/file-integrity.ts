@@ -15,7 +15,7 @@ import type { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import type { Segment } from "../../storage/segment/segment.ts";
 import type { FailedReads } from "./failed-reads.ts";
 import type { FileCheckpoints } from "./file-checkpoints.ts";
-import type { FileStoreParts, RecoveredFileStore } from "./file-store-recovery.ts";
+import type { FileStoreContext, RecoveredFileStore } from "./file-store-recovery.ts";
 import { recountStep } from "./index-recount.ts";
 import type { LostList } from "./lost-list.ts";
 import { messageCost } from "./message-cost.ts";
@@ -37,7 +37,7 @@ const maxRestoredBytes = 64 * 1024 * 1024;
 const maxRecheckedMessages = 1000;
 
 export interface FileIntegrityDeps {
-  readonly parts: FileStoreParts;
+  readonly parts: FileStoreContext;
   readonly recovered: RecoveredFileStore;
   readonly log: SegmentedLog;
   readonly checkpoints: FileCheckpoints;
@@ -57,7 +57,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   hasSeenDamage: boolean;
   readonly log: SegmentedLog;
   readonly #deps: FileIntegrityDeps;
-  readonly #parts: FileStoreParts;
+  readonly #context: FileStoreContext;
   readonly #index: MessageIndex;
   readonly #lost: LostList;
   /** Segments that are damaged or hold restored records, and have not been rewritten yet. */
@@ -76,7 +76,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   constructor(deps: FileIntegrityDeps) {
     const { parts, recovered } = deps;
     this.#deps = deps;
-    this.#parts = parts;
+    this.#context = parts;
     this.log = deps.log;
     this.#index = recovered.index;
     this.#lost = recovered.lost;
@@ -110,7 +110,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
     if (this.#lost.isChanged) {
       this.#reviewAfter(reviewMillis);
     }
-    this.#scrubbing = this.#parts.scrubber?.add(this) ?? null;
+    this.#scrubbing = this.#context.scrubber?.add(this) ?? null;
   }
 
   close(): void {
@@ -123,7 +123,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   /** Throws DiskError. */
   beforeWrite(): void {
     if (this.#lost.isUrgent) {
-      this.#lost.save(this.#parts.deps, this.#parts.folder);
+      this.#lost.save(this.#context.deps, this.#context.directory);
     }
     if (this.#isCheckpointStale) {
       this.#deps.checkpoints.discard();
@@ -134,7 +134,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   /** Makes the list of lost messages durable. A failure fails the log. */
   save(): void {
     if (this.#lost.isChanged && this.log.failure === null) {
-      const failure = failureOf(() => this.#lost.save(this.#parts.deps, this.#parts.folder));
+      const failure = failureOf(() => this.#lost.save(this.#context.deps, this.#context.directory));
       if (failure !== null) {
         this.log.fail(failure.message);
       }
@@ -158,7 +158,9 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
     }
     const next = this.awaited.nextPresent(from);
     const isAwaited =
-      next >= 0 && next < below && this.#parts.deps.clock.monotonicMillis() < this.#waitUntilMillis;
+      next >= 0 &&
+      next < below &&
+      this.#context.deps.clock.monotonicMillis() < this.#waitUntilMillis;
     this.#deps.failed.count += isAwaited ? 1 : 0;
     return isAwaited;
   }
@@ -195,14 +197,14 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
 
   hashOf(message: MessageView): number {
     const { bytes, subjectStart, bodyStart, bodyLength, timeMicros } = message;
-    const content = this.#parts.deps.checksum.of(
+    const content = this.#context.deps.checksum.of(
       bytes.subarray(subjectStart, bodyStart + bodyLength),
     );
     return (Number(BigInt.asUintN(32, content)) ^ timeMicros) >>> 0;
   }
 
   reserve(bytes: number): number {
-    return this.#parts.scrubber?.reserve(bytes) ?? Number.POSITIVE_INFINITY;
+    return this.#context.scrubber?.reserve(bytes) ?? Number.POSITIVE_INFINITY;
   }
 
   // --- losing
@@ -212,7 +214,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
     const segment = this.log.list.segmentOf(sequence);
     if (segment !== null) {
       segment.live--;
-      segment.isMended = false;
+      segment.isRepaired = false;
       this.#noteDamaged(segment);
     }
     const isMoved = this.#index.vanished(sequence);
@@ -256,7 +258,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 
   keepWaiting(): void {
-    this.#waitUntilMillis = this.#parts.deps.clock.monotonicMillis() + awaitedMillis;
+    this.#waitUntilMillis = this.#context.deps.clock.monotonicMillis() + awaitedMillis;
   }
 
   // --- repairing
@@ -283,7 +285,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       message,
       0,
       backUnknown,
-      this.#parts.deps.copyBytes,
+      this.#context.deps.copyBytes,
     );
     this.#putBack(segment, sequence, record);
     segment.live++;
@@ -291,7 +293,12 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       segment.liveBytes += record.length;
       log.liveBytes += record.length;
     }
-    const cost = messageCost(this.#parts.cost ?? "file", subject.length, headerLength, bodyLength);
+    const cost = messageCost(
+      this.#context.cost ?? "file",
+      subject.length,
+      headerLength,
+      bodyLength,
+    );
     this.#index.restored(message, cost);
     log.firstSequence = Math.min(log.firstSequence, sequence);
     this.#lost.restored(sequence);
@@ -302,7 +309,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
 
   *examine(segment: Segment): Generator<number, void> {
     const { list } = this.log;
-    const { deps, name } = this.#parts;
+    const { deps, name } = this.#context;
     deps.log.error(`JetStream: ${name}: the scrubber found damage in ${segment.path}`);
     this.#noteDamaged(segment);
     if (segment === this.log.active) {
@@ -359,7 +366,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 
   #await(first: number, last: number): void {
-    if (this.#parts.isRetold === true) {
+    if (this.#context.isReplayable === true) {
       this.awaited.addRange(first, last);
       this.keepWaiting();
     }
@@ -374,7 +381,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
 
   #reviewAfter(millis: number): void {
     if (this.#timer === null && !this.#isClosed) {
-      this.#timer = this.#parts.deps.timers.after(millis, () => {
+      this.#timer = this.#context.deps.timers.after(millis, () => {
         this.#timer = null;
         this.#review();
       });
@@ -382,7 +389,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 
   #review(): void {
-    const { deps, name, cost = "file" } = this.#parts;
+    const { deps, name, cost = "file" } = this.#context;
     if (this.#unreported > 0) {
       deps.log.error(`JetStream: ${name}: ${this.#unreported} messages are lost to damaged files`);
       this.#unreported = 0;
@@ -391,7 +398,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
     if (this.log.failure !== null) {
       return;
     }
-    this.#mendSegments();
+    this.#repairSegments();
     const waiting = [...this.#waiting];
     this.#waiting.clear();
     for (const onRepaired of waiting) {
@@ -406,7 +413,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   }
 
   /** A segment is rewritten when nothing in it is awaited. One with lost messages and nothing restored is left for inspection. */
-  #mendSegments(): void {
+  #repairSegments(): void {
     const { list } = this.log;
     const isFull = this.#restoredBytes >= maxRestoredBytes;
     for (const segment of this.#unrepaired) {
@@ -415,15 +422,15 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
         for (const { length } of segment.restored?.values() ?? []) {
           this.#restoredBytes -= length;
         }
-      } else if (!segment.isMended) {
+      } else if (!segment.isRepaired) {
         const blocking = segment.restored === null ? this.#lost.all : this.awaited;
         const next = blocking.nextPresent(segment.firstSequence);
         const isComplete = next < 0 || next >= list.sequenceAfter(segment);
         if (isComplete || (isFull && segment.restored !== null)) {
-          this.log.mend(segment);
+          this.log.repair(segment);
         }
       }
-      if (segment.isMended) {
+      if (segment.isRepaired) {
         this.#reviewAfter(reviewMillis);
       }
     }

@@ -8,8 +8,8 @@ import { type OwnerBytes, readCheckpoint } from "../../storage/log/checkpoint-fi
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { type LogCheckpoint, LogRecovery } from "../../storage/log/log-recovery.ts";
 import type { RecoveryVisitor } from "../../storage/log/log-walk.ts";
-import { cutRetoldEnd } from "../../storage/log/retold-end.ts";
-import { isBefore, type LogPlace, type RewrittenTail } from "../../storage/log-tail.ts";
+import { truncateReplayableTail } from "../../storage/log/retold-end.ts";
+import { isBefore, type LogPosition, type RewrittenTail } from "../../storage/log-tail.ts";
 import { SegmentList } from "../../storage/segment/segment-list.ts";
 import { SegmentReader } from "../../storage/segment/segment-reader.ts";
 import { LostList, loadLost } from "./lost-list.ts";
@@ -20,16 +20,16 @@ import { MessageView } from "./message-view.ts";
 import { fillView, RecoveredMessage } from "./record-view.ts";
 import type { Scrubber } from "./scrubber.ts";
 
-export interface FileStoreParts {
+export interface FileStoreContext {
   readonly deps: LogDeps;
   /** Made when the first message is written. */
-  readonly folder: string;
+  readonly directory: string;
   /** For lines in the log. */
   readonly name: string;
   readonly sealer: Sealer | null;
   readonly isRelaxed: boolean;
   /** What was not synced is told again by somebody who knows it: the log ends where the first of that is missing. */
-  readonly isRetold?: boolean;
+  readonly isReplayable?: boolean;
   /** Of a new stream. */
   readonly firstSequence: number;
   /** How messages are counted; left out: as those of files are. */
@@ -65,28 +65,31 @@ interface Known {
 }
 
 /** Throws DiskError. */
-export function recoverFileStore(parts: FileStoreParts, store: IndexedStore): RecoveredFileStore {
-  const { deps, folder, sealer, isRetold = false } = parts;
-  const end = isRetold ? cutRetoldEnd(deps, folder, sealer) : null;
-  const found = readKnown(parts, store);
+export function recoverFileStore(
+  context: FileStoreContext,
+  store: IndexedStore,
+): RecoveredFileStore {
+  const { deps, directory, sealer, isReplayable = false } = context;
+  const end = isReplayable ? truncateReplayableTail(deps, directory, sealer) : null;
+  const found = readKnown(context, store);
   const known = found !== null && isWithin(found.checkpoint, end) ? found : null;
-  const lost = LostList.read(deps, folder);
+  const lost = LostList.read(deps, directory);
   if (known !== null) {
     const { index } = known;
-    const recovery = recoveryOf(parts, known.checkpoint, lost);
+    const recovery = recoveryOf(context, known.checkpoint, lost);
     const { firstSequence } = index.state;
-    if (recovery.isFromCheckpoint && applyRemovals(recovery, index, lost, parts.cost ?? "file")) {
+    if (recovery.isFromCheckpoint && applyRemovals(recovery, index, lost, context.cost ?? "file")) {
       const isMoved = index.state.firstSequence !== firstSequence && index.state.messages > 0;
       lost.bytes = known.lost.bytes;
       keepLost(known.lost, recovery, lost);
-      return { ...finish(parts, recovery, index, lost, null), isFirstTimeKnown: !isMoved };
+      return { ...finish(context, recovery, index, lost, null), isFirstTimeKnown: !isMoved };
     }
   }
   // What was tried has changed what the checkpoint knew: it is read again, to compare.
-  const expected = known === null ? null : readKnown(parts, store);
-  const recovery = recoveryOf(parts, null, lost);
+  const expected = known === null ? null : readKnown(context, store);
+  const recovery = recoveryOf(context, null, lost);
   const index = new MessageIndex(store, recovery.firstSequence);
-  const recovered = finish(parts, recovery, index, lost, expected);
+  const recovered = finish(context, recovery, index, lost, expected);
   const isCheckpointStale = found !== null && isAhead(found.checkpoint, recovery.list);
   const hasDamage = recovered.hasDamage || (isCheckpointStale && known !== null);
   return { ...recovered, isCheckpointStale, hasDamage };
@@ -107,46 +110,46 @@ function keepLost({ sequences }: LostMessages, recovery: LogRecovery, lost: Lost
 }
 
 /** The log still has what the checkpoint tells of. */
-function isWithin({ segment, place }: LogCheckpoint, end: LogPlace | null): boolean {
+function isWithin({ segment, place }: LogCheckpoint, end: LogPosition | null): boolean {
   return end === null || !isBefore(end, { segment, place });
 }
 
-function readKnown(parts: FileStoreParts, store: IndexedStore): Known | null {
-  const { deps, folder, sealer, firstSequence } = parts;
-  const path = `${folder}/${checkpointName}`;
+function readKnown(context: FileStoreContext, store: IndexedStore): Known | null {
+  const { deps, directory, sealer, firstSequence } = context;
+  const path = `${directory}/${checkpointName}`;
   return readCheckpoint(deps, path, sealer, (checkpoint, owned) =>
     loadKnown(checkpoint, owned, store, firstSequence),
   );
 }
 
 function recoveryOf(
-  parts: FileStoreParts,
+  context: FileStoreContext,
   checkpoint: LogCheckpoint | null,
   lost: LostList,
 ): LogRecovery {
-  const { deps, folder, sealer, isRelaxed } = parts;
+  const { deps, directory, sealer, isRelaxed } = context;
   return new LogRecovery({
     deps,
-    folder,
+    directory,
     sealer,
     checkpoint,
     openTag: messageTag.batchGoesOn,
-    firstSequence: Math.max(1, parts.firstSequence),
+    firstSequence: Math.max(1, context.firstSequence),
     isRelaxed,
     kept: lost.kept,
-    isReplicated: parts.isRetold ?? false,
+    isReplicated: context.isReplayable ?? false,
   });
 }
 
 /** Replays what was walked. `expected` is what a checkpoint knew that could not be built upon. */
 function finish(
-  parts: FileStoreParts,
+  context: FileStoreContext,
   recovery: LogRecovery,
   index: MessageIndex,
   lost: LostList,
   expected: Known | null,
 ): RecoveredFileStore {
-  const replay = new Replay(index, parts.cost ?? "file");
+  const replay = new Replay(index, context.cost ?? "file");
   index.skipTo(recovery.replay(replay));
   const { missing } = replay;
   const risen = expected === null ? [] : compare(expected, index, recovery, missing, lost);
@@ -156,7 +159,7 @@ function finish(
   });
   lost.reconcile(index);
   lost.bytes += recovery.damagedBytes;
-  tell(parts, lost, recovery.damagedBytes);
+  logDamage(context, lost, recovery.damagedBytes);
   return {
     index,
     lost,
@@ -172,9 +175,9 @@ function finish(
 }
 
 /** Of a store whose files cannot be read. */
-function nothingRecovered(parts: FileStoreParts, store: IndexedStore): RecoveredFileStore {
-  const { deps, sealer } = parts;
-  const nextSequence = Math.max(1, parts.firstSequence);
+function nothingRecovered(context: FileStoreContext, store: IndexedStore): RecoveredFileStore {
+  const { deps, sealer } = context;
+  const nextSequence = Math.max(1, context.firstSequence);
   return {
     index: new MessageIndex(store, nextSequence),
     lost: new LostList(),
@@ -323,25 +326,25 @@ function compare(
   return risen;
 }
 
-function tell(parts: FileStoreParts, { all }: LostList, damagedBytes: number): void {
+function logDamage(context: FileStoreContext, { all }: LostList, damagedBytes: number): void {
   if (damagedBytes > 0 || all.size > 0) {
-    parts.deps.log.error(
-      `JetStream: ${parts.name}: ${damagedBytes} damaged bytes in ${parts.folder}, ${all.size} messages are lost`,
+    context.deps.log.error(
+      `JetStream: ${context.name}: ${damagedBytes} damaged bytes in ${context.directory}, ${all.size} messages are lost`,
     );
   }
 }
 
 /** Files that cannot be read make a store that has failed. */
 export function attemptRecovery(
-  parts: FileStoreParts,
+  context: FileStoreContext,
   store: IndexedStore,
 ): { readonly recovered: RecoveredFileStore; readonly failure: string | null } {
   try {
-    return { recovered: recoverFileStore(parts, store), failure: null };
+    return { recovered: recoverFileStore(context, store), failure: null };
   } catch (failure) {
     if (!(failure instanceof ServerError)) {
       throw failure;
     }
-    return { recovered: nothingRecovered(parts, store), failure: failure.message };
+    return { recovered: nothingRecovered(context, store), failure: failure.message };
   }
 }

@@ -8,7 +8,7 @@ import { SegmentedLog } from "../../storage/log/segmented-log.ts";
 import { FailedReads } from "./failed-reads.ts";
 import { FileCheckpoints } from "./file-checkpoints.ts";
 import { FileIntegrity } from "./file-integrity.ts";
-import { attemptRecovery, type FileStoreParts } from "./file-store-recovery.ts";
+import { attemptRecovery, type FileStoreContext } from "./file-store-recovery.ts";
 import type { LostList } from "./lost-list.ts";
 import { type CostKind, messageCost, runCost } from "./message-cost.ts";
 import { type MessageIndex, unknownNeighbour } from "./message-index.ts";
@@ -28,7 +28,7 @@ import type { SubjectFilter } from "./subject-filter.ts";
 import { WaitingSyncs } from "./waiting-syncs.ts";
 
 /** What a subject's messages are followed back one by one for; with more of them the log is searched. */
-const hopsMost = 256;
+const maxHops = 256;
 
 export class FileStore implements MessageStore {
   onDurable: () => void = ignore;
@@ -50,22 +50,22 @@ export class FileStore implements MessageStore {
   readonly #own: MessageView = new MessageView();
 
   /** Files that cannot be read make a store that has failed. */
-  constructor(parts: FileStoreParts) {
-    const { recovered, failure } = attemptRecovery(parts, this);
+  constructor(context: FileStoreContext) {
+    const { recovered, failure } = attemptRecovery(context, this);
     const { index, lost, list, nextSequence, tail } = recovered;
     this.#index = index;
     this.#lost = lost;
     this.#search = new MessageSearch(index, this);
-    const { deps, folder, sealer, isRelaxed } = parts;
+    const { deps, directory, sealer, isRelaxed } = context;
     this.#deps = deps;
     this.#syncs = new WaitingSyncs(deps.timers);
-    this.#cost = parts.cost ?? "file";
-    this.#failed = new FailedReads(deps, parts.name);
+    this.#cost = context.cost ?? "file";
+    this.#failed = new FailedReads(deps, context.name);
     const { firstSequence, lastTimeMicros, lastRestNanos } = index.state;
     this.#log = new SegmentedLog(
       {
         deps,
-        folder,
+        directory,
         sealer,
         isRelaxed,
         list,
@@ -96,9 +96,9 @@ export class FileStore implements MessageStore {
       },
     );
     const { recoveredBytes } = recovered;
-    this.#checkpoints = new FileCheckpoints(parts, this.#log, index, lost, recoveredBytes);
+    this.#checkpoints = new FileCheckpoints(context, this.#log, index, lost, recoveredBytes);
     this.integrity = new FileIntegrity({
-      parts,
+      parts: context,
       recovered,
       log: this.#log,
       checkpoints: this.#checkpoints,
@@ -117,7 +117,7 @@ export class FileStore implements MessageStore {
       this.remove(sequence, false);
     }
     if (this.failedReads > 0) {
-      this.#log.fail(`read ${folder}: some message removals could not be replayed`);
+      this.#log.fail(`read ${directory}: some message removals could not be replayed`);
       return;
     }
     this.integrity.start();
@@ -309,9 +309,9 @@ export class FileStore implements MessageStore {
     return this.#attempt(null, () => this.#index.totals(subject));
   }
 
-  firstAbove(subject: string, most: number): number {
+  firstAbove(subject: string, max: number): number {
     try {
-      return this.#index.firstAbove(subject, most);
+      return this.#index.firstAbove(subject, max);
     } catch (failure) {
       this.#failed.add(failure);
       return 0;
@@ -379,7 +379,7 @@ export class FileStore implements MessageStore {
 
   firstOf(subject: string, from: number, to: number): number {
     const hops = this.#index.messagesOf(subject) - 1;
-    if (hops < hopsMost && hops * hopsMost < to - from) {
+    if (hops < maxHops && hops * maxHops < to - from) {
       const found = this.#chains.before(subject, to, hops);
       if (found > 0) {
         return found;
@@ -388,16 +388,16 @@ export class FileStore implements MessageStore {
     return this.#search.firstOf(subject, from, to, this.#own);
   }
 
-  firstFrom(subject: string, last: number, from: number, most: number): number {
-    return this.#chains.firstFrom(subject, last, from, most);
+  firstFrom(subject: string, last: number, from: number, max: number): number {
+    return this.#chains.firstFrom(subject, last, from, max);
   }
 
-  placesFrom(subject: string, last: number, from: number, most: number): Float64Array | null {
-    return this.#chains.placesFrom(subject, last, from, most);
+  positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null {
+    return this.#chains.positionsFrom(subject, last, from, max);
   }
 
-  countFrom(subject: string, last: number, from: number, most: number): number {
-    return this.#chains.countFrom(subject, last, from, most);
+  countFrom(subject: string, last: number, from: number, max: number): number {
+    return this.#chains.countFrom(subject, last, from, max);
   }
 
   lastOf(subject: string, from: number, to: number): number {

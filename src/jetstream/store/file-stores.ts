@@ -9,12 +9,12 @@ import type { Disk } from "../../ports/disk.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { folderName, nameOfFolder } from "../../storage/asset-names.ts";
+import { directoryName, nameOfDirectory } from "../../storage/asset-names.ts";
 import { keyName } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
 import { asideEnding, type OnReplaced, readWhole } from "../../storage/file/atomic-file.ts";
 import { beginAfter, endAfter } from "../../storage/file/clean-end.ts";
-import { FolderRemoval } from "../../storage/file/folder-removal.ts";
+import { DirectoryRemoval } from "../../storage/file/folder-removal.ts";
 import { JournalFile } from "../../storage/file/journal-file.ts";
 import { journalPath } from "../../storage/file/journal-format.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -30,10 +30,10 @@ import type {
   FoundConsumer,
   FoundStream,
   OnDone,
-  ReplicaMark,
+  ReplicaMarker,
   Stores,
   StoresStatus,
-  StreamPlace,
+  StreamLocation,
   StreamStoreOptions,
 } from "./stores.ts";
 import { YoungJournal } from "./young-journal.ts";
@@ -49,7 +49,7 @@ export interface FileStoresOptions {
   /** Host.memory.copy, where there is one. */
   readonly copyBytes?: CopyBytes;
   /** `<store_dir>/jetstream`: made when it is missing, and locked for this process. */
-  readonly folder: string;
+  readonly directory: string;
   /** 0 is `sync_interval: always`: durable means synced. Else durable means written, and a sync follows this often. */
   readonly syncIntervalMillis: number;
   /** Syncs at the same time; 0 is the default. */
@@ -75,23 +75,23 @@ export function openFileStores(options: FileStoresOptions): Stores {
 }
 
 const lockName = ".lock";
-const streamsFolder = "streams";
-const consumersFolder = "consumers";
-const messagesFolder = "messages";
+const streamsDirectory = "streams";
+const consumersDirectory = "consumers";
+const messagesDirectory = "messages";
 const descriptionName = "meta";
 const stateName = "state";
 const firstStateName = "first";
 const originsName = "origins";
 const idsName = "ids";
 const replicaName = "replica";
-const sharedMark = "shared";
-const soleMark = "sole";
+const replicatedMarker = "shared";
+const unreplicatedMarker = "sole";
 
 class FileStores implements Stores {
   readonly #options: FileStoresOptions;
   readonly #deps: LogDeps;
   readonly #sealers: AssetSealers;
-  readonly #removal: FolderRemoval;
+  readonly #removal: DirectoryRemoval;
   readonly #lock: Disposable;
   readonly #small: SmallFiles;
   readonly #scrubber: Scrubber | null;
@@ -100,26 +100,26 @@ class FileStores implements Stores {
   #failure: string | null = null;
 
   constructor(options: FileStoresOptions) {
-    const { disk, folder, timers, log } = options;
+    const { disk, directory, timers, log } = options;
     this.#options = options;
     this.#deps = makeStorage(options);
     if (!disk.syncsReachDisk) {
       const what = "acknowledged messages may be lost in a power failure";
       log.warn(`JetStream: on this system a sync may only reach the drive's cache: ${what}`);
     }
-    this.#deps.directories.settleNow(folder);
-    const lock = disk.lock(`${folder}/${lockName}`);
+    this.#deps.directories.settleNow(directory);
+    const lock = disk.lock(`${directory}/${lockName}`);
     this.#lock = lock;
     if (!lock.isExclusive) {
       options.log.warn(
-        `JetStream: the file system of ${folder} does not support locks: make sure that no other server uses this directory`,
+        `JetStream: the file system of ${directory} does not support locks: make sure that no other server uses this directory`,
       );
     }
-    beginAfter(this.#deps.assets, disk, folder, lockName);
+    beginAfter(this.#deps.assets, disk, directory, lockName);
     const { scrubRate = 0 } = options;
-    this.#scrubber = scrubRate > 0 ? new Scrubber(this.#deps, folder, scrubRate) : null;
-    this.#removal = new FolderRemoval(disk, timers);
-    this.#small = new SmallFiles(this.#deps, folder, (path) => {
+    this.#scrubber = scrubRate > 0 ? new Scrubber(this.#deps, directory, scrubRate) : null;
+    this.#removal = new DirectoryRemoval(disk, timers);
+    this.#small = new SmallFiles(this.#deps, directory, (path) => {
       const at = path.lastIndexOf("/");
       this.#removal.remove(path.slice(0, at), path.slice(at + 1), () => undefined);
     });
@@ -138,10 +138,10 @@ class FileStores implements Stores {
   }
 
   find(only?: string): readonly FoundStream[] {
-    const { folder } = this.#options;
+    const { directory } = this.#options;
     const found: FoundStream[] = [];
-    for (const account of only === undefined ? this.#namesIn(folder) : [only]) {
-      const streams = `${folder}/${folderName(account)}/${streamsFolder}`;
+    for (const account of only === undefined ? this.#namesIn(directory) : [only]) {
+      const streams = `${directory}/${directoryName(account)}/${streamsDirectory}`;
       this.#sweep(streams);
       for (const stream of this.#finishedIn(streams)) {
         found.push(this.#findStream({ account, stream }));
@@ -150,42 +150,42 @@ class FileStores implements Stores {
     return found.sort(byPlace);
   }
 
-  describeStream(place: StreamPlace, description: Uint8Array, onDone: OnDone): void {
-    const folder = this.#streamFolder(place);
-    this.#replace(folder, descriptionName, contextOf(place), description, (failure) => {
-      this.#undescribed.get(folder)?.described(failure);
-      this.#undescribed.delete(folder);
+  describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
+    const directory = this.#streamDirectory(place);
+    this.#replace(directory, descriptionName, contextOf(place), description, (failure) => {
+      this.#undescribed.get(directory)?.described(failure);
+      this.#undescribed.delete(directory);
       onDone(failure);
     });
   }
 
-  markReplica(place: StreamPlace, { id, isShared }: ReplicaMark, onDone: OnDone): void {
-    const content = utf8Bytes(`${isShared ? sharedMark : soleMark} ${id}`);
-    this.#replace(this.#streamFolder(place), replicaName, contextOf(place), content, onDone);
+  markReplica(place: StreamLocation, { id, isShared }: ReplicaMarker, onDone: OnDone): void {
+    const content = utf8Bytes(`${isShared ? replicatedMarker : unreplicatedMarker} ${id}`);
+    this.#replace(this.#streamDirectory(place), replicaName, contextOf(place), content, onDone);
   }
 
   describeConsumer(
-    place: StreamPlace,
+    place: StreamLocation,
     name: string,
     description: Uint8Array,
     onDone: OnDone,
   ): void {
-    const folder = this.#consumerFolder(place, name);
-    this.#replace(folder, descriptionName, contextOf(place, name), description, onDone);
+    const directory = this.#consumerDirectory(place, name);
+    this.#replace(directory, descriptionName, contextOf(place, name), description, onDone);
   }
 
-  openMessages(place: StreamPlace, options: StreamStoreOptions): MessageStore {
+  openMessages(place: StreamLocation, options: StreamStoreOptions): MessageStore {
     if (options.storage === "memory") {
       return this.#options.memory.openMessages(place, options);
     }
-    const stream = this.#streamFolder(place);
+    const stream = this.#streamDirectory(place);
     const store = new FileStore({
       deps: this.#deps,
-      folder: `${stream}/${messagesFolder}`,
+      directory: `${stream}/${messagesDirectory}`,
       name: contextOf(place),
       sealer: this.#sealerOf(stream, contextOf(place), options.compression),
       isRelaxed: options.isAsync || this.#options.syncIntervalMillis > 0,
-      isRetold: options.isRetold ?? false,
+      isReplayable: options.isReplayable ?? false,
       firstSequence: options.firstSequence,
       cost: options.cost ?? "file",
       scrubber: this.#scrubber,
@@ -197,46 +197,50 @@ class FileStores implements Stores {
     return store;
   }
 
-  openConsumer(place: StreamPlace, name: string, storage: "file" | "memory"): StateJournal {
+  openConsumer(place: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
     return storage === "memory"
       ? this.#options.memory.openConsumer(place, name, storage)
-      : this.#youngJournal(this.#consumerFolder(place, name), contextOf(place, name));
+      : this.#youngJournal(this.#consumerDirectory(place, name), contextOf(place, name));
   }
 
-  openOrigins(place: StreamPlace, storage: "file" | "memory"): StateJournal {
+  openOrigins(place: StreamLocation, storage: "file" | "memory"): StateJournal {
     return storage === "memory"
       ? this.#options.memory.openOrigins(place, storage)
-      : this.#journal(this.#streamFolder(place), originsName, contextOf(place));
+      : this.#journal(this.#streamDirectory(place), originsName, contextOf(place));
   }
 
-  openIds(place: StreamPlace, storage: "file" | "memory", isWanted: boolean): StateJournal | null {
-    const folder = this.#streamFolder(place);
+  openIds(
+    place: StreamLocation,
+    storage: "file" | "memory",
+    isWanted: boolean,
+  ): StateJournal | null {
+    const directory = this.#streamDirectory(place);
     const isThere = (): boolean =>
-      [0, 1].some((turn) => this.#options.disk.exists(journalPath(folder, idsName, turn)));
+      [0, 1].some((turn) => this.#options.disk.exists(journalPath(directory, idsName, turn)));
     // Replicas rely on this journal being synced whatever the sync interval is. Nothing waits for it but a replica's checkpoint.
     return storage === "file" && (isWanted || isThere())
-      ? this.#journal(folder, idsName, contextOf(place), true)
+      ? this.#journal(directory, idsName, contextOf(place), true)
       : null;
   }
 
-  removeStream(place: StreamPlace, onDone: OnDone): void {
-    const streams = `${this.#accountFolder(place)}/${streamsFolder}`;
+  removeStream(place: StreamLocation, onDone: OnDone): void {
+    const streams = `${this.#accountDirectory(place)}/${streamsDirectory}`;
     this.#options.memory.removeStream(place, () => undefined);
-    this.#remove(streams, folderName(place.stream), onDone);
+    this.#remove(streams, directoryName(place.stream), onDone);
   }
 
-  removeConsumer(place: StreamPlace, name: string, onDone: OnDone): void {
-    const consumers = `${this.#streamFolder(place)}/${consumersFolder}`;
+  removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void {
+    const consumers = `${this.#streamDirectory(place)}/${consumersDirectory}`;
     this.#options.memory.removeConsumer(place, name, () => undefined);
-    this.#remove(consumers, folderName(name), onDone);
+    this.#remove(consumers, directoryName(name), onDone);
   }
 
-  setAside(place: StreamPlace, folder: string, onDone: OnDone): void {
-    const { disk, folder: own } = this.#options;
-    const from = this.#streamFolder(place);
-    const parent = `${folder}/${folderName(place.account)}/${streamsFolder}`;
+  setAside(place: StreamLocation, directory: string, onDone: OnDone): void {
+    const { disk, directory: own } = this.#options;
+    const from = this.#streamDirectory(place);
+    const parent = `${directory}/${directoryName(place.account)}/${streamsDirectory}`;
     const move = (): void => {
-      disk.rename(from, `${parent}/${folderName(place.stream)}`);
+      disk.rename(from, `${parent}/${directoryName(place.stream)}`);
       disk.syncVolumeNow(own);
     };
     const failure = failureOf(() => {
@@ -252,7 +256,7 @@ class FileStores implements Stores {
   }
 
   syncFound(onDone: () => void): void {
-    this.#deps.rewriting.settle(this.#options.folder, onDone);
+    this.#deps.rewriting.settle(this.#options.directory, onDone);
   }
 
   commitTurn(): void {
@@ -273,7 +277,7 @@ class FileStores implements Stores {
     this.#deps.group.close();
     this.#deps.files.closeAll();
     this.#deps.cache.buffers.settle();
-    endAfter(this.#deps.assets, this.#options.disk, this.#options.folder);
+    endAfter(this.#deps.assets, this.#options.disk, this.#options.directory);
     this.#lock[Symbol.dispose]();
   }
 
@@ -295,66 +299,68 @@ class FileStores implements Stores {
   }
 
   #sealerOf(
-    folder: string,
+    directory: string,
     context: string,
     compression: "none" | "s2" | null = null,
   ): Sealer | null {
-    const isNew = (): boolean => !this.#options.disk.exists(`${folder}/${descriptionName}`);
-    return this.#sealers.of(folder, context, compression, isNew);
+    const isNew = (): boolean => !this.#options.disk.exists(`${directory}/${descriptionName}`);
+    return this.#sealers.of(directory, context, compression, isNew);
   }
 
-  #accountFolder(place: StreamPlace): string {
-    return `${this.#options.folder}/${folderName(place.account)}`;
+  #accountDirectory(place: StreamLocation): string {
+    return `${this.#options.directory}/${directoryName(place.account)}`;
   }
 
-  #streamFolder(place: StreamPlace): string {
-    return `${this.#accountFolder(place)}/${streamsFolder}/${folderName(place.stream)}`;
+  #streamDirectory(place: StreamLocation): string {
+    return `${this.#accountDirectory(place)}/${streamsDirectory}/${directoryName(place.stream)}`;
   }
 
-  #consumerFolder(place: StreamPlace, name: string): string {
-    return `${this.#streamFolder(place)}/${consumersFolder}/${folderName(name)}`;
+  #consumerDirectory(place: StreamLocation, name: string): string {
+    return `${this.#streamDirectory(place)}/${consumersDirectory}/${directoryName(name)}`;
   }
 
-  #youngJournal(folder: string, context: string): StateJournal {
-    const path = `${folder}/${firstStateName}`;
-    const sealer = this.#sealerOf(folder, context);
-    return new YoungJournal(this.#journal(folder, stateName, context), {
+  #youngJournal(directory: string, context: string): StateJournal {
+    const path = `${directory}/${firstStateName}`;
+    const sealer = this.#sealerOf(directory, context);
+    return new YoungJournal(this.#journal(directory, stateName, context), {
       read: () =>
-        this.#options.disk.exists(path) ? this.#contentIn(folder, firstStateName, context) : null,
+        this.#options.disk.exists(path)
+          ? this.#contentIn(directory, firstStateName, context)
+          : null,
       write: (state, onDone) => {
         this.#small.replace(path, sealer === null ? state : sealer.seal(state), onDone);
       },
     });
   }
 
-  #journal(folder: string, name: string, context: string, alwaysSyncs = false): JournalFile {
+  #journal(directory: string, name: string, context: string, alwaysSyncs = false): JournalFile {
     return new JournalFile({
       deps: this.#deps,
-      folder,
+      directory,
       name,
-      sealer: this.#sealerOf(folder, context),
+      sealer: this.#sealerOf(directory, context),
       isRelaxed: !alwaysSyncs && this.#options.syncIntervalMillis > 0,
     });
   }
 
   #replace(
-    folder: string,
+    directory: string,
     name: string,
     context: string,
     content: Uint8Array,
     onDone: OnReplaced,
   ): void {
-    const sealer = this.#sealerOf(folder, context);
+    const sealer = this.#sealerOf(directory, context);
     const sealed = sealer === null ? content : sealer.seal(content);
-    this.#small.replace(`${folder}/${name}`, sealed, onDone);
+    this.#small.replace(`${directory}/${name}`, sealed, onDone);
   }
 
   /** Read when it is asked for: with many streams, all at once would be one long pause. */
-  #findStream(place: StreamPlace): FoundStream {
+  #findStream(place: StreamLocation): FoundStream {
     const description = (): Uint8Array | null =>
-      this.#contentIn(this.#streamFolder(place), descriptionName, contextOf(place));
+      this.#contentIn(this.#streamDirectory(place), descriptionName, contextOf(place));
     const consumers = (): readonly FoundConsumer[] => this.#consumersOf(place);
-    const replica = (): ReplicaMark | null => this.#replicaMark(place);
+    const replica = (): ReplicaMarker | null => this.#replicaMarker(place);
     return {
       place,
       get description() {
@@ -370,29 +376,29 @@ class FileStores implements Stores {
   }
 
   /** One that cannot be read is damaged, and nobody knows whether others have replicas: it is not served alone. */
-  #replicaMark(place: StreamPlace): ReplicaMark | null {
-    const folder = this.#streamFolder(place);
-    if (!this.#options.disk.exists(`${folder}/${replicaName}`)) {
+  #replicaMarker(place: StreamLocation): ReplicaMarker | null {
+    const directory = this.#streamDirectory(place);
+    if (!this.#options.disk.exists(`${directory}/${replicaName}`)) {
       return null;
     }
-    const content = this.#contentIn(folder, replicaName, contextOf(place));
+    const content = this.#contentIn(directory, replicaName, contextOf(place));
     const [kind = "", id = ""] = content === null ? [] : utf8Text(content).split(" ");
-    return { id, isShared: kind !== soleMark };
+    return { id, isShared: kind !== unreplicatedMarker };
   }
 
-  #consumersOf(place: StreamPlace): readonly FoundConsumer[] {
-    const folder = `${this.#streamFolder(place)}/${consumersFolder}`;
-    this.#sweep(folder);
-    return this.#finishedIn(folder).map((name) => {
-      const own = this.#consumerFolder(place, name);
+  #consumersOf(place: StreamLocation): readonly FoundConsumer[] {
+    const directory = `${this.#streamDirectory(place)}/${consumersDirectory}`;
+    this.#sweep(directory);
+    return this.#finishedIn(directory).map((name) => {
+      const own = this.#consumerDirectory(place, name);
       return { name, description: this.#contentIn(own, descriptionName, contextOf(place, name)) };
     });
   }
 
   /** Null when it cannot be read: it is told of, and stays. */
-  #contentIn(folder: string, name: string, context: string): Uint8Array | null {
+  #contentIn(directory: string, name: string, context: string): Uint8Array | null {
     const { log } = this.#options;
-    const path = `${folder}/${name}`;
+    const path = `${directory}/${name}`;
     try {
       const content = readWhole(this.#deps, path);
       if (content === null) {
@@ -401,7 +407,7 @@ class FileStores implements Stores {
         );
         return null;
       }
-      const sealer: Sealer | null = this.#sealerOf(folder, context);
+      const sealer: Sealer | null = this.#sealerOf(directory, context);
       return sealer === null ? content : sealer.open(content).slice();
     } catch (failure) {
       log.error(`JetStream: ${path}: ${messageOrRethrow(failure)}`);
@@ -410,19 +416,19 @@ class FileStores implements Stores {
   }
 
   /** Sorted. A folder that cannot be read hides only what is in it. */
-  #namesIn(folder: string): readonly string[] {
+  #namesIn(directory: string): readonly string[] {
     const { disk, log } = this.#options;
     try {
-      return disk.isDirectory(folder)
+      return disk.isDirectory(directory)
         ? disk
-            .list(folder)
-            .filter((name) => this.#isAsset(`${folder}/${name}`))
-            .map(nameOfFolder)
+            .list(directory)
+            .filter((name) => this.#isAsset(`${directory}/${name}`))
+            .map(nameOfDirectory)
             .filter((name) => name !== null)
             .sort()
         : [];
     } catch (failure) {
-      log.error(`JetStream: ${folder}: ${messageOrRethrow(failure)}`);
+      log.error(`JetStream: ${directory}: ${messageOrRethrow(failure)}`);
       this.#failure ??= messageOrRethrow(failure);
       return [];
     }
@@ -435,11 +441,11 @@ class FileStores implements Stores {
   #finishedIn(parent: string): readonly string[] {
     const { log } = this.#options;
     return this.#namesIn(parent).filter((name) => {
-      const folder = `${parent}/${folderName(name)}`;
-      const isUnfinished = this.#isUnfinished(folder);
+      const directory = `${parent}/${directoryName(name)}`;
+      const isUnfinished = this.#isUnfinished(directory);
       if (isUnfinished) {
-        log.notice(`JetStream: removing ${folder}, whose creation was never completed`);
-        this.#removal.remove(parent, folderName(name), () => undefined);
+        log.notice(`JetStream: removing ${directory}, whose creation was never completed`);
+        this.#removal.remove(parent, directoryName(name), () => undefined);
       }
       return !isUnfinished;
     });
@@ -451,26 +457,26 @@ class FileStores implements Stores {
     return disk.exists(`${path}/${descriptionName}`) || disk.isDirectory(path);
   }
 
-  #isUnfinished(folder: string): boolean {
+  #isUnfinished(directory: string): boolean {
     const { disk } = this.#options;
-    if (disk.exists(`${folder}/${descriptionName}`)) {
+    if (disk.exists(`${directory}/${descriptionName}`)) {
       return false;
     }
-    const names = disk.list(folder);
+    const names = disk.list(directory);
     const isEmpty = names.every((entry) => entry.startsWith(keyName) || entry === replicaName);
     const isUnderWay = names.includes(`${descriptionName}${asideEnding}`);
-    const hasMore = names.includes(consumersFolder) || names.includes(messagesFolder);
+    const hasMore = names.includes(consumersDirectory) || names.includes(messagesDirectory);
     return (isUnderWay || isEmpty) && !hasMore;
   }
 
-  #sweep(folder: string): void {
-    if (this.#options.disk.isDirectory(folder)) {
-      this.#removal.sweep(folder);
+  #sweep(directory: string): void {
+    if (this.#options.disk.isDirectory(directory)) {
+      this.#removal.sweep(directory);
     }
   }
 }
 
-function contextOf(place: StreamPlace, consumer?: string): string {
+function contextOf(place: StreamLocation, consumer?: string): string {
   const stream = `${place.account}/${place.stream}`;
   return consumer === undefined ? stream : `${stream}/${consumer}`;
 }

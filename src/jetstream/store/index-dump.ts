@@ -20,7 +20,7 @@ export interface IndexSource {
 /** "MIX1", little-endian. */
 const magic = 0x3158494d;
 /** More than any part can have: a length above it is none. */
-const mostBytes = 2 ** 32;
+const maxBytes = 2 ** 32;
 
 /** Reads an index from bytes that lie in memory. */
 export class IndexBytes implements IndexSource {
@@ -97,7 +97,7 @@ function takeSubjects(source: IndexSource): SubjectTreeDump | null {
 
 function takePart(source: IndexSource): Uint8Array | null {
   const length = takeNumber(source);
-  return length === null || length > mostBytes ? null : (source.take(length)?.slice() ?? null);
+  return length === null || length > maxBytes ? null : (source.take(length)?.slice() ?? null);
 }
 
 function takeNumber(source: IndexSource): number | null {

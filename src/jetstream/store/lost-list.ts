@@ -31,8 +31,8 @@ export class LostList implements LostMessages {
   }
 
   /** Throws DiskError. */
-  static read(deps: LogDeps, folder: string): LostList {
-    const path = `${folder}/${fileName}`;
+  static read(deps: LogDeps, directory: string): LostList {
+    const path = `${directory}/${fileName}`;
     if (!deps.disk.exists(path)) {
       return new LostList();
     }
@@ -119,13 +119,13 @@ export class LostList implements LostMessages {
   }
 
   /** Throws DiskError. */
-  save(deps: LogDeps, folder: string): void {
-    const path = `${folder}/${fileName}`;
+  save(deps: LogDeps, directory: string): void {
+    const path = `${directory}/${fileName}`;
     if (this.kept.size > 0) {
-      replaceFileNow(deps, folder, fileName, this.kept.dump());
+      replaceFileNow(deps, directory, fileName, this.kept.dump());
     } else if (deps.disk.exists(path)) {
       deps.disk.remove(path);
-      deps.disk.syncDirectoryNow(folder);
+      deps.disk.syncDirectoryNow(directory);
     }
     this.isChanged = false;
     this.isUrgent = false;

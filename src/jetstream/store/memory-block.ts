@@ -21,7 +21,7 @@ const highBits = 21;
 const highMask = (1 << highBits) - 1;
 const restMask = 0x3ff;
 const expiresMark = 0x8000_0000;
-const mostShort = 0xffff;
+const maxUint16 = 0xffff;
 const twoTo32 = 2 ** 32;
 const noPlace = 0xffff_ffff;
 const fewestPlaces = 16;
@@ -89,8 +89,8 @@ export class MemoryBlock {
   }
 
   /** False: there is no room for so many bytes, even in a buffer of `most`. */
-  makeRoom(bytes: number, most: number): boolean {
-    return this.usedBytes + bytes <= this.#bytes.length || this.#grow(this.usedBytes + bytes, most);
+  makeRoom(bytes: number, max: number): boolean {
+    return this.usedBytes + bytes <= this.#bytes.length || this.#grow(this.usedBytes + bytes, max);
   }
 
   /**
@@ -100,7 +100,7 @@ export class MemoryBlock {
   append(message: NewMessage, previous: number, next: number, copy: CopyBytes): void {
     const { sequence, subject, headerLength, bodyBytes, bodyStart, bodyLength } = message;
     assert(
-      subject.length <= mostShort && headerLength <= mostShort,
+      subject.length <= maxUint16 && headerLength <= maxUint16,
       "the subject and the headers of a message are each limited to 65,535 bytes",
     );
     const at = this.#end;
@@ -159,7 +159,7 @@ export class MemoryBlock {
     into.expiresMicros = expires ? wide(words, at + fixedWords) : 0;
     const start = (at + fixedWords + (expires ? expiryWords : 0)) * 4;
     into.subjectStart = start;
-    into.subjectLength = lengths & mostShort;
+    into.subjectLength = lengths & maxUint16;
     into.headerStart = start + into.subjectLength;
     into.headerLength = lengths >>> 16;
     into.bodyStart = into.headerStart + into.headerLength;
@@ -306,7 +306,7 @@ export class MemoryBlock {
     const words = this.#words;
     const lengths = words[at + 5] ?? 0;
     const fixed = fixedWords + ((words[at + 3] ?? 0) >= expiresMark ? expiryWords : 0);
-    const content = (lengths & mostShort) + (lengths >>> 16) + (words[at + 4] ?? 0);
+    const content = (lengths & maxUint16) + (lengths >>> 16) + (words[at + 4] ?? 0);
     return fixed + ((content + 3) >>> 2);
   }
 
@@ -319,15 +319,15 @@ export class MemoryBlock {
   }
 
   /** It doubles until it is long enough, or as long as it gets. */
-  #grow(least: number, most: number): boolean {
+  #grow(min: number, max: number): boolean {
     let length = this.#bytes.length;
-    while (length < least && length < most) {
-      length = Math.min(most, Math.max(fewestBytes, length * 2));
+    while (length < min && length < max) {
+      length = Math.min(max, Math.max(fewestBytes, length * 2));
     }
     if (length > this.#bytes.length) {
       this.#resize(length >>> 2);
     }
-    return length >= least;
+    return length >= min;
   }
 
   #resize(length: number): void {

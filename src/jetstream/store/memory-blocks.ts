@@ -13,11 +13,11 @@ const firstBlockBytes = 1024;
 /** A message this large gets a block of its own. */
 const largeMessageBytes = blockBytes / 4;
 /** Places that a block may spend on sequences left out. */
-const mostLeftOut = 64;
+const maxSkippedSequences = 64;
 /** Holes smaller than this are left alone. */
 const smallHoles = 4096;
 /** How far apart sequences of one block may lie. */
-const mostDistance = 2 ** 31;
+const maxDistance = 2 ** 31;
 
 export class MemoryBlocks {
   readonly #copyBytes: CopyBytes;
@@ -101,7 +101,7 @@ export class MemoryBlocks {
   #blockFor(message: NewMessage): MemoryBlock {
     const size = MemoryBlock.recordBytes(message);
     const tail = this.#blocks.at(-1);
-    const isNear = tail !== undefined && message.sequence - tail.end < mostLeftOut;
+    const isNear = tail !== undefined && message.sequence - tail.end < maxSkippedSequences;
     return isNear && size < largeMessageBytes && tail.makeRoom(size, blockBytes)
       ? tail
       : this.#begin(message.sequence, size);
@@ -156,7 +156,7 @@ export class MemoryBlocks {
       return false;
     }
     const bytes = block.usedBytes - block.deadBytes + behind.usedBytes - behind.deadBytes;
-    return bytes < blockBytes / 2 && behind.end - block.first < mostDistance;
+    return bytes < blockBytes / 2 && behind.end - block.first < maxDistance;
   }
 
   /** Index of the last block that begins at the sequence or before it. */

@@ -31,7 +31,7 @@ export interface MemoryStoreOptions {
 }
 
 /** Messages looked at before the index is asked whether there is any point. */
-const patience = 2048;
+const scanLimit = 2048;
 /** Steps back from the last message of a subject to find the next one: who waits is seldom far behind. */
 const stepsBack = 16;
 
@@ -186,13 +186,13 @@ export class MemoryStore implements MessageStore {
         return known > 0 && this.read(known, into);
       }
     }
-    for (let left = patience; sequence <= state.lastSequence; left--) {
+    for (let left = scanLimit; sequence <= state.lastSequence; left--) {
       if (left === 0) {
         sequence = this.#index.firstPossible(filter, sequence);
         if (sequence === 0) {
           break;
         }
-        left = patience;
+        left = scanLimit;
         sequence = this.#index.nextPresent(sequence);
       }
       this.#readPresent(sequence, into);
@@ -214,9 +214,9 @@ export class MemoryStore implements MessageStore {
         return this.read(last, into);
       }
     }
-    for (let left = patience; sequence >= state.firstSequence && state.messages > 0; left--) {
+    for (let left = scanLimit; sequence >= state.firstSequence && state.messages > 0; left--) {
       if (left === 0) {
-        left = patience;
+        left = scanLimit;
         sequence = this.#index.previousPresent(this.#index.lastPossible(filter, sequence));
         if (sequence < state.firstSequence) {
           break;
@@ -252,8 +252,8 @@ export class MemoryStore implements MessageStore {
     return this.#index.totals(subject);
   }
 
-  firstAbove(subject: string, most: number): number {
-    return this.#index.firstAbove(subject, most);
+  firstAbove(subject: string, max: number): number {
+    return this.#index.firstAbove(subject, max);
   }
 
   eachSubject(
@@ -333,9 +333,9 @@ export class MemoryStore implements MessageStore {
     return count;
   }
 
-  countFrom(_subject: string, last: number, from: number, most: number): number {
+  countFrom(_subject: string, last: number, from: number, max: number): number {
     let sequence = last;
-    for (let count = 1; count <= most; count++) {
+    for (let count = 1; count <= max; count++) {
       const block = this.#blocks.blockOf(sequence);
       const distance = block?.previousAt(block.find(sequence)) ?? farAway;
       if (distance === 0 || (distance < farAway && sequence - distance < from)) {

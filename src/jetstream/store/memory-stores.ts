@@ -12,10 +12,10 @@ import type { StateJournal } from "./state-journal.ts";
 import type {
   FoundStream,
   OnDone,
-  ReplicaMark,
+  ReplicaMarker,
   Stores,
   StoresStatus,
-  StreamPlace,
+  StreamLocation,
   StreamStoreOptions,
 } from "./stores.ts";
 
@@ -35,9 +35,9 @@ interface KeptConsumer {
 }
 
 interface KeptStream {
-  readonly place: StreamPlace;
+  readonly place: StreamLocation;
   description: Uint8Array | null;
-  replica: ReplicaMark | null;
+  replica: ReplicaMarker | null;
   messages: MemoryStore | null;
   readonly consumers: Map<string, KeptConsumer>;
   readonly ids: KeptConsumer;
@@ -85,18 +85,18 @@ export class MemoryStores implements Stores {
     }));
   }
 
-  describeStream(place: StreamPlace, description: Uint8Array, onDone: OnDone): void {
+  describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
     this.#streamAt(place).description = description.slice();
     this.#whenCommitted(onDone);
   }
 
-  markReplica(place: StreamPlace, mark: ReplicaMark, onDone: OnDone): void {
-    this.#streamAt(place).replica = mark;
+  markReplica(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void {
+    this.#streamAt(place).replica = marker;
     this.#whenCommitted(onDone);
   }
 
   describeConsumer(
-    place: StreamPlace,
+    place: StreamLocation,
     name: string,
     description: Uint8Array,
     onDone: OnDone,
@@ -105,7 +105,7 @@ export class MemoryStores implements Stores {
     this.#whenCommitted(onDone);
   }
 
-  openMessages(place: StreamPlace, options: StreamStoreOptions): MessageStore {
+  openMessages(place: StreamLocation, options: StreamStoreOptions): MessageStore {
     const stream = this.#streamAt(place);
     const known = stream.messages;
     if (known !== null && options.storage === "file") {
@@ -122,30 +122,34 @@ export class MemoryStores implements Stores {
     return made;
   }
 
-  openConsumer(place: StreamPlace, name: string, storage: "file" | "memory"): StateJournal {
+  openConsumer(place: StreamLocation, name: string, storage: "file" | "memory"): StateJournal {
     return this.#openJournal(this.#consumerAt(place, name), storage);
   }
 
-  openOrigins(place: StreamPlace, storage: "file" | "memory"): StateJournal {
+  openOrigins(place: StreamLocation, storage: "file" | "memory"): StateJournal {
     return this.#openJournal(this.#streamAt(place).origins, storage);
   }
 
-  openIds(place: StreamPlace, storage: "file" | "memory", isWanted: boolean): StateJournal | null {
+  openIds(
+    place: StreamLocation,
+    storage: "file" | "memory",
+    isWanted: boolean,
+  ): StateJournal | null {
     const { ids } = this.#streamAt(place);
     const isThere = (ids.journal?.contents ?? null) !== null;
     return storage === "file" && (isWanted || isThere) ? this.#openJournal(ids, storage) : null;
   }
 
-  removeStream(place: StreamPlace, onDone: OnDone): void {
+  removeStream(place: StreamLocation, onDone: OnDone): void {
     this.#streams.delete(keyOf(place));
     this.#whenCommitted(onDone);
   }
 
-  setAside(place: StreamPlace, _folder: string, onDone: OnDone): void {
+  setAside(place: StreamLocation, _directory: string, onDone: OnDone): void {
     this.removeStream(place, onDone);
   }
 
-  removeConsumer(place: StreamPlace, name: string, onDone: OnDone): void {
+  removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void {
     this.#streams.get(keyOf(place))?.consumers.delete(name);
     this.#whenCommitted(onDone);
   }
@@ -200,7 +204,7 @@ export class MemoryStores implements Stores {
     return journal;
   }
 
-  #streamAt(place: StreamPlace): KeptStream {
+  #streamAt(place: StreamLocation): KeptStream {
     const key = keyOf(place);
     const known = this.#streams.get(key);
     if (known !== undefined) {
@@ -219,7 +223,7 @@ export class MemoryStores implements Stores {
     return made;
   }
 
-  #consumerAt(place: StreamPlace, name: string): KeptConsumer {
+  #consumerAt(place: StreamLocation, name: string): KeptConsumer {
     const { consumers } = this.#streamAt(place);
     const known = consumers.get(name);
     if (known !== undefined) {
@@ -235,7 +239,7 @@ function emptyConsumer(): KeptConsumer {
   return { description: null, journal: null };
 }
 
-function keyOf(place: StreamPlace): string {
+function keyOf(place: StreamLocation): string {
   return `${place.account.length}:${place.account}/${place.stream}`;
 }
 

@@ -27,6 +27,6 @@ export function messageCost(
 
 /** Of all messages of a run together. */
 export function runCost(kind: CostKind, run: MessageRun): number {
-  const headersLeast = run.hasHeaders ? 1 : 0;
-  return (messageCost(kind, 0, headersLeast, 0) - headersLeast) * run.count + run.contentBytes;
+  const minHeaders = run.hasHeaders ? 1 : 0;
+  return (messageCost(kind, 0, minHeaders, 0) - minHeaders) * run.count + run.contentBytes;
 }

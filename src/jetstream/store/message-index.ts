@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
-import { CountMemory } from "./count-memory.ts";
+import { CountCache } from "./count-memory.ts";
 import { type IndexSource, readIndex, writeIndex } from "./index-dump.ts";
 import { IndexState } from "./index-state.ts";
 import {
@@ -22,7 +22,7 @@ import { VisitedTotals } from "./visited-totals.ts";
 /** Going back by one message costs as much as looking at so many that follow each other. */
 const hopCost = 5;
 /** Messages of a subject that are gone and may stand in the way, when there are few others. */
-const removedMost = 64;
+const maxRemoved = 64;
 
 type VisitEntry = (entry: number, subject: { readonly text: string }) => boolean;
 
@@ -32,7 +32,7 @@ export interface CountedIndex {
   readonly store: IndexedStore;
   readonly eachEntry: (filter: SubjectFilter, visit: VisitEntry) => void;
   readonly lastOf: (subject: string) => number;
-  readonly memory: CountMemory;
+  readonly memory: CountCache;
   /** Messages ever removed that were not the first one. */
   readonly gaps: number;
   /** Messages from there on, of whatever subject. */
@@ -48,7 +48,7 @@ export interface IndexedStore {
   /** How many messages from `from` to `to` the filter wants. */
   countOf(filter: SubjectFilter, from: number, to: number): number;
   /** How many from `from` to `last`, the subject's last one, in so many steps; -1 is not known. */
-  countFrom(subject: string, last: number, from: number, most: number): number;
+  countFrom(subject: string, last: number, from: number, max: number): number;
 }
 
 /** A neighbour of the same subject that the store does not know. */
@@ -65,7 +65,7 @@ export class MessageIndex {
   readonly #store: IndexedStore;
   #deletes: SequenceSet = new SequenceSet();
   #subjects: SubjectTree = new SubjectTree();
-  #counted: CountMemory | null = null;
+  #counted: CountCache | null = null;
   /** Messages removed that were not the first one. */
   #gaps = 0;
   readonly #expiry: DeadlineQueue = new DeadlineQueue((sequence) => this.isPresent(sequence));
@@ -271,9 +271,9 @@ export class MessageIndex {
   }
 
   /** Its first message when the subject has more than `most`, else 0; makes no object. */
-  firstAbove(subject: string, most: number): number {
+  firstAbove(subject: string, max: number): number {
     const entry = this.#subjects.find(subject);
-    if (entry === 0 || this.#subjects.messages(entry) <= most) {
+    if (entry === 0 || this.#subjects.messages(entry) <= max) {
       return 0;
     }
     this.#settle(entry, subject);
@@ -317,7 +317,7 @@ export class MessageIndex {
     if (filter.isAll || this.#subjects.allBegin(filter.prefix)) {
       return start === state.firstSequence ? state.messages : presentFrom(start);
     }
-    this.#counted ??= new CountMemory();
+    this.#counted ??= new CountCache();
     const counted: CountedIndex = {
       state,
       subjects: this.#subjects,
@@ -458,9 +458,9 @@ export class MessageIndex {
       this.state.subjects = subjects.size;
       return 0;
     }
-    const before = subjects.isLastDoubtful(entry) ? unknownNeighbour : subjects.last(entry);
+    const before = subjects.isLastStale(entry) ? unknownNeighbour : subjects.last(entry);
     if (before === unknownNeighbour) {
-      subjects.setDoubts(entry, subjects.isFirstDoubtful(entry), false);
+      subjects.setStale(entry, subjects.isFirstStale(entry), false);
     }
     subjects.set(entry, messages + count, subjects.first(entry), last);
     return before;
@@ -479,24 +479,24 @@ export class MessageIndex {
     }
     let first = subjects.first(entry);
     let last = subjects.last(entry);
-    let isFirstDoubtful = subjects.isFirstDoubtful(entry);
-    let isLastDoubtful = subjects.isLastDoubtful(entry);
+    let isFirstStale = subjects.isFirstStale(entry);
+    let isLastStale = subjects.isLastStale(entry);
     if (sequence === first) {
-      isFirstDoubtful = next <= 0;
-      first = isFirstDoubtful ? sequence + 1 : next;
+      isFirstStale = next <= 0;
+      first = isFirstStale ? sequence + 1 : next;
     }
     if (sequence === last) {
-      isLastDoubtful = previous <= 0 || !this.isPresent(previous);
-      last = isLastDoubtful ? sequence - 1 : previous;
+      isLastStale = previous <= 0 || !this.isPresent(previous);
+      last = isLastStale ? sequence - 1 : previous;
     }
-    if (messages === 1 && isFirstDoubtful !== isLastDoubtful) {
-      first = isFirstDoubtful ? last : first;
+    if (messages === 1 && isFirstStale !== isLastStale) {
+      first = isFirstStale ? last : first;
       last = first;
-      isFirstDoubtful = false;
-      isLastDoubtful = false;
+      isFirstStale = false;
+      isLastStale = false;
     }
     subjects.set(entry, messages, first, last);
-    subjects.setDoubts(entry, isFirstDoubtful, isLastDoubtful);
+    subjects.setStale(entry, isFirstStale, isLastStale);
   }
 
   #exactTotals(entry: number, subject: string): SubjectTotals {
@@ -512,17 +512,17 @@ export class MessageIndex {
   /** A doubtful first is a bound from below, a doubtful last one from above: the store finds the message. */
   #settle(entry: number, subject: string): void {
     const subjects = this.#subjects;
-    const isFirstDoubtful = subjects.isFirstDoubtful(entry);
-    const isLastDoubtful = subjects.isLastDoubtful(entry);
-    if (!isFirstDoubtful && !isLastDoubtful) {
+    const isFirstStale = subjects.isFirstStale(entry);
+    const isLastStale = subjects.isLastStale(entry);
+    if (!isFirstStale && !isLastStale) {
       return;
     }
     let first = subjects.first(entry);
     let last = subjects.last(entry);
-    first = isFirstDoubtful ? this.#store.firstOf(subject, first, last) || first : first;
-    last = isLastDoubtful ? this.#store.lastOf(subject, first, last) || last : last;
+    first = isFirstStale ? this.#store.firstOf(subject, first, last) || first : first;
+    last = isLastStale ? this.#store.lastOf(subject, first, last) || last : last;
     subjects.set(entry, subjects.messages(entry), first, last);
-    subjects.setDoubts(entry, false, false);
+    subjects.setStale(entry, false, false);
   }
 
   #eachEntry(
@@ -547,7 +547,7 @@ export class MessageIndex {
     const subjects = this.#subjects;
     let count = 0;
     this.#eachEntry(filter, (entry, subject) => {
-      if (subjects.isLastDoubtful(entry) && subjects.last(entry) >= from) {
+      if (subjects.isLastStale(entry) && subjects.last(entry) >= from) {
         this.#settle(entry, subject.text);
       }
       count += subjects.last(entry) >= from ? 1 : 0;
@@ -590,7 +590,7 @@ function countMatching(index: CountedIndex, filter: SubjectFilter, from: number)
     return behind + found;
   }
   const { gaps, memory } = index;
-  const question = { filter, from, firstSequence, lastSequence, gaps, most: shorter };
+  const question = { filter, from, firstSequence, lastSequence, gaps, max: shorter };
   const look = (first: number, last: number): number =>
     first > last ? 0 : store.countOf(filter, first, last);
   const known = memory.countBy(question, look);
@@ -611,8 +611,8 @@ function countFollowed(index: CountedIndex, followed: readonly string[], from: n
   let count = 0;
   for (const subject of followed) {
     const last = index.lastOf(subject);
-    const most = index.subjects.messages(index.subjects.find(subject)) * 2 + removedMost;
-    const found = last < from ? 0 : index.store.countFrom(subject, last, from, most);
+    const max = index.subjects.messages(index.subjects.find(subject)) * 2 + maxRemoved;
+    const found = last < from ? 0 : index.store.countFrom(subject, last, from, max);
     if (found < 0) {
       return -1;
     }

@@ -3,32 +3,32 @@
 import type { MessageIndex } from "./message-index.ts";
 import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-import { SubjectPlaces } from "./subject-places.ts";
+import { SubjectPositions } from "./subject-places.ts";
 
 export interface MessageSource {
   /** Fills the view with a message that the index has; false when it cannot be read, and then the index lacks it. */
   readPresent(sequence: number, into: MessageView): boolean;
   /** The first message of a subject from `from` on, sought from its last one in so many steps; 0 is not known. */
-  firstFrom(subject: string, last: number, from: number, most: number): number;
+  firstFrom(subject: string, last: number, from: number, max: number): number;
   /** The first messages of a subject from `from` to its last one, ascending, sought in so many steps; null: not known. */
-  placesFrom(subject: string, last: number, from: number, most: number): Float64Array | null;
+  positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null;
 }
 
 /** Messages looked at before the index is asked whether there is any point; then twice as many, up to the most. */
-const patience = 64;
-const patienceMost = 4096;
+const scanLimit = 64;
+const maxScanLimit = 4096;
 /** Fewer where it can be known where the next message of a subject is. */
-const patienceForOne = 16;
+const singleSubjectScanLimit = 16;
 /** Messages of a subject that are gone, and may stand in the way, when there are few others. */
-const removedMost = 64;
+const maxRemoved = 64;
 /** Subjects, and steps along their messages, that are followed to skip what no filter wants. */
-const subjectsMost = 64;
-const stepsMost = 512;
+const maxSubjects = 64;
+const maxSteps = 512;
 
 export class MessageSearch {
   readonly #index: MessageIndex;
   readonly #source: MessageSource;
-  readonly #places: SubjectPlaces = new SubjectPlaces();
+  readonly #places: SubjectPositions = new SubjectPositions();
 
   constructor(index: MessageIndex, source: MessageSource) {
     this.#index = index;
@@ -46,7 +46,7 @@ export class MessageSearch {
       }
       sequence = index.nextPresent(this.#startOf(filter, literal, sequence + 1));
     }
-    let stretch = literal === null ? patience : patienceForOne;
+    let stretch = literal === null ? scanLimit : singleSubjectScanLimit;
     for (let left = stretch; sequence <= state.lastSequence; left--) {
       if (left === 0) {
         const possible = this.#firstPossible(filter, sequence);
@@ -54,7 +54,7 @@ export class MessageSearch {
           break;
         }
         sequence = index.nextPresent(possible);
-        stretch = Math.min(stretch * 2, patienceMost);
+        stretch = Math.min(stretch * 2, maxScanLimit);
         left = stretch;
       }
       if (this.#isWanted(filter, sequence, into)) {
@@ -74,9 +74,9 @@ export class MessageSearch {
       // The index does not know the subject of one that was lost, and may still name it.
       sequence = index.previousPresent(Math.min(sequence, index.lastOf(filter.literal)));
     }
-    for (let left = patience; sequence >= state.firstSequence && state.messages > 0; left--) {
+    for (let left = scanLimit; sequence >= state.firstSequence && state.messages > 0; left--) {
       if (left === 0) {
-        left = patience;
+        left = scanLimit;
         sequence = index.previousPresent(index.lastPossible(filter, sequence));
         if (sequence < state.firstSequence) {
           break;
@@ -178,15 +178,15 @@ export class MessageSearch {
     if (!this.#places.isWorthIt(messages, (last - from) / messages)) {
       return 0;
     }
-    const places = this.#source.placesFrom(subject, last, from, messages * 2 + removedMost);
+    const places = this.#source.positionsFrom(subject, last, from, messages * 2 + maxRemoved);
     return places === null ? 0 : this.#places.learn(subject, from, places);
   }
 
   /** With few wanted messages left, it is known where the next one is. */
   #nextOfFew(filter: SubjectFilter, from: number): number {
     let lowest = Number.MAX_SAFE_INTEGER;
-    let subjects = subjectsMost;
-    let steps = stepsMost;
+    let subjects = maxSubjects;
+    let steps = maxSteps;
     this.#index.eachSubject(filter, (subject, { messages, first, last }) => {
       subjects--;
       if (last < from) {
@@ -202,8 +202,8 @@ export class MessageSearch {
     return subjects > 0 && steps > 0 && lowest < Number.MAX_SAFE_INTEGER ? lowest : from;
   }
 
-  #next(subject: string, last: number, from: number, most: number): number {
-    return this.#source.firstFrom(subject, last, from, most + 1);
+  #next(subject: string, last: number, from: number, max: number): number {
+    return this.#source.firstFrom(subject, last, from, max + 1);
   }
 
   #isWanted(filter: SubjectFilter, sequence: number, into: MessageView): boolean {

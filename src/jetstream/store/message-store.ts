@@ -160,7 +160,7 @@ export interface MessageStore {
   /** Null when no message has it. `subject` is a literal. */
   subjectTotals(subject: string): SubjectTotals | null;
   /** Its first message when the subject has more than `most`, else 0. `subject` is a literal. */
-  firstAbove(subject: string, most: number): number;
+  firstAbove(subject: string, max: number): number;
   /**
    * In order of subject (bytes), from behind `after` on if it is given; ends when `visit` gives false. The totals are good until
    * it returns.

@@ -9,14 +9,14 @@ type ReadOnlyDisk = Pick<Disk, "list">;
 /** The directories of an account in which nats-server keeps streams and Raft groups. */
 const assetParents: readonly string[] = ["streams", "_js_"];
 /** Only nats-server creates these inside the directory of a stream or Raft group. */
-const telltaleNames: readonly string[] = ["meta.inf", "meta.sum", "msgs", "obs"];
+const signatureFileNames: readonly string[] = ["meta.inf", "meta.sum", "msgs", "obs"];
 
 /** Explains why the `jetstream` directory cannot be used, or returns null if nats-server has no data in it. Writes nothing. */
 export function natsServerStoreProblem(disk: ReadOnlyDisk, directory: string): string | null {
   // A store_dir that already ends in "jetstream" would put our store inside that of nats-server.
   const parent = directory.slice(0, Math.max(directory.lastIndexOf("/"), 0));
   for (const candidate of parent.endsWith("/jetstream") ? [directory, parent] : [directory]) {
-    const found = findTelltale(disk, candidate);
+    const found = findSignatureFile(disk, candidate);
     if (found !== null) {
       return (
         `"${candidate}" contains a nats-server store (found "${found}"), which Midge cannot read. ` +
@@ -27,12 +27,12 @@ export function natsServerStoreProblem(disk: ReadOnlyDisk, directory: string): s
   return null;
 }
 
-function findTelltale(disk: ReadOnlyDisk, directory: string): string | null {
+function findSignatureFile(disk: ReadOnlyDisk, directory: string): string | null {
   const parents = pathsIn(disk, directory).flatMap((account) =>
     assetParents.map((name) => `${account}/${name}`),
   );
   for (const asset of parents.flatMap((parent) => pathsIn(disk, parent))) {
-    const found = pathsIn(disk, asset, telltaleNames)[0];
+    const found = pathsIn(disk, asset, signatureFileNames)[0];
     if (found !== undefined) {
       return found;
     }

@@ -40,7 +40,7 @@ export interface ScrubStatus {
 }
 
 interface Position {
-  readonly folder: string;
+  readonly directory: string;
   readonly segment: number;
 }
 
@@ -57,9 +57,9 @@ export class Scrubber {
   #reservedUntilMillis = 0;
   #timer: Disposable | null = null;
 
-  constructor(deps: LogDeps, folder: string, bytesPerSecond: number) {
+  constructor(deps: LogDeps, directory: string, bytesPerSecond: number) {
     this.#deps = deps;
-    this.#path = `${folder}/${positionName}`;
+    this.#path = `${directory}/${positionName}`;
     this.#bytesPerMilli = bytesPerSecond / 1000;
     this.#check = new SegmentCheck(deps, stepBytes);
     this.#position = this.#readPosition();
@@ -115,12 +115,12 @@ export class Scrubber {
     const { clock } = this.#deps;
     const started = clock.monotonicMillis();
     this.#savedMillis = started;
-    const { folder = "", segment = 0 } = this.#position ?? {};
+    const { directory = "", segment = 0 } = this.#position ?? {};
     const targets = [...this.#targets]
-      .filter(({ log }) => log.folder >= folder)
-      .sort((one, other) => (one.log.folder < other.log.folder ? -1 : 1));
+      .filter(({ log }) => log.directory >= directory)
+      .sort((one, other) => (one.log.directory < other.log.directory ? -1 : 1));
     for (const target of targets) {
-      yield* this.#scrub(target, target.log.folder === folder ? segment : 0);
+      yield* this.#scrub(target, target.log.directory === directory ? segment : 0);
     }
     this.status.passes++;
     this.#pass = null;
@@ -134,7 +134,7 @@ export class Scrubber {
     const { log } = target;
     // Segments that are begun during the pass are left for the next one, or a busy stream would never let it end.
     for (const segment of log.list.segments.filter(({ lastNumber }) => lastNumber >= from)) {
-      this.#position = { folder: log.folder, segment: segment.number };
+      this.#position = { directory: log.directory, segment: segment.number };
       const work = this.#scrubSegment(target, segment);
       let isDone = false;
       while (!isDone && this.#isOpen(target) && log.list.segments.includes(segment)) {
@@ -158,7 +158,7 @@ export class Scrubber {
   /** Throws DiskError. */
   *#scrubSegment(target: ScrubTarget, segment: Segment): Generator<number, void> {
     const { log } = target;
-    if (segment.isMended || segment.isExamined || !log.hasFile(segment)) {
+    if (segment.isRepaired || segment.isExamined || !log.hasFile(segment)) {
       return;
     }
     const end = log.isUnfinished(segment) ? segment.end : Number.POSITIVE_INFINITY;
@@ -189,8 +189,8 @@ export class Scrubber {
     failureOf(() => {
       text = disk.exists(this.#path) ? disk.readText(this.#path) : "";
     });
-    const [segment = "", folder = ""] = text.split("\n");
-    return /^\d{1,10}$/.test(segment) ? { folder, segment: Number(segment) } : null;
+    const [segment = "", directory = ""] = text.split("\n");
+    return /^\d{1,10}$/.test(segment) ? { directory, segment: Number(segment) } : null;
   }
 
   #savePosition(): void {
@@ -199,7 +199,7 @@ export class Scrubber {
     this.#savedMillis = clock.monotonicMillis();
     failureOf(() => {
       if (position !== null) {
-        disk.writeText(this.#path, `${position.segment}\n${position.folder}\n`);
+        disk.writeText(this.#path, `${position.segment}\n${position.directory}\n`);
       } else if (disk.exists(this.#path)) {
         disk.remove(this.#path);
       }

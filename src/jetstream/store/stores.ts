@@ -12,7 +12,7 @@ import type { StateJournal } from "./state-journal.ts";
 /** Replicas whose stream's own folder is taken have their files below a name that no account has. */
 export const replicaFiles = "$REPLICAS";
 
-export interface StreamPlace {
+export interface StreamLocation {
   readonly account: string;
   readonly stream: string;
 }
@@ -25,7 +25,7 @@ export interface StreamStoreOptions {
   /** Acknowledged before it is synced: `persist_mode: async`. */
   readonly isAsync: boolean;
   /** What is lost with the power is told again by the log of its replicas. */
-  readonly isRetold?: boolean;
+  readonly isReplayable?: boolean;
   /** A new stream, to be described next: it takes changes already, and none gets durable before its description is. */
   readonly isNew?: boolean;
   /** How messages are counted; left out: as the storage does. */
@@ -33,7 +33,7 @@ export interface StreamStoreOptions {
 }
 
 /** Which replica of a cluster's stream the files are. */
-export interface ReplicaMark {
+export interface ReplicaMarker {
   readonly id: string;
   /** Other servers have replicas, too: what is in the files is only right with their log. */
   readonly isShared: boolean;
@@ -47,12 +47,12 @@ export interface FoundConsumer {
 
 /** What is in it may be read anew each time that it is asked for. */
 export interface FoundStream {
-  readonly place: StreamPlace;
+  readonly place: StreamLocation;
   /** Null when it could not be read: the asset is damaged, stays on disk, and is reported. */
   readonly description: Uint8Array | null;
   readonly consumers: readonly FoundConsumer[];
   /** Null: it was made by a server alone. */
-  readonly replica: ReplicaMark | null;
+  readonly replica: ReplicaMarker | null;
 }
 
 export interface Stores {
@@ -62,21 +62,30 @@ export interface Stores {
    */
   find(account?: string): readonly FoundStream[];
   /** Durable when onDone is called with null; else the reason. Replaces a former one. */
-  describeStream(place: StreamPlace, description: Uint8Array, onDone: OnDone): void;
+  describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void;
   /** Durable when onDone is called with null, and not later than a description that is given after it. */
-  markReplica(place: StreamPlace, mark: ReplicaMark, onDone: OnDone): void;
-  describeConsumer(place: StreamPlace, name: string, description: Uint8Array, onDone: OnDone): void;
-  openMessages(place: StreamPlace, options: StreamStoreOptions): MessageStore;
-  openConsumer(place: StreamPlace, name: string, storage: "file" | "memory"): StateJournal;
+  markReplica(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void;
+  describeConsumer(
+    place: StreamLocation,
+    name: string,
+    description: Uint8Array,
+    onDone: OnDone,
+  ): void;
+  openMessages(place: StreamLocation, options: StreamStoreOptions): MessageStore;
+  openConsumer(place: StreamLocation, name: string, storage: "file" | "memory"): StateJournal;
   /** Where a stream stands in its mirror's or sources' origins. Goes with the stream. */
-  openOrigins(place: StreamPlace, storage: "file" | "memory"): StateJournal;
+  openOrigins(place: StreamLocation, storage: "file" | "memory"): StateJournal;
   /** The stores must be closed. Durable when onDone is called. */
   /** Ids of messages that are gone. Goes with the stream. Null: nothing was written yet, and it is not wanted. */
-  openIds(place: StreamPlace, storage: "file" | "memory", isWanted: boolean): StateJournal | null;
-  removeStream(place: StreamPlace, onDone: OnDone): void;
-  removeConsumer(place: StreamPlace, name: string, onDone: OnDone): void;
+  openIds(
+    place: StreamLocation,
+    storage: "file" | "memory",
+    isWanted: boolean,
+  ): StateJournal | null;
+  removeStream(place: StreamLocation, onDone: OnDone): void;
+  removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void;
   /** The stores must be closed. Its files go to another folder, below which a server alone finds them as its own. */
-  setAside(place: StreamPlace, folder: string, onDone: OnDone): void;
+  setAside(place: StreamLocation, directory: string, onDone: OnDone): void;
   /**
    * After stores were opened and before anything in them is used: what was found there and may not be on disk is made
    * durable. Calls onDone when that is done, maybe at once; stores whose files cannot be synced have failed then.

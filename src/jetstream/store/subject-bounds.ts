@@ -3,14 +3,14 @@
 import type { SubjectTree } from "../../subjects/subject-tree.ts";
 
 /** Subjects looked at before a search cannot be narrowed. */
-const mostBounds = 4096;
+const maxBounds = 4096;
 
 type EachEntry = (visit: (entry: number) => boolean) => void;
 
 /** The lowest sequence from `from` on that one of the subjects may have; 0 when there is none. */
 export function firstPossible(subjects: SubjectTree, each: EachEntry, from: number): number {
   let lowest = 0;
-  let left = mostBounds;
+  let left = maxBounds;
   each((entry) => {
     left--;
     if (subjects.last(entry) >= from) {
@@ -28,7 +28,7 @@ export function firstPossible(subjects: SubjectTree, each: EachEntry, from: numb
 /** The highest one up to `upTo`. */
 export function lastPossible(subjects: SubjectTree, each: EachEntry, upTo: number): number {
   let highest = 0;
-  let left = mostBounds;
+  let left = maxBounds;
   each((entry) => {
     left--;
     if (subjects.first(entry) <= upTo) {
@@ -54,9 +54,9 @@ export function countBetween(
   const first = messages === 0 ? sequence : subjects.first(entry);
   const last = messages === 0 ? sequence : subjects.last(entry);
   // A doubtful one is a bound: outside of it there is no doubt any more.
-  const isFirstDoubtful = messages > 0 && subjects.isFirstDoubtful(entry) && sequence >= first;
-  const isLastDoubtful = messages > 0 && subjects.isLastDoubtful(entry) && sequence <= last;
+  const isFirstStale = messages > 0 && subjects.isFirstStale(entry) && sequence >= first;
+  const isLastStale = messages > 0 && subjects.isLastStale(entry) && sequence <= last;
   subjects.set(entry, messages + added, Math.min(first, sequence), Math.max(last, sequence));
-  subjects.setDoubts(entry, isFirstDoubtful, isLastDoubtful);
+  subjects.setStale(entry, isFirstStale, isLastStale);
   return subjects.size;
 }

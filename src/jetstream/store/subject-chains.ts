@@ -5,7 +5,7 @@ import { byteTextAt } from "../../base/byte-text.ts";
 import type { Block } from "../../storage/block/block.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { backPointer } from "./record-view.ts";
-import { PlaceRing } from "./subject-places.ts";
+import { PositionRing } from "./subject-places.ts";
 
 export interface ChainSource {
   /** Null when it cannot be had. */
@@ -36,10 +36,10 @@ export class SubjectChains {
   }
 
   /** The first message from `from` on, seen from `last`, at most `most` steps away; 0 when the way is lost. */
-  firstFrom(subject: string, last: number, from: number, most: number): number {
+  firstFrom(subject: string, last: number, from: number, max: number): number {
     let found = last;
     let sequence = last;
-    for (let left = most; left > 0; left--) {
+    for (let left = max; left > 0; left--) {
       if (!this.#look(subject, sequence) || this.#back < 0) {
         return 0;
       }
@@ -53,9 +53,9 @@ export class SubjectChains {
   }
 
   /** The messages from `from` to `last`, the first ones of them, ascending; null when the way is lost, or too long. */
-  placesFrom(subject: string, last: number, from: number, most: number): Float64Array | null {
-    const ring = new PlaceRing();
-    let left = most;
+  positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null {
+    const ring = new PositionRing();
+    let left = max;
     for (let sequence = last; sequence >= from; sequence = this.#back) {
       left--;
       if (left < 0 || !this.#look(subject, sequence) || this.#back < 0) {
@@ -69,8 +69,8 @@ export class SubjectChains {
   }
 
   /** How many messages there are from `from` to `last`; -1 when the way is lost, or too long. */
-  countFrom(subject: string, last: number, from: number, most: number): number {
-    let left = most;
+  countFrom(subject: string, last: number, from: number, max: number): number {
+    let left = max;
     let count = 0;
     for (let sequence = last; sequence >= from; sequence = this.#back) {
       left--;

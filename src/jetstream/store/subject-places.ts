@@ -2,9 +2,9 @@
 // one, and kept for a bounded number of subjects. It reads no message; what is gone since, its user has to notice.
 
 /** Places kept of a subject: the first ones. */
-export const placesMost = 1024;
+export const maxPositions = 1024;
 /** Subjects whose places are kept. */
-const subjectsMost = 256;
+const maxSubjects = 256;
 /** Going back by one message costs as much as looking at so many that follow each other. */
 const hopCost = 5;
 
@@ -17,7 +17,7 @@ interface Known {
 
 const nothing: Float64Array = new Float64Array(0);
 
-export class SubjectPlaces {
+export class SubjectPositions {
   /** Null until something is learned: most streams never need it. */
   #known: Map<string, Known> | null = null;
 
@@ -43,14 +43,14 @@ export class SubjectPlaces {
 
   /** Whether going back over all `messages` of a subject is worth it, where they lie `gap` apart. */
   isWorthIt(messages: number, gap: number): boolean {
-    return messages <= placesMost || (messages / placesMost) * hopCost < gap;
+    return messages <= maxPositions || (messages / maxPositions) * hopCost < gap;
   }
 
   /** Gives the first one. */
   learn(subject: string, from: number, places: Float64Array): number {
     this.#known ??= new Map();
     this.#known.delete(subject);
-    if (this.#known.size >= subjectsMost) {
+    if (this.#known.size >= maxSubjects) {
       for (const longestKnown of this.#known.keys()) {
         this.#known.delete(longestKnown);
         break;
@@ -62,12 +62,12 @@ export class SubjectPlaces {
 }
 
 /** Takes in places from the last one back, and keeps the first ones. */
-export class PlaceRing {
+export class PositionRing {
   #ring: Float64Array = nothing;
   #count = 0;
 
   add(place: number): void {
-    if (this.#count === this.#ring.length && this.#count < placesMost) {
+    if (this.#count === this.#ring.length && this.#count < maxPositions) {
       const longer = new Float64Array(Math.max(16, this.#count * 2));
       longer.set(this.#ring);
       this.#ring = longer;

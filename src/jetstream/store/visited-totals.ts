@@ -25,14 +25,14 @@ export class VisitedTotals implements SubjectTotals {
   }
 
   get first(): number {
-    if (this.#subjects.isFirstDoubtful(this.#entry)) {
+    if (this.#subjects.isFirstStale(this.#entry)) {
       this.#settle(this.#entry, this.#subject);
     }
     return this.#subjects.first(this.#entry);
   }
 
   get last(): number {
-    if (this.#subjects.isLastDoubtful(this.#entry)) {
+    if (this.#subjects.isLastStale(this.#entry)) {
       this.#settle(this.#entry, this.#subject);
     }
     return this.#subjects.last(this.#entry);

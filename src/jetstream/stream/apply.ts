@@ -88,7 +88,7 @@ export class Apply {
       case "clear":
         return removal.clear(entry);
       case "purged":
-        removal.tellPurged(entry.filter);
+        removal.notifyPurged(entry.filter);
         return 0;
       case "origins":
         this.origins?.applied(entry.state);

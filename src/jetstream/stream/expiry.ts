@@ -22,11 +22,11 @@ import type { StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
 /** Timers fire no sooner: what expires meanwhile goes together. */
-const leastWaitMillis = 25;
+const minWaitMillis = 25;
 /** Checked one by one and removed in one go; the rest in the next turn. */
-const mostAtOnce = 500;
+const maxPerTurn = 500;
 /** Removed without looking at them; more if more came since the last time, so that they never get ahead. */
-const mostUnseen = 5000;
+const maxUncheckedRemovals = 5000;
 /** Whoever holds messages that are too old is asked again so often. */
 const askAgainMicros = 1_000_000;
 const purged = "PURGE";
@@ -118,7 +118,7 @@ export class Expiry {
       this.#timer = this.#goOnSoon();
       return;
     }
-    this.#timer = this.#deps.timers.after(Math.max(leastWaitMillis, Math.ceil(wait)), () =>
+    this.#timer = this.#deps.timers.after(Math.max(minWaitMillis, Math.ceil(wait)), () =>
       this.#run(),
     );
   }
@@ -162,7 +162,7 @@ export class Expiry {
       this.#expireAges(now);
     }
     if (view.config.allowMessageTtl && store.nextExpiryMicros > 0) {
-      for (const sequence of store.expired(now, mostAtOnce + held.size)) {
+      for (const sequence of store.expired(now, maxPerTurn + held.size)) {
         if (held.isFull || store.failedReads !== failedReads) {
           break;
         }
@@ -243,7 +243,7 @@ export class Expiry {
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
     const mayStay = config.allowMessageTtl || config.mirror !== null || config.sources.length > 0;
-    const isAsked = held.hasKeepers || held.size > 0;
+    const isAsked = held.hasGuards || held.size > 0;
     if (!mayStay && !isAsked && config.subjectDeleteMarkerTtlNanos === 0n) {
       this.#clearBelow(store.sequenceAt(before));
       return;
@@ -251,7 +251,7 @@ export class Expiry {
     const { failedReads } = store;
     // What is removed may be there until that is committed.
     let from = 0;
-    for (let done = 0; done < mostAtOnce && !held.isFull && this.#nextAged(from); done++) {
+    for (let done = 0; done < maxPerTurn && !held.isFull && this.#nextAged(from); done++) {
       if (this.#message.timeMicros >= before || store.failedReads !== failedReads) {
         return;
       }
@@ -263,7 +263,7 @@ export class Expiry {
   #clearBelow(below: number): void {
     const { store, commit } = this.#deps;
     const { firstSequence, lastSequence } = store.state;
-    const most = Math.max(mostUnseen, (lastSequence - this.#lastSeen) * 2);
+    const max = Math.max(maxUncheckedRemovals, (lastSequence - this.#lastSeen) * 2);
     this.#lastSeen = lastSequence;
     if (lastSequence === 0) {
       return;
@@ -271,7 +271,7 @@ export class Expiry {
     if (below > lastSequence) {
       commit({ kind: "purge", filter: "", below, isFew: false });
     } else if (below > firstSequence) {
-      const some = Math.min(below, firstSequence + most);
+      const some = Math.min(below, firstSequence + max);
       commit({ kind: "purge", filter: "", below: some, isFew: false });
     }
   }
@@ -329,7 +329,7 @@ export class Expiry {
   /** One that cannot be read now is asked about later. */
   #isHeld(sequence: number): boolean {
     const { store, held } = this.#deps;
-    if (!held.hasKeepers) {
+    if (!held.hasGuards) {
       held.forget(sequence);
       return false;
     }

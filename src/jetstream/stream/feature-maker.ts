@@ -7,7 +7,7 @@ import { Schedules } from "./schedule/schedule.ts";
 import { type OriginDeps, Origins } from "./source/source-origins.ts";
 import type { StreamCore, StreamFeatures } from "./stream-features.ts";
 
-export class FeatureMaker {
+export class FeatureFactory {
   readonly #deps: OriginDeps;
   /** Open batches of all streams. */
   readonly batchTotals: BatchTotals = { atomic: 0, fast: 0 };

@@ -5,10 +5,10 @@ import type { FilterGroups } from "./filter-groups.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
 /** As long as so many stay, no others are looked at: the stream keeps what is too old. */
-const heldMost = 1000;
+const maxHeld = 1000;
 
 /** Whoever has a say before a message of a listener goes. */
-export interface Keeper {
+export interface RemovalGuard {
   /** The listener wants the subject, and the message is too old. True: it stays, until released or asked for again. */
   holds(sequence: number): boolean;
 }
@@ -17,7 +17,7 @@ export class HeldMessages {
   /** A message may go, unless others hold it. */
   onReleased: (sequence: number) => void = () => undefined;
   readonly #groups: FilterGroups;
-  readonly #keepers: Map<StreamListener, Keeper> = new Map();
+  readonly #guards: Map<StreamListener, RemovalGuard> = new Map();
   readonly #held: Set<number> = new Set();
 
   constructor(groups: FilterGroups) {
@@ -25,12 +25,12 @@ export class HeldMessages {
   }
 
   /** Whether somebody is to be asked. */
-  get hasKeepers(): boolean {
-    return this.#keepers.size > 0;
+  get hasGuards(): boolean {
+    return this.#guards.size > 0;
   }
 
   get isFull(): boolean {
-    return this.#held.size >= heldMost;
+    return this.#held.size >= maxHeld;
   }
 
   get size(): number {
@@ -46,9 +46,9 @@ export class HeldMessages {
   }
 
   /** Disposing ends it. What was held for it goes when it is asked for again. */
-  keep(listener: StreamListener, keeper: Keeper): Disposable {
-    this.#keepers.set(listener, keeper);
-    return { [Symbol.dispose]: (): void => void this.#keepers.delete(listener) };
+  keep(listener: StreamListener, guard: RemovalGuard): Disposable {
+    this.#guards.set(listener, guard);
+    return { [Symbol.dispose]: (): void => void this.#guards.delete(listener) };
   }
 
   /** Asks all whom it concerns, so that none waits for another. */
@@ -56,7 +56,7 @@ export class HeldMessages {
     let isHeld = false;
     for (const group of this.#groups.matching(subject)) {
       for (const listener of [...group.listeners]) {
-        isHeld = (this.#keepers.get(listener)?.holds(sequence) ?? false) || isHeld;
+        isHeld = (this.#guards.get(listener)?.holds(sequence) ?? false) || isHeld;
       }
     }
     if (isHeld) {

@@ -6,7 +6,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { Committer } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
-import { type GradualChanges, stepMost } from "./gradual-changes.ts";
+import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
@@ -119,7 +119,7 @@ export class LimitPlanner {
   /** Returns whether more has to go. */
   #step(): boolean {
     this.#failedReads = this.#store.failedReads;
-    let left = stepMost - this.#makeRoom(stepMost);
+    let left = maxRemovalsPerStep - this.#makeRoom(maxRemovalsPerStep);
     while (left > 0 && !this.#isUnreadable) {
       const subject = this.#subjectsOver.at(-1);
       if (subject === undefined) {

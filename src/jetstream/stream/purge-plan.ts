@@ -6,7 +6,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { largestJump } from "./publish/rules/limits.ts";
-import { toldOneByOne } from "./removal.ts";
+import { maxIndividualNotifications } from "./removal.ts";
 import type { PurgeRequest } from "./stream-access.ts";
 import type { PurgeEntry } from "./stream-entry.ts";
 
@@ -35,8 +35,13 @@ export function purgeEntryOf(
   const limit = sequence > 0 ? Math.min(sequence, lastSequence + 1) : lastSequence + 1;
   const { below } =
     keep === 0 ? { below: limit } : cutBehind(store, wanted, 1, found - keep, limit);
-  const told = keep > 0 && (all || hasWildcard(filter)) ? found - keep : found;
-  return { kind: "purge", filter: all ? "" : filter, below, isFew: told <= toldOneByOne };
+  const reported = keep > 0 && (all || hasWildcard(filter)) ? found - keep : found;
+  return {
+    kind: "purge",
+    filter: all ? "" : filter,
+    below,
+    isFew: reported <= maxIndividualNotifications,
+  };
 }
 
 export interface Cut {
@@ -50,13 +55,13 @@ export function cutBehind(
   store: MessageStore,
   wanted: SubjectFilter,
   from: number,
-  most: number,
+  max: number,
   limit: number,
 ): Cut {
   const message = new MessageView();
   let below = from;
   let messages = 0;
-  while (messages < most && store.next(wanted, below, message) && message.sequence < limit) {
+  while (messages < max && store.next(wanted, below, message) && message.sequence < limit) {
     below = message.sequence + 1;
     messages++;
   }

@@ -3,7 +3,7 @@
 import type { Log } from "../../ports/log.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
 import type { MessageView } from "../store/message-view.ts";
-import type { GoneId } from "./publish/gone-ids.ts";
+import type { RemovedId } from "./publish/gone-ids.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
 import type { StoredView } from "./stored-view.ts";
@@ -33,7 +33,7 @@ export function recoverInto(
   }
 }
 
-function recoverIds(store: MessageStore, view: StoredView, journaled: readonly GoneId[]): void {
+function recoverIds(store: MessageStore, view: StoredView, journaled: readonly RemovedId[]): void {
   const headers = new NatsHeaders();
   const since = view.windowStartMicros;
   const { lastSequence } = store.state;

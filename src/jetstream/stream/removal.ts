@@ -6,12 +6,12 @@ import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { FilterGroups } from "./filter-groups.ts";
-import type { GoneIds } from "./publish/gone-ids.ts";
+import type { RemovedIds } from "./publish/gone-ids.ts";
 import type { ClearEntry, RemoveEntry } from "./stream-entry.ts";
 import type { ScheduleFeature } from "./stream-features.ts";
 
 /** Up to so many removals are told one by one; more only as a purge. */
-export const toldOneByOne = 16;
+export const maxIndividualNotifications = 16;
 
 export class Removal {
   /** All subjects were purged since the stream was opened. */
@@ -19,12 +19,12 @@ export class Removal {
   schedules: ScheduleFeature | null = null;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
-  readonly #gone: GoneIds | null;
+  readonly #gone: RemovedIds | null;
   readonly #message: MessageView = new MessageView();
   /** What goes now is purged. */
   #isPurging = false;
 
-  constructor(store: MessageStore, groups: FilterGroups, gone: GoneIds | null) {
+  constructor(store: MessageStore, groups: FilterGroups, gone: RemovedIds | null) {
     this.#store = store;
     this.#groups = groups;
     this.#gone = gone;
@@ -32,8 +32,8 @@ export class Removal {
 
   /** False when there is no such message. */
   one({ sequence, erases, isAcknowledged }: RemoveEntry): boolean {
-    const isUnheard = isAcknowledged && this.schedules === null;
-    return isUnheard ? this.#take(sequence, erases) : this.#remove(sequence, erases);
+    const hasNoInterest = isAcknowledged && this.schedules === null;
+    return hasNoInterest ? this.#take(sequence, erases) : this.#remove(sequence, erases);
   }
 
   /** All on these subjects below the sequence; "" is all. Gives how many messages went. */
@@ -49,7 +49,7 @@ export class Removal {
 
   /** A message comes that takes the place of all others: while it is not there, very many go in one go. */
   makeWay(sequence: number): void {
-    if (this.#store.state.messages > toldOneByOne) {
+    if (this.#store.state.messages > maxIndividualNotifications) {
       this.purge("", sequence, false);
     }
   }
@@ -58,7 +58,7 @@ export class Removal {
   rollUp(filter: string, below: number): void {
     const { messages } = this.#store.state;
     const found = isAll(filter) ? messages - 1 : (this.#store.subjectTotals(filter)?.messages ?? 0);
-    this.purge(filter, below, found <= toldOneByOne);
+    this.purge(filter, below, found <= maxIndividualNotifications);
   }
 
   /** A step of a purge; consumers hear of all steps together. */
@@ -72,7 +72,7 @@ export class Removal {
   }
 
   /** Many went. */
-  tellPurged(filter: string): void {
+  notifyPurged(filter: string): void {
     this.schedules?.purged();
     for (const group of [...this.#groups.touching(filter)]) {
       for (const listener of [...group.listeners]) {
@@ -81,12 +81,12 @@ export class Removal {
     }
   }
 
-  get #isHeard(): boolean {
+  get #hasListeners(): boolean {
     return this.#groups.listenerCount > 0 || this.schedules !== null;
   }
 
   #remove(sequence: number, erases: boolean): boolean {
-    if (!this.#isHeard) {
+    if (!this.#hasListeners) {
       return this.#take(sequence, erases);
     }
     const isRead = this.#store.read(sequence, this.#message);
@@ -95,7 +95,7 @@ export class Removal {
       return false;
     }
     if (isRead) {
-      this.#tell(sequence, subject);
+      this.#notify(sequence, subject);
     }
     return true;
   }
@@ -119,7 +119,7 @@ export class Removal {
       this.#store.skipTo(below);
     }
     if (removed > 0 || state.firstSequence !== former) {
-      this.tellPurged("");
+      this.notifyPurged("");
     }
     return removed;
   }
@@ -141,7 +141,7 @@ export class Removal {
       removed = this.#removeSubject(filter, below, isFew);
     }
     if (removed > 0 && !isFew) {
-      this.tellPurged(filter);
+      this.notifyPurged(filter);
     }
     return removed;
   }
@@ -158,8 +158,8 @@ export class Removal {
   }
 
   /** By the index alone: nothing of a large message is read. */
-  #removeSubject(subject: string, below: number, isEachTold: boolean): number {
-    const isTold = isEachTold && this.#isHeard;
+  #removeSubject(subject: string, below: number, notifiesEach: boolean): number {
+    const shouldNotify = notifiesEach && this.#hasListeners;
     let removed = 0;
     let totals = this.#store.subjectTotals(subject);
     while (totals !== null && totals.first < below) {
@@ -168,8 +168,8 @@ export class Removal {
         break;
       }
       removed++;
-      if (isTold) {
-        this.#tell(sequence, subject);
+      if (shouldNotify) {
+        this.#notify(sequence, subject);
       }
       totals = this.#store.subjectTotals(subject);
     }
@@ -192,7 +192,7 @@ export class Removal {
     return removed;
   }
 
-  #tell(sequence: number, subject: string): void {
+  #notify(sequence: number, subject: string): void {
     this.schedules?.removed(sequence, subject);
     if (this.#groups.listenerCount === 0) {
       return;

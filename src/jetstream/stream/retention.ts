@@ -7,12 +7,12 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { FilterGroup, FilterGroups } from "./filter-groups.ts";
-import { type GradualChanges, stepMost } from "./gradual-changes.ts";
+import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
 /** Messages asked about in one turn, if most are still needed: a millisecond or two. */
-const lookedAtMost = 1000;
+const maxScanned = 1000;
 
 export interface RetentionDeps {
   readonly store: MessageStore;
@@ -107,7 +107,7 @@ export class Retention {
     const isQueue = this.#config.retention === "workqueue";
     let next = from;
     for (let looked = 0; this.#store.next(SubjectFilter.all, next, this.#message); looked++) {
-      if (found.length === stepMost || looked === lookedAtMost) {
+      if (found.length === maxRemovalsPerStep || looked === maxScanned) {
         return next;
       }
       const { sequence } = this.#message;

@@ -9,7 +9,7 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { DuplicateWindow } from "./publish/duplicate-window.ts";
-import { GoneIds } from "./publish/gone-ids.ts";
+import { RemovedIds } from "./publish/gone-ids.ts";
 import type { IdHash } from "./publish/id-hash.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
 import type { StreamDeps } from "./stream-parts.ts";
@@ -26,14 +26,14 @@ export class StoredView implements RetentionView {
   #windowMicros = 0;
   readonly duplicates: DuplicateWindow = new DuplicateWindow();
   /** Null: ids end with the process when their messages are gone. */
-  readonly gone: GoneIds | null;
+  readonly gone: RemovedIds | null;
   readonly #store: MessageStore;
   readonly #clock: MessageClock;
   readonly #message: MessageView = new MessageView();
 
   constructor({ store, config, timers, openIds }: StoredViewDeps, clock: MessageClock) {
     this.#store = store;
-    this.gone = openIds === undefined ? null : new GoneIds(this.duplicates, timers, openIds);
+    this.gone = openIds === undefined ? null : new RemovedIds(this.duplicates, timers, openIds);
     this.#clock = clock;
     this.#config = config;
     this.config = config;

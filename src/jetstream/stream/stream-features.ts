@@ -69,7 +69,7 @@ export interface StreamFeatures {
   readonly counter: CounterFeature | null;
   readonly schedules: ScheduleFeature | null;
   /** Mirror, sources: whatever lives beside the stream. Schedules and batches too, if they hold timers. */
-  readonly lifecycles: readonly FeatureLife[];
+  readonly lifecycles: readonly FeatureLifecycle[];
   /** How far mirror and sources have come. */
   readonly origins?: OriginFeature;
 }
@@ -97,7 +97,7 @@ export interface OriginFeature {
   state(): readonly unknown[] | null;
 }
 
-export interface FeatureLife {
+export interface FeatureLifecycle {
   /** The stream takes messages from now on; what is stored is recovered. */
   start(): void;
   stop(): void;

@@ -8,7 +8,7 @@ import type { Timers } from "../../ports/timers.ts";
 import type { AccountClient } from "../account-client.ts";
 import type { ApiError } from "../api-error.ts";
 import type { MessageStore } from "../store/message-store.ts";
-import type { StreamPlace } from "../store/stores.ts";
+import type { StreamLocation } from "../store/stores.ts";
 import type { CommitTarget, Committer, EntryLog } from "./committer.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { OpenIds } from "./publish/gone-ids.ts";
@@ -78,7 +78,7 @@ export type RecorderOf = (
 ) => EntryLog | null;
 
 export interface StreamDeps {
-  readonly place: StreamPlace;
+  readonly place: StreamLocation;
   /** Checked, defaults filled in. */
   readonly config: StreamConfig;
   readonly createdNanos: bigint;

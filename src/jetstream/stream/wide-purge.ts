@@ -4,13 +4,13 @@ import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { OnCommitted } from "./committer.ts";
-import { stepMost } from "./gradual-changes.ts";
+import { maxRemovalsPerStep } from "./gradual-changes.ts";
 import { cutBehind } from "./purge-plan.ts";
 import type { PurgeRequest } from "./stream-access.ts";
 import type { ClearEntry, PurgedEntry } from "./stream-entry.ts";
 
 /** Sequences that a step goes over, if few of them are wanted: some milliseconds. */
-const lookedAtMost = 10_000;
+const maxScanned = 10_000;
 
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
 
@@ -25,12 +25,12 @@ export class WidePurge {
   #from = 1;
   #left: number;
 
-  private constructor(store: MessageStore, filter: string, below: number, most: number) {
+  private constructor(store: MessageStore, filter: string, below: number, max: number) {
     this.#store = store;
     this.#filter = filter;
     this.#wanted = wantedBy(filter);
     this.#below = below;
-    this.#left = most;
+    this.#left = max;
   }
 
   /** Null: it is done as quickly in one go. */
@@ -38,19 +38,19 @@ export class WidePurge {
     const { messages, lastSequence } = store.state;
     const isAll = filter === "" || filter === ">";
     const isWhole = isAll && keep === 0 && (sequence === 0 || sequence > lastSequence);
-    if (messages <= stepMost || isWhole || sequence === 1) {
+    if (messages <= maxRemovalsPerStep || isWhole || sequence === 1) {
       return null;
     }
     const below = sequence > 0 ? sequence : lastSequence + 1;
     const wanted = wantedBy(filter);
     if (!isAll && keep === 0) {
       // How many they are is not asked: a pattern may match very many subjects.
-      return hasMore(store, wanted, stepMost)
+      return hasMore(store, wanted, maxRemovalsPerStep)
         ? new WidePurge(store, filter, below, Number.POSITIVE_INFINITY)
         : null;
     }
     const matching = isAll ? messages : store.count(wanted, 1, false);
-    return matching - keep <= stepMost
+    return matching - keep <= maxRemovalsPerStep
       ? null
       : new WidePurge(store, isAll ? "" : filter, below, matching - keep);
   }
@@ -59,16 +59,16 @@ export class WidePurge {
   step(propose: Propose): boolean {
     const filter = this.#filter;
     const from = this.#nextPresent(this.#from);
-    const end = Math.min(this.#below, from + lookedAtMost);
-    const most = Math.min(this.#left, stepMost);
-    const { below, messages } = cutBehind(this.#store, this.#wanted, from, most, end);
+    const end = Math.min(this.#below, from + maxScanned);
+    const max = Math.min(this.#left, maxRemovalsPerStep);
+    const { below, messages } = cutBehind(this.#store, this.#wanted, from, max, end);
     if (messages > 0) {
       propose({ kind: "clear", filter, from, below }, (removed) => {
         this.removed += removed;
       });
       this.#left -= messages;
     }
-    this.#from = messages === most ? below : end;
+    this.#from = messages === max ? below : end;
     if (this.#left > 0 && this.#from < this.#below) {
       return true;
     }
@@ -84,13 +84,13 @@ export class WidePurge {
   }
 }
 
-function hasMore(store: MessageStore, wanted: SubjectFilter, most: number): boolean {
+function hasMore(store: MessageStore, wanted: SubjectFilter, max: number): boolean {
   let found = 0;
   store.eachSubject(wanted, (_subject, { messages }) => {
     found += messages;
-    return found <= most;
+    return found <= max;
   });
-  return found > most;
+  return found > max;
 }
 
 function wantedBy(filter: string): SubjectFilter {

@@ -9,9 +9,9 @@ import type { S2Chunks } from "../../wasm/s2-chunks.ts";
 import { StreamReader } from "./stream-reader.ts";
 
 /** So much of what is written becomes one chunk, and may wait here until the socket takes it. */
-const chunkBytesMost = 128 * 1024;
+const maxChunkBytes = 128 * 1024;
 /** A few bytes may stand for megabytes: when so much has come out at once, others have their turn. */
-const givenAtOnceMost = 4 * 1024 * 1024;
+const maxOutputBytesPerTurn = 4 * 1024 * 1024;
 
 const nothing: Uint8Array = new Uint8Array(0);
 /** Its chunk, whole. */
@@ -101,7 +101,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
       }
     }
     while (taken < length && this.#send()) {
-      const size = Math.min(length - taken, chunkBytesMost);
+      const size = Math.min(length - taken, maxChunkBytes);
       const chunk = this.#deps.chunks.make(bytes, offset + taken, size, this.compresses);
       this.#unsent = this.#isIdentified ? chunk : concatBytes([identifier, chunk]);
       this.#isIdentified = true;
@@ -152,7 +152,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     }
     this.#isGiving = true;
     let given = 0;
-    while (!this.#isPaused && !this.#isClosed && given < givenAtOnceMost) {
+    while (!this.#isPaused && !this.#isClosed && given < maxOutputBytesPerTurn) {
       const plain = this.#reader.next();
       if (plain === null) {
         break;
@@ -164,13 +164,13 @@ export class CompressedSocket implements Socket, SocketHandlers {
     if (this.#isPaused || this.#isClosed) {
       return;
     }
-    if (given >= givenAtOnceMost) {
+    if (given >= maxOutputBytesPerTurn) {
       this.#giveLater();
     } else if (this.#reader.isDamaged) {
-      this.#tellClosed(new NetworkError("EBADMSG", "s2: corrupt input"));
+      this.#notifyClosed(new NetworkError("EBADMSG", "s2: corrupt input"));
       this.#socket.end();
     } else if (this.#closing !== null) {
-      this.#tellClosed(this.#closing.error);
+      this.#notifyClosed(this.#closing.error);
     }
   }
 
@@ -222,7 +222,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
   /** Who ends a connection that the other side has ended already does not wait for its last bytes. */
   #endWaiting(): void {
     if (this.#closing !== null) {
-      this.#tellClosed(this.#closing.error);
+      this.#notifyClosed(this.#closing.error);
     }
   }
 
@@ -234,7 +234,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     }
   }
 
-  #tellClosed(error: Error | undefined): void {
+  #notifyClosed(error: Error | undefined): void {
     if (!this.#isClosed) {
       this.#isClosed = true;
       this.#later?.[Symbol.dispose]();

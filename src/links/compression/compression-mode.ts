@@ -15,17 +15,17 @@ const levels: readonly WritingMode[] = ["s2_uncompressed", "s2_fast", "s2_better
 /** `told` is what the other server says; one that uses a word we do not know is refused. */
 export function selectCompression(
   own: CompressionMode,
-  told: string,
+  advertised: string,
 ): Result<AgreedMode | "s2_auto", string> {
-  if (told === "" || told === "not supported") {
+  if (advertised === "" || advertised === "not supported") {
     return accepted("not supported");
   }
-  if (own === "off" || told === "off") {
+  if (own === "off" || advertised === "off") {
     return accepted("off");
   }
-  const asked = [...levels, "s2_auto" as const].find((mode) => mode === told);
-  if (asked === undefined && told !== "accept") {
-    return refused(`unsupported route compression mode "${told}"`);
+  const asked = [...levels, "s2_auto" as const].find((mode) => mode === advertised);
+  if (asked === undefined && advertised !== "accept") {
+    return refused(`unsupported route compression mode "${advertised}"`);
   }
   if (own !== "accept") {
     return accepted(own);
@@ -41,7 +41,7 @@ export function modeByRoundTrip(
   roundTripMillis: number,
   { thresholdsMillis }: CompressionOptions,
 ): WritingMode {
-  const found = thresholdsMillis.findIndex((most) => most > 0 && roundTripMillis <= most);
+  const found = thresholdsMillis.findIndex((max) => max > 0 && roundTripMillis <= max);
   const beyond = thresholdsMillis.length < 3 ? thresholdsMillis.length - 1 : levels.length - 1;
   return levels[found < 0 ? beyond : found] ?? "s2_best";
 }

@@ -46,7 +46,7 @@ export class LinkCompression {
   }
 
   /** What INFO says of it: before anything is agreed, what is configured here. */
-  get told(): string {
+  get advertisedMode(): string {
     const { mode } = this.#options;
     return this.#agreed === null || mode === "s2_auto" ? mode : this.#agreed;
   }
@@ -56,7 +56,7 @@ export class LinkCompression {
    * `tell`, and another one comes that counts in the place of the first; nothing else may be written before that. A refusal
    * is for the other server to read.
    */
-  agree(remote: string, isDialled: boolean, tell: () => void): Result<boolean, string> {
+  agree(remote: string, isDialled: boolean, sendInfo: () => void): Result<boolean, string> {
     const selected = selectCompression(this.#options.mode, remote);
     if (!selected.ok) {
       return selected;
@@ -68,11 +68,11 @@ export class LinkCompression {
     }
     // Who dialled tells in clear what he chose.
     if (isDialled) {
-      tell();
+      sendInfo();
     }
     this.#begin(this.#agreed);
     if (!isDialled) {
-      tell();
+      sendInfo();
     }
     return accepted(true);
   }

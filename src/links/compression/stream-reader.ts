@@ -113,7 +113,7 @@ export class StreamReader {
     }
     const isChunk = kind === chunkKind.compressed || kind === chunkKind.plain;
     return (
-      this.#isIdentified && (isChunk ? length <= this.#chunks.bodyMost : kind >= firstSkippable)
+      this.#isIdentified && (isChunk ? length <= this.#chunks.maxBodyBytes : kind >= firstSkippable)
     );
   }
 

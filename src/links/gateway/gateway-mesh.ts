@@ -15,14 +15,14 @@ import type { SlotIndex } from "../../wasm/fabric.ts";
 import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import { type MissingLink, MissingLinkLog } from "../missing-links.ts";
-import { regionConflict } from "../store-conflict.ts";
+import { gatewayStoreConflict } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
 import { gatewayHash } from "./gateway-hash.ts";
-import type { GatewayAim, GatewayKeeper, GatewaySession } from "./gateway-session.ts";
+import type { GatewayDialTarget, GatewayManager, GatewaySession } from "./gateway-session.ts";
 import { type ClusterDialDeps, type ClusterOwner, RemoteCluster } from "./remote-cluster.ts";
 
 /** More are not learned of. */
-const clustersMost = 1024;
+const maxClusters = 1024;
 
 export const gatewayCommand = {
   /** There is another cluster. */
@@ -47,10 +47,10 @@ export interface GatewayMeshDeps {
   /** By round trip. */
   readonly onNearest: (clusters: readonly string[]) => void;
   /** Tells the other servers of this cluster. */
-  readonly tellCluster: (info: LinkInfo) => void;
+  readonly gossipToCluster: (info: LinkInfo) => void;
 }
 
-export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener, Disposable {
+export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListener, Disposable {
   readonly #deps: GatewayMeshDeps;
   readonly #clusters: Map<string, RemoteCluster> = new Map();
   readonly #inbound: Set<GatewaySession> = new Set();
@@ -121,7 +121,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     return this.#deps.ownInfo();
   }
 
-  #connectTo({ name, url }: GatewayAim): LinkConnect {
+  #connectTo({ name, url }: GatewayDialTarget): LinkConnect {
     const { ownInfo, options } = this.#deps;
     const { serverId, gateway } = ownInfo();
     const said = url.user === "" ? options().login : url;
@@ -138,20 +138,20 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   introduced(gateway: GatewaySession, connect: LinkConnect): void {
     const welcome = this.#deps.isWelcome(gateway, connect);
     if (typeof welcome === "boolean") {
-      this.#judge(gateway, connect, welcome);
+      this.#authenticate(gateway, connect, welcome);
       return;
     }
     gateway.connection.hold();
     const decide = (isWelcome: boolean): void => {
       if (!gateway.connection.isClosed) {
-        this.#judge(gateway, connect, isWelcome);
+        this.#authenticate(gateway, connect, isWelcome);
         gateway.connection.goOn();
       }
     };
     welcome.then(decide, () => decide(false));
   }
 
-  #judge(gateway: GatewaySession, { gateway: name }: LinkConnect, isWelcome: boolean): void {
+  #authenticate(gateway: GatewaySession, { gateway: name }: LinkConnect, isWelcome: boolean): void {
     if (!isWelcome) {
       gateway.refuse();
     } else if (name === "") {
@@ -160,40 +160,40 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
         violation.gatewayPort.text,
         closedReason.wrongPort,
       );
-    } else if (this.#isStranger(name)) {
+    } else if (this.#isUnknownCluster(name)) {
       this.#turnAway(gateway, name);
     }
   }
 
   #turnAway(gateway: GatewaySession, name: string): void {
-    const told = `Connection to gateway ${goQuote(this.#deps.options().name)} rejected`;
+    const advertised = `Connection to gateway ${goQuote(this.#deps.options().name)} rejected`;
     const text = `Rejecting connection from gateway ${goQuote(name)}`;
-    gateway.reject(text, told, closedReason.wrongGateway);
+    gateway.reject(text, advertised, closedReason.wrongGateway);
   }
 
-  #isStranger(name: string): boolean {
+  #isUnknownCluster(name: string): boolean {
     return this.#deps.options().rejectsUnknown && !this.#clusters.has(name);
   }
 
   // --- a connection is taken, or ends
 
   join(gateway: GatewaySession, info: LinkInfo): void {
-    const { aim } = gateway;
-    if (aim !== null && !this.#isMeant(gateway, info)) {
+    const { dialTarget } = gateway;
+    if (dialTarget !== null && !this.#isMeant(gateway, info)) {
       return;
     }
     const cluster = this.#clusters.get(gateway.cluster);
-    const conflict = regionConflict(info, this.#deps.ownInfo());
+    const conflict = gatewayStoreConflict(info, this.#deps.ownInfo());
     if (this.#deps.isOwnName(info.serverName)) {
       gateway.log("error", `Remote server has a duplicate name: ${goQuote(info.serverName)}`);
       gateway.connection.closeFor(closedReason.duplicateServerName);
     } else if (conflict !== null) {
-      gateway.isUnsuited = true;
+      gateway.isIncompatible = true;
       gateway.reject(conflict, conflict, closedReason.protocolViolation);
-    } else if (aim === null) {
+    } else if (dialTarget === null) {
       this.#receive(gateway, info);
     } else if (cluster?.session === gateway) {
-      gateway.enter(info, this.#connectTo(aim));
+      gateway.enter(info, this.#connectTo(dialTarget));
       cluster.connected();
       this.measured();
       this.#learnServers(cluster, info);
@@ -222,7 +222,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   }
 
   #receive(gateway: GatewaySession, info: LinkInfo): void {
-    if (this.#isStranger(info.gateway)) {
+    if (this.#isUnknownCluster(info.gateway)) {
       this.#turnAway(gateway, info.gateway);
       return;
     }
@@ -231,7 +231,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     this.learn(info);
     for (const cluster of this.#clusters.values()) {
       if (cluster.name !== info.gateway && cluster.urls.length > 0) {
-        gateway.tell(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
+        gateway.sendInfo(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
       }
     }
   }
@@ -239,20 +239,20 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   /** Clusters that connected before this one was known have not been told of it. */
   #announce(cluster: RemoteCluster): void {
     for (const gateway of this.inbound.filter((other) => other.cluster !== cluster.name)) {
-      gateway.tell(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
+      gateway.sendInfo(this.#gossipOf(cluster, this.#deps.ownInfo().serverId));
     }
   }
 
   // --- what is told later
 
-  hear(gateway: GatewaySession, info: LinkInfo): void {
+  onInfo(gateway: GatewaySession, info: LinkInfo): void {
     const { gatewayCommand: command } = info;
     const cluster = this.#clusters.get(gateway.cluster);
     if (!gateway.isDialled || cluster === undefined) {
       return;
     }
     if (command === gatewayCommand.gossip && info.gateway !== "" && info.gateway !== cluster.name) {
-      if (!this.#isStranger(info.gateway)) {
+      if (!this.#isUnknownCluster(info.gateway)) {
         this.learn(info);
       }
     } else if (this.#isMeant(gateway, info)) {
@@ -272,7 +272,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     if (info.gatewayUrls.length > 0) {
       cluster.learn(info.gatewayUrls, true);
     }
-    this.#deps.tellCluster(this.#gossipForCluster(cluster));
+    this.#deps.gossipToCluster(this.#gossipForCluster(cluster));
   }
 
   /** Another server announces a cluster, or a server of that cluster has connected: it is dialled now if there is no gateway to it. */
@@ -283,10 +283,10 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
     const known = this.#clusters.get(name);
     if (known !== undefined) {
       known.learn(gatewayUrls, false);
-      known.hurry();
+      known.dialNow();
       return;
     }
-    if (this.#clusters.size >= clustersMost) {
+    if (this.#clusters.size >= maxClusters) {
       return;
     }
     const cluster = this.#add(name, []);
@@ -324,7 +324,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   /** Servers of this cluster came or went. */
   renewGreeting(): void {
     for (const gateway of this.#inbound) {
-      gateway.tell(this.#deps.ownInfo());
+      gateway.sendInfo(this.#deps.ownInfo());
     }
   }
 
@@ -364,10 +364,10 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
   }
 
   /** JetStream may have been switched on here: whose streams do not go with those must come again, and is refused. */
-  judgeStores(): void {
+  checkStoreConflicts(): void {
     const own = this.#deps.ownInfo();
     for (const { info, connection } of [...this.outbound, ...this.#inbound]) {
-      if (regionConflict(info, own) !== null) {
+      if (gatewayStoreConflict(info, own) !== null) {
         connection.closeFor(closedReason.protocolViolation);
       }
     }
@@ -385,7 +385,7 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
 
   // --- the end
 
-  isHeardOf({ name }: RemoteCluster): boolean {
+  hasInbound({ name }: RemoteCluster): boolean {
     return this.inbound.some(({ cluster }) => cluster === name);
   }
 
@@ -400,12 +400,12 @@ export class GatewayMesh implements GatewayKeeper, ClusterOwner, AccountListener
       // If the machine at the other end has rebooted, the outbound connection may be dead too.
       this.outbound.find((other) => other.cluster === gateway.cluster)?.probe();
     }
-    const cluster = this.#clusters.get(gateway.aim?.name ?? "");
+    const cluster = this.#clusters.get(gateway.dialTarget?.name ?? "");
     if (cluster?.session === gateway) {
       cluster.session = null;
       this.measured();
       if (!this.#isStopped) {
-        cluster.dialAgain(gateway.isUnsuited);
+        cluster.dialAgain(gateway.isIncompatible);
       }
     }
     this.#missingLog.update();

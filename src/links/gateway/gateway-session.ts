@@ -12,7 +12,7 @@ import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 
 /** Who keeps the gateways of this server. */
-export interface GatewayKeeper {
+export interface GatewayManager {
   /** What this server says of itself. */
   greeting(): LinkInfo;
   /** Somebody dialled and says who it is. It may end the connection. */
@@ -20,7 +20,7 @@ export interface GatewayKeeper {
   /** The first INFO: the connection is taken, or ends. */
   join(gateway: GatewaySession, info: LinkInfo): void;
   /** Any later one. */
-  hear(gateway: GatewaySession, info: LinkInfo): void;
+  onInfo(gateway: GatewaySession, info: LinkInfo): void;
   /** Interest that the fabric leaves to us. False: it is no such line. */
   interest(gateway: GatewaySession, line: string): boolean;
   left(gateway: GatewaySession): void;
@@ -29,7 +29,7 @@ export interface GatewayKeeper {
 }
 
 /** The cluster that was dialled. */
-export interface GatewayAim {
+export interface GatewayDialTarget {
   readonly name: string;
   /** By which answers find it. */
   readonly hash: string;
@@ -39,32 +39,32 @@ export interface GatewayAim {
 export class GatewaySession extends LinkSession {
   readonly kind = "gateway" as const;
   /** Lines name their accounts. */
-  readonly place: null = null;
+  readonly poolIndex: null = null;
   /** Null: somebody dialled here. */
-  readonly aim: GatewayAim | null;
+  readonly dialTarget: GatewayDialTarget | null;
   /** What the other server said first of itself. */
   info: LinkInfo = emptyLinkInfo;
   /** There is no sense in coming back soon. */
-  isUnsuited = false;
+  isIncompatible = false;
   #isIntroduced: boolean;
-  readonly #keeper: GatewayKeeper;
+  readonly #manager: GatewayManager;
 
   constructor(
     deps: LinkDeps,
-    keeper: GatewayKeeper,
+    manager: GatewayManager,
     connection: Connection,
-    aim: GatewayAim | null,
+    dialTarget: GatewayDialTarget | null,
     timing: LinkTiming,
   ) {
-    super(deps, connection, aim !== null, timing);
-    this.#keeper = keeper;
-    this.aim = aim;
-    this.#isIntroduced = aim !== null;
+    super(deps, connection, dialTarget !== null, timing);
+    this.#manager = manager;
+    this.dialTarget = dialTarget;
+    this.#isIntroduced = dialTarget !== null;
   }
 
   /** The other cluster's name, "" while it is not known. */
   get cluster(): string {
-    return this.aim?.name ?? this.info.gateway;
+    return this.dialTarget?.name ?? this.info.gateway;
   }
 
   #open(): void {
@@ -73,7 +73,7 @@ export class GatewaySession extends LinkSession {
       cluster: "",
       namesAccount: true,
       takesOrigin: false,
-      peer: this.aim?.hash ?? "",
+      peer: this.dialTarget?.hash ?? "",
       isOnly: true,
       takesTraces: this.takesTraces,
     });
@@ -81,15 +81,18 @@ export class GatewaySession extends LinkSession {
 
   greet(): void {
     this.#open();
-    if (this.aim === null) {
+    if (this.dialTarget === null) {
       this.log("notice", "Processing inbound gateway connection");
-      this.tell(this.#keeper.greeting());
+      this.sendInfo(this.#manager.greeting());
     } else {
-      this.log("notice", `Creating outbound gateway connection to ${goQuote(this.aim.name)}`);
+      this.log(
+        "notice",
+        `Creating outbound gateway connection to ${goQuote(this.dialTarget.name)}`,
+      );
     }
   }
 
-  tell(info: LinkInfo): void {
+  sendInfo(info: LinkInfo): void {
     this.connection.write(linkInfoLine(info));
   }
 
@@ -97,7 +100,7 @@ export class GatewaySession extends LinkSession {
   enter(info: LinkInfo, connect: LinkConnect): void {
     this.connection.write(linkConnectLine(connect, false));
     this.log("debug", `Gateway connect protocol sent to ${goQuote(this.cluster)}`);
-    this.tell(this.#keeper.greeting());
+    this.sendInfo(this.#manager.greeting());
     this.#admit(info);
     this.log(
       "notice",
@@ -108,7 +111,7 @@ export class GatewaySession extends LinkSession {
   /** Who dialled may send from now on, and is told what is wanted here. */
   receive(info: LinkInfo): void {
     this.#admit(info);
-    this.deps.broker.interests.tellLink(this.connection.slot);
+    this.deps.broker.interests.advertiseToLink(this.connection.slot);
     this.log(
       "notice",
       `Inbound gateway connection from ${goQuote(info.gateway)} (${info.serverId}) registered`,
@@ -130,16 +133,16 @@ export class GatewaySession extends LinkSession {
       return;
     }
     this.#isIntroduced = true;
-    this.#keeper.introduced(this, connect);
+    this.#manager.introduced(this, connect);
   }
 
   protected onInfo(info: LinkInfo): void {
     if (!this.#isIntroduced) {
       this.refuse();
     } else if (this.isRegistered) {
-      this.#keeper.hear(this, info);
+      this.#manager.onInfo(this, info);
     } else {
-      this.#keeper.join(this, info);
+      this.#manager.join(this, info);
     }
   }
 
@@ -150,9 +153,9 @@ export class GatewaySession extends LinkSession {
   }
 
   /** `told` is for the other server, `text` for the log. */
-  reject(text: string, told: string, reason: ClosedReason): void {
+  reject(text: string, advertised: string, reason: ClosedReason): void {
     this.log("error", text);
-    this.endWith(told, reason);
+    this.endWith(advertised, reason);
   }
 
   protected onLine(line: string): boolean {
@@ -169,7 +172,7 @@ export class GatewaySession extends LinkSession {
       this.connection.closeFor(closedReason.protocolViolation);
       return true;
     }
-    return this.#keeper.interest(this, line);
+    return this.#manager.interest(this, line);
   }
 
   protected onError(text: string): void {
@@ -181,11 +184,11 @@ export class GatewaySession extends LinkSession {
     const { connection, deps } = this;
     const microseconds = Math.max(0, Math.round(connection.roundTripMillis * 1000));
     deps.broker.fabric.links.setDistance(connection.slot, microseconds);
-    this.#keeper.measured();
+    this.#manager.measured();
   }
 
   onClosed(): void {
-    this.#keeper.left(this);
+    this.#manager.left(this);
   }
 
   /** Public for its keeper. */

@@ -7,14 +7,14 @@ import type { Options } from "../../config/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
-import { dialFault } from "../dial-fault.ts";
+import { dialError } from "../dial-fault.ts";
 import { Dialler, type DiallerDeps, slowRetryMillis, steadyRetryMillis } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 1000;
 /** Other addresses that servers tell of a cluster are left out. */
-const urlsMost = 256;
+const maxUrls = 256;
 
 export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
   /** Each cluster may be dialled with certificates of its own. */
@@ -27,7 +27,7 @@ export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
 /** Who knows all of them. */
 export interface ClusterOwner {
   /** Somebody of that cluster is connected with this server. */
-  isHeardOf(cluster: RemoteCluster): boolean;
+  hasInbound(cluster: RemoteCluster): boolean;
   /** It was learned of, and is gone. */
   forget(cluster: RemoteCluster): void;
 }
@@ -70,7 +70,7 @@ export class RemoteCluster implements Disposable {
         maxWaitMillis: (rounds) => this.#maxWaitMillis(rounds),
         trying: (to, round) => this.#report("Connecting to", to, round, "", "notice"),
         open: (socket, to) => deps.open(this, socket, to),
-        failed: (to, error, round) => this.#failed(to, round, dialFault(to, error)),
+        failed: (to, error, round) => this.#failed(to, round, dialError(to, error)),
       },
     );
   }
@@ -89,17 +89,17 @@ export class RemoteCluster implements Disposable {
     this.#dialler.dial();
   }
 
-  /** The connection ended. `isUnsuited`: the two clusters cannot be linked as they are configured now. */
-  dialAgain(isUnsuited = false): void {
+  /** The connection ended. `isIncompatible`: the two clusters cannot be linked as they are configured now. */
+  dialAgain(isIncompatible = false): void {
     this.#aliveMillis = this.#deps.clock.monotonicMillis();
     this.#urls = this.#mixed(this.#urls);
-    this.#dialler.redial(isUnsuited ? slowRetryMillis : 0);
+    this.#dialler.redial(isIncompatible ? slowRetryMillis : 0);
   }
 
   /** The cluster is known to be up: if there is no gateway to it, it is dialled now. */
-  hurry(): void {
+  dialNow(): void {
     this.#aliveMillis = this.#deps.clock.monotonicMillis();
-    this.#dialler.hurry();
+    this.#dialler.dialNow();
   }
 
   connected(): void {
@@ -107,14 +107,14 @@ export class RemoteCluster implements Disposable {
   }
 
   /** `isAll`: others that were told before are gone. */
-  learn(told: readonly string[], isAll: boolean): void {
+  learn(advertised: readonly string[], isAll: boolean): void {
     const known = isAll ? this.configured : this.#urls;
     const names = new Set(known.map(hostAndPort));
-    const others = told.map((text) => parseLinkUrl(text, 0));
+    const others = advertised.map((text) => parseLinkUrl(text, 0));
     const fresh = others.filter(
       (url) => url !== null && url.host !== "" && url.port > 0 && !names.has(hostAndPort(url)),
     );
-    this.#urls = [...known, ...fresh.filter((url) => url !== null)].slice(0, urlsMost);
+    this.#urls = [...known, ...fresh.filter((url) => url !== null)].slice(0, maxUrls);
   }
 
   [Symbol.dispose](): void {
@@ -152,7 +152,7 @@ export class RemoteCluster implements Disposable {
   /** 0 while a server of the cluster has a gateway to this server. */
   get #silentMillis(): number {
     const now = this.#deps.clock.monotonicMillis();
-    if (this.#owner.isHeardOf(this)) {
+    if (this.#owner.hasInbound(this)) {
       this.#aliveMillis = now;
       return 0;
     }

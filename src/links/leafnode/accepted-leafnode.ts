@@ -14,7 +14,7 @@ import { type ClosingViolation, violation } from "../../protocol/violation.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import { type LinkInfo, linkInfoLine } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
-import { denying, permissionsOfUser, toldLists } from "./leafnode-permissions.ts";
+import { denying, permissionsOfUser, subjectListsForInfo } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 import { isOlder } from "./version-order.ts";
@@ -31,7 +31,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
   readonly #deps: AcceptedDeps;
   /** The permissions that the leaf node was sent. */
   #advertised: PermissionOptions | null = null;
-  #hasToldInfo = false;
+  #hasSentInfo = false;
 
   constructor(deps: AcceptedDeps, connection: Connection, timing: LinkTiming) {
     super(deps, connection, false, timing);
@@ -40,11 +40,11 @@ export class AcceptedLeafnode extends LeafnodeSession {
 
   greet(): void {
     this.log("notice", "Leafnode connection created");
-    this.#tell({ nonce: this.admission.nonce });
+    this.#sendInfo({ nonce: this.admission.nonce });
   }
 
-  #tell(more: Partial<LinkInfo>): void {
-    const compression = this.compression?.told ?? "off";
+  #sendInfo(more: Partial<LinkInfo>): void {
+    const compression = this.compression?.advertisedMode ?? "off";
     const info = { ...this.#deps.info(), clientId: this.connection.cid, compression, ...more };
     this.connection.write(linkInfoLine(info));
   }
@@ -54,8 +54,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   /** What this server says of itself has changed. */
-  tellAgain(): void {
-    this.#tell({ remoteAccount: this.account?.name ?? "" });
+  resendInfo(): void {
+    this.#sendInfo({ remoteAccount: this.account?.name ?? "" });
   }
 
   /** One may come before CONNECT, and begin compression; those behind it mean nothing. */
@@ -63,12 +63,12 @@ export class AcceptedLeafnode extends LeafnodeSession {
     if (this.isRegistered) {
       return;
     }
-    if (this.#hasToldInfo) {
+    if (this.#hasSentInfo) {
       this.onEarly();
       return;
     }
-    this.#hasToldInfo = true;
-    this.turnsToCompression(info, () => this.#tell({ nonce: this.admission.nonce }));
+    this.#hasSentInfo = true;
+    this.turnsToCompression(info, () => this.#sendInfo({ nonce: this.admission.nonce }));
   }
 
   protected onConnect(connect: LinkConnect): void {
@@ -86,23 +86,23 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   #onAuthenticated(identity: Identity, connect: LinkConnect): void {
-    const fault = this.#faultOf(connect);
-    if (fault === null) {
+    const error = this.#errorOf(connect);
+    if (error === null) {
       const account = this.admission.admit(identity);
       if (account !== null) {
         this.#enter(account, identity, connect);
       }
       return;
     }
-    this.log("error", fault.text);
+    this.log("error", error.text);
     const account = this.#deps.broker.accountNamed(identity.account);
-    if (fault.reason === closedReason.minimumVersionRequired && account !== null) {
-      this.#tellAdmitted(account, identity);
+    if (error.reason === closedReason.minimumVersionRequired && account !== null) {
+      this.#sendAcceptedInfo(account, identity);
     }
-    this.end(fault);
+    this.end(error);
   }
 
-  #faultOf({ lang, cluster, gateway, version }: LinkConnect): ClosingViolation | null {
+  #errorOf({ lang, cluster, gateway, version }: LinkConnect): ClosingViolation | null {
     const refusal = (text: string, reason: ClosedReason): ClosingViolation => ({
       text,
       closes: true,
@@ -131,13 +131,13 @@ export class AcceptedLeafnode extends LeafnodeSession {
   }
 
   /** So it knows that its CONNECT was read, and what it may do. */
-  #tellAdmitted(account: Account, { permissions }: Identity): void {
+  #sendAcceptedInfo(account: Account, { permissions }: Identity): void {
     this.#advertised = permissions;
     const { incoming, outgoing, responses } = permissionsOfUser(permissions);
-    this.#tell({
+    this.#sendInfo({
       responses: responses && { ...responses },
-      import: toldLists(outgoing),
-      export: toldLists(denying(incoming, this.keptBeyond(account))),
+      import: subjectListsForInfo(outgoing),
+      export: subjectListsForInfo(denying(incoming, this.keptBeyond(account))),
       remoteAccount: account.name,
       isSystemAccount: this.#deps.isSystemAccount(account),
       connectInfo: true,
@@ -172,7 +172,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     const { incoming, outgoing, responses } = permissionsOfUser(identity.permissions);
     this.account = account;
     const twin = this.#deps.leafnodes.twinOf(this);
-    this.#tellAdmitted(account, identity);
+    this.#sendAcceptedInfo(account, identity);
     this.join(account, {
       permissions: {
         incoming,

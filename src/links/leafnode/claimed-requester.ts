@@ -11,7 +11,7 @@ const decoder: TextDecoder = new TextDecoder();
 const key: Uint8Array = encoder.encode(`${requestInfoHeader}:`);
 const lineFeed = 0x0a;
 /** Of a longer one nothing is kept: written anew it might be several times as long. */
-const claimBytesMost = 32 * 1024;
+const maxClaimBytes = 32 * 1024;
 
 /** The block with one such line at most, which names this account. A line feed alone ends a line too, as for some clients. */
 export function withAccountOfLink(block: Uint8Array, account: string): Uint8Array {
@@ -39,7 +39,7 @@ function hasBytes({ length }: Uint8Array): boolean {
 
 /** Some readers take `ACC` for `acc`. Nothing that servers tell is nested, and nesting may be too deep to be written. */
 function claimed(value: Uint8Array): JsonObject {
-  const parsed = value.length > claimBytesMost ? null : parseJsonObject(decoder.decode(value));
+  const parsed = value.length > maxClaimBytes ? null : parseJsonObject(decoder.decode(value));
   const fields = Object.entries(parsed?.ok ? parsed.value : {});
   return Object.fromEntries(
     fields.filter(([name, one]) => (name === "acc" || !/^acc$/i.test(name)) && isFlat(one)),

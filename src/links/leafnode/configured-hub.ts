@@ -3,7 +3,7 @@
 import type { Account } from "../../accounts/account.ts";
 import type { NetworkError } from "../../base/server-error.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
-import { deafHandlers } from "../../broker/connection/connection-opener.ts";
+import { ignoringHandlers } from "../../broker/connection/connection-opener.ts";
 import type { LeafnodeRemote } from "../../config/leafnode-options.ts";
 import type { CompressionOptions, LinkUrl } from "../../config/link-options.ts";
 import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
@@ -16,9 +16,9 @@ import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";
 import { throughProxy } from "../proxy-tunnel.ts";
-import { DialledLeafnode, type DialledParts } from "./dialled-leafnode.ts";
+import { type DialledContext, DialledLeafnode } from "./dialled-leafnode.ts";
 import { gateFirstInfo } from "./first-info-gate.ts";
-import { type CredentialParts, hubCredentials } from "./hub-credentials.ts";
+import { type CredentialDeps, hubCredentials } from "./hub-credentials.ts";
 import type { LeafnodeDeps } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
@@ -29,7 +29,7 @@ const errorsAtFirst = 1;
 const errorsEvery = 3600;
 const firstProtocol = 0;
 
-export interface HubDeps extends DiallerDeps, CredentialParts {
+export interface HubDeps extends DiallerDeps, CredentialDeps {
   readonly sessions: LeafnodeDeps;
   readonly reconnectMillis: number;
   /** 0 is the default. */
@@ -55,7 +55,7 @@ export class ConfiguredHub implements Disposable {
   #urls: readonly LinkUrl[];
   #session: DialledLeafnode | null = null;
   /** What the hub said last. */
-  #told: LinkInfo | null = null;
+  #lastInfo: LinkInfo | null = null;
   /** Our system account is linked to another one there, or by a user who may not do what it takes. */
   #isBarred = false;
   /** Of the monotonic clock: when it was linked last, or first dialled. */
@@ -108,11 +108,11 @@ export class ConfiguredHub implements Disposable {
 
   /** As far as the hub has told, also when it is not linked just now. */
   get extension(): Extension {
-    return this.#deps.extensionOf(this.#remote, this.#told, this.#isBarred);
+    return this.#deps.extensionOf(this.#remote, this.#lastInfo, this.#isBarred);
   }
 
   /** Who decides about streams here may be known now. */
-  judgeExtension(): void {
+  checkExtension(): void {
     this.#session?.endIfOutdated();
   }
 
@@ -160,7 +160,7 @@ export class ConfiguredHub implements Disposable {
       );
       socket.end();
       this.#comeBack(0);
-      return deafHandlers;
+      return ignoringHandlers;
     }
     const infoMillis = this.#remote.firstInfoTimeoutMillis || defaultInfoMillis;
     const handlers = sessions.broker.open(socket, {
@@ -176,7 +176,7 @@ export class ConfiguredHub implements Disposable {
     return this.#session === null ? handlers : gateFirstInfo(handlers, this.#session);
   }
 
-  #partsFor(account: Account, to: LinkUrl): DialledParts {
+  #partsFor(account: Account, to: LinkUrl): DialledContext {
     return {
       remote: this.#remote,
       account,
@@ -184,8 +184,8 @@ export class ConfiguredHub implements Disposable {
       encryption: encryptionOf(this.#remote),
       host: to.host,
       introduce: (hub) => this.#introduce(hub, account, to),
-      heard: (hub) => {
-        this.#told = hub;
+      onHubInfo: (hub) => {
+        this.#lastInfo = hub;
         this.#learn(hub);
       },
       extension: () => this.extension,
@@ -250,12 +250,12 @@ export class ConfiguredHub implements Disposable {
       return;
     }
     const known = new Set(this.#remote.urls.map(hostAndPort));
-    const told = urls
+    const advertised = urls
       .map((url) => parseLinkUrl(url, firstProtocol))
       .filter((url) => url !== null && url.port > 0 && !known.has(hostAndPort(url)))
       .filter((url) => url !== null);
     const [current] = this.#urls;
-    const all = [...this.#remote.urls, ...told];
+    const all = [...this.#remote.urls, ...advertised];
     const isCurrent = (url: LinkUrl): boolean =>
       current !== undefined && hostAndPort(url) === hostAndPort(current);
     this.#urls = [...all.filter(isCurrent), ...all.filter((url) => !isCurrent(url))];
@@ -275,7 +275,7 @@ function beginsSecured(remote: LeafnodeRemote): boolean {
     : tls?.handshakeFirst === true;
 }
 
-function encryptionOf(remote: LeafnodeRemote): DialledParts["encryption"] {
+function encryptionOf(remote: LeafnodeRemote): DialledContext["encryption"] {
   if (beginsSecured(remote) || isByWebsocket(remote)) {
     return "done";
   }

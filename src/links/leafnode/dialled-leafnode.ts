@@ -15,10 +15,10 @@ import type { GatedSession } from "./first-info-gate.ts";
 import {
   denying,
   type LeafnodePermissions,
-  listsTold,
   mayCome,
   mayGo,
-  responsesTold,
+  parseResponses,
+  parseSubjectLists,
 } from "./leafnode-permissions.ts";
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
@@ -31,7 +31,7 @@ const clusterPauseMillis = 30_000;
 /** One of each kind that servers with one JetStream tell each other, or ask. */
 const ofServers: readonly string[] = ["$MIDGE.META.a", "$MIDGE.REPLICA.a", "$JS.API.INFO"];
 
-export interface DialledParts {
+export interface DialledContext {
   readonly remote: LeafnodeRemote;
   readonly account: Account;
   readonly security: DialSecurity;
@@ -42,7 +42,7 @@ export interface DialledParts {
   /** What CONNECT says; null, with the reason logged, when the credentials cannot be had. */
   introduce(hub: LinkInfo): LinkConnect | null;
   /** Every INFO, the first among them. */
-  heard(hub: LinkInfo): void;
+  onHubInfo(hub: LinkInfo): void;
   /** As of the last INFO. */
   extension(): Extension;
   /** The hub's side of the link cannot carry what servers with one JetStream tell each other. */
@@ -53,7 +53,7 @@ export interface DialledParts {
 }
 
 export class DialledLeafnode extends LeafnodeSession implements GatedSession {
-  readonly #parts: DialledParts;
+  readonly #context: DialledContext;
   #hub: LinkInfo | null = null;
   /** The group that decides about the hub's streams, as it said last; and the one that CONNECT said to extend. "" is none. */
   #hubGroup = "";
@@ -64,11 +64,16 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   #handshake: Disposable | null = null;
   #pauseMillis = 0;
 
-  constructor(deps: LeafnodeDeps, connection: Connection, timing: LinkTiming, parts: DialledParts) {
+  constructor(
+    deps: LeafnodeDeps,
+    connection: Connection,
+    timing: LinkTiming,
+    context: DialledContext,
+  ) {
     super(deps, connection, true, timing);
-    this.#parts = parts;
-    this.isSpoke = !parts.remote.isHub;
-    this.#isSecured = parts.encryption === "done";
+    this.#context = context;
+    this.isSpoke = !context.remote.isHub;
+    this.#isSecured = context.encryption === "done";
   }
 
   get phase(): GatedSession["phase"] {
@@ -85,7 +90,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
 
   /** The hub speaks first. */
   greet(): void {
-    const { account } = this.#parts;
+    const { account } = this.#context;
     this.log("notice", `Leafnode connection created for account: ${account.name}`);
   }
 
@@ -96,7 +101,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   protected onInfo(info: LinkInfo): void {
     this.#hasReadInfo = true;
     if (this.#hub === null) {
-      const isWanted = info.tlsRequired || this.#parts.encryption === "always";
+      const isWanted = info.tlsRequired || this.#context.encryption === "always";
       if (isWanted && !this.#isSecured) {
         this.#secure(info);
       } else {
@@ -104,26 +109,26 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       }
       return;
     }
-    this.#hear(info);
+    this.#onInfo(info);
     this.remoteAccount = info.remoteAccount === "" ? this.remoteAccount : info.remoteAccount;
     if (!this.isRegistered && info.connectInfo) {
       this.#join(info);
     }
   }
 
-  #hear(info: LinkInfo): void {
+  #onInfo(info: LinkInfo): void {
     this.#hubGroup = info.streamGroup;
-    this.#parts.heard(info);
+    this.#context.onHubInfo(info);
   }
 
   get #wantedGroup(): string {
-    return this.#parts.extension() === "extended" ? this.#hubGroup : "";
+    return this.#context.extension() === "extended" ? this.#hubGroup : "";
   }
 
   /** The plaintext INFO is used once the hub has shown its certificate. Its URLs are not: the hub repeats them over TLS. */
   #secure(info: LinkInfo): void {
     const { connection } = this;
-    const { security, host } = this.#parts;
+    const { security, host } = this.#context;
     this.#isSecured = true;
     this.log("debug", "Starting TLS leafnode client handshake");
     connection.dueAfter(security.timeoutMillis + answerMillis);
@@ -149,7 +154,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
 
   /** Only for compression: who we are, CONNECT says. */
   #answer(clientId: number): void {
-    const compression = this.compression?.told ?? "off";
+    const compression = this.compression?.advertisedMode ?? "off";
     this.connection.write(linkInfoLine({ ...this.own.info(), clientId, compression }));
   }
 
@@ -174,14 +179,14 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.remoteDomain = info.domain;
     this.peerNegotiatesImports = info.negotiatesImports;
     this.hasStreamsBeyond = info.jetstream;
-    this.#hear(info);
-    const connect = this.#parts.introduce(info);
+    this.#onInfo(info);
+    const connect = this.#context.introduce(info);
     if (connect === null) {
       this.connection.closeFor(closedReason.writeError);
       return;
     }
     const compression = this.compression?.agreed ?? "off";
-    this.extension = this.#parts.extension();
+    this.extension = this.#context.extension();
     const streamGroup = this.#wantedGroup;
     this.#extendedGroup = streamGroup;
     this.connection.write(linkConnectLine({ ...connect, compression, streamGroup }, true));
@@ -193,7 +198,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   }
 
   #join(info: LinkInfo): void {
-    const { remote, account } = this.#parts;
+    const { remote, account } = this.#context;
     if (this.own.leafnodes.isBelow(this, account)) {
       this.account = account;
       this.endLoop(true);
@@ -203,13 +208,17 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       return;
     }
     this.#hidesCallout = this.#mustHideCallout(account);
-    const permissions = permissionsTold(info, remote, this.#hidesCallout ? calloutSubjects : []);
+    const permissions = advertisedPermissions(
+      info,
+      remote,
+      this.#hidesCallout ? calloutSubjects : [],
+    );
     const isExtending = this.#extendedGroup !== "" && this.#extendedGroup === info.streamGroup;
     const isOfServers = info.isSystemAccount && carriesServers(permissions);
     if (isExtending && this.own.isSystemAccount(account) && !isOfServers) {
       const wanted = "a system account user that may publish and subscribe to all subjects";
       this.log("warn", `The hub's JetStream cannot be extended without ${wanted}`);
-      this.#parts.barred();
+      this.#context.barred();
     }
     if (this.endIfOutdated()) {
       return;
@@ -220,7 +229,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
       protocol: this.#hub?.protocol ?? 0,
       isIsolated: remote.isLocalIsolated,
     });
-    this.#parts.joined();
+    this.#context.joined();
   }
 
   /**
@@ -244,10 +253,10 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   endIfOutdated(): boolean {
     const wanted = this.#wantedGroup;
     const isOutdated = this.#hub !== null && wanted !== this.#extendedGroup;
-    const isSettled = this.extension === "coming" && this.#parts.extension() === "apart";
+    const isSettled = this.extension === "coming" && this.#context.extension() === "apart";
     if (isSettled && this.isRegistered) {
       this.extension = "apart";
-      this.reportStreams(this.#parts.account);
+      this.reportStreams(this.#context.account);
     }
     if (isOutdated) {
       const what = wanted === "" ? "does not extend" : "extends";
@@ -291,7 +300,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   override onClosed(reason: ClosedReason): void {
     this.#handshake?.[Symbol.dispose]();
     super.onClosed(reason);
-    this.#parts.ended(this.#pauseMillis);
+    this.#context.ended(this.#pauseMillis);
   }
 }
 
@@ -299,14 +308,14 @@ function carriesServers(permissions: LeafnodePermissions): boolean {
   return ofServers.every((subject) => mayGo(permissions, subject) && mayCome(permissions, subject));
 }
 
-function permissionsTold(
+function advertisedPermissions(
   info: LinkInfo,
   remote: LeafnodeRemote,
   hidden: readonly string[],
 ): LeafnodePermissions {
   return {
-    incoming: denying(listsTold(info.import), [...remote.denyImports, ...hidden]),
-    outgoing: denying(listsTold(info.export), [...remote.denyExports, ...hidden]),
-    responses: remote.isHub ? null : responsesTold(info.responses),
+    incoming: denying(parseSubjectLists(info.import), [...remote.denyImports, ...hidden]),
+    outgoing: denying(parseSubjectLists(info.export), [...remote.denyExports, ...hidden]),
+    responses: remote.isHub ? null : parseResponses(info.responses),
   };
 }

@@ -9,7 +9,7 @@ import type { LinkUrl } from "../../config/link-options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { LinkConnect } from "../link-connect.ts";
 
-export interface CredentialParts {
+export interface CredentialDeps {
   readonly crypto: Crypto;
   /** Throws ServerError. */
   readText(path: string): string;
@@ -27,16 +27,16 @@ export function hubCredentials(
   remote: LeafnodeRemote,
   to: LinkUrl,
   nonce: string,
-  parts: CredentialParts,
+  deps: CredentialDeps,
 ): Result<HubCredentials, string> {
   const login = loginOf(remote, to);
   if (remote.credentialsFile !== null) {
-    return byFile(remote.credentialsFile, nonce, parts, login);
+    return byFile(remote.credentialsFile, nonce, deps, login);
   }
   if (remote.nkey === null) {
     return accepted(login);
   }
-  const signed = signedBy(remote.nkey, nonce, parts.crypto);
+  const signed = signedBy(remote.nkey, nonce, deps.crypto);
   return signed === null
     ? refused("Remote nkey has malformed seed")
     : accepted({ ...login, nkey: signed.key, signature: signed.signature });
@@ -53,7 +53,7 @@ function loginOf({ urls }: LeafnodeRemote, to: LinkUrl): HubCredentials {
 function byFile(
   path: string,
   nonce: string,
-  { crypto, readText }: CredentialParts,
+  { crypto, readText }: CredentialDeps,
   login: HubCredentials,
 ): Result<HubCredentials, string> {
   let text: string;

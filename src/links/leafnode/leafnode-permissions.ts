@@ -43,23 +43,23 @@ export function permissionsOfUser(options: PermissionOptions | null): LeafnodePe
 }
 
 /** As INFO tells a leaf node what it may do. */
-export function toldLists({ allow, deny }: SubjectLists): JsonObject | null {
+export function subjectListsForInfo({ allow, deny }: SubjectLists): JsonObject | null {
   return allow === null && deny.length === 0
     ? null
     : { ...(allow === null ? {} : { allow }), ...(deny.length === 0 ? {} : { deny }) };
 }
 
-export function listsTold(told: JsonObject | null): SubjectLists {
-  if (told === null) {
+export function parseSubjectLists(advertised: JsonObject | null): SubjectLists {
+  if (advertised === null) {
     return everything;
   }
-  const fields = new Fields(told);
+  const fields = new Fields(advertised);
   const allow = fields.strings("allow");
   return { allow: allow.length === 0 ? null : allow, deny: fields.strings("deny") };
 }
 
-export function responsesTold(told: JsonObject | null): LeafnodePermissions["responses"] {
-  const fields = told && new Fields(told);
+export function parseResponses(advertised: JsonObject | null): LeafnodePermissions["responses"] {
+  const fields = advertised && new Fields(advertised);
   return fields && { max: fields.integer("max", -1), millis: fields.integer("millis", -1) };
 }
 

@@ -40,7 +40,7 @@ import {
   areShared,
   deniedBothWays,
   deniedOutgoing,
-  type StreamsBeyond,
+  type RemoteStreams,
   type StreamsLinked,
 } from "./streams-at-home.ts";
 
@@ -79,7 +79,7 @@ export function isClusterName(name: string): boolean {
 }
 
 /** What is known when a link is joined to its account. */
-export interface JoiningFacts {
+export interface JoiningDetails {
   readonly permissions: LeafnodePermissions;
   readonly headers: boolean;
   readonly protocol: number;
@@ -192,7 +192,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   /** Messages pass from now on, and the other side is told who listens here. */
   protected join(
     account: Account,
-    { permissions, headers, protocol, isIsolated }: JoiningFacts,
+    { permissions, headers, protocol, isIsolated }: JoiningDetails,
   ): void {
     const { broker } = this.deps;
     this.isIsolated = isIsolated;
@@ -208,11 +208,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.#compile(account);
     this.register(account, this.#slotOptions(account));
     this.own.leafnodes.join(this);
-    this.say(`LS+ ${this.own.leafnodes.loopSubjectOf(account)}`);
+    this.sendLine(`LS+ ${this.own.leafnodes.loopSubjectOf(account)}`);
     if (this.own.hasGateways) {
-      this.say(`LS+ ${acrossGateways}`);
+      this.sendLine(`LS+ ${acrossGateways}`);
     }
-    broker.interests.tellLink(this.connection.slot);
+    broker.interests.advertiseToLink(this.connection.slot);
     this.#imports = this.#openImports(account);
     this.#imports.renew();
     this.#renegotiateOthers();
@@ -228,7 +228,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
       slot: this.connection.slot,
       account,
       isDialled: this.isDialled,
-      send: (line) => this.say(line),
+      send: (line) => this.sendLine(line),
       exporterAtPeer: (exporter, subject) => this.#exporterAtPeer(exporter, subject),
       onChanged: () => this.applySlotOptions(this.#slotOptions(account)),
     });
@@ -257,7 +257,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     }
   }
 
-  get #streamsBeyond(): StreamsBeyond {
+  get #streamsBeyond(): RemoteStreams {
     const { extension } = this;
     return { domain: this.remoteDomain, areThere: this.hasStreamsBeyond, extension };
   }
@@ -344,7 +344,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.#requester;
   }
 
-  protected say(line: string): void {
+  protected sendLine(line: string): void {
     this.connection.write(encoder.encode(`${line}\r\n`));
   }
 
@@ -394,7 +394,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   }
 
   /** The system account asks for all others: their requests to streams go that way. */
-  protected override believed(message: LinkMessage, account: Account): LinkMessage {
+  protected override sanitized(message: LinkMessage, account: Account): LinkMessage {
     return message.reply === "" || this.own.isSystemAccount(account)
       ? message
       : { ...message, headers: withAccountOfLink(message.headers, account.name) };
@@ -450,12 +450,12 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.endWith(`Permissions Violation for ${what} to ${quoted}`, closedReason.protocolViolation);
   }
 
-  protected endLoop(tells: boolean): void {
+  protected endLoop(notifiesPeer: boolean): void {
     this.onRefusing(loopPauseMillis);
     const account = goQuote(this.account?.name ?? "");
     const text = `Loop detected for leafnode account=${account}. Delaying attempt to reconnect for 30s`;
     this.log("error", text);
-    if (tells) {
+    if (notifiesPeer) {
       this.endWith(text, closedReason.protocolViolation);
     } else {
       this.connection.closeFor(closedReason.protocolViolation);

@@ -22,7 +22,7 @@ export interface StreamsLinked {
   readonly relayed: readonly string[];
 }
 
-export interface StreamsBeyond {
+export interface RemoteStreams {
   readonly domain: string;
   /** Null: it does not say. */
   readonly areThere: boolean | null;
@@ -30,7 +30,7 @@ export interface StreamsBeyond {
 }
 
 /** Whether one side uses the streams of the other. */
-export function areShared(own: StreamsLinked, beyond: StreamsBeyond): boolean {
+export function areShared(own: StreamsLinked, beyond: RemoteStreams): boolean {
   const isOneSided = !(own.areHere && beyond.areThere);
   return (
     beyond.extension === "extended" ||
@@ -39,12 +39,12 @@ export function areShared(own: StreamsLinked, beyond: StreamsBeyond): boolean {
 }
 
 /** Of shared streams: the other side has none. */
-function keepsAll({ areHere }: StreamsLinked, { extension }: StreamsBeyond): boolean {
+function keepsAll({ areHere }: StreamsLinked, { extension }: RemoteStreams): boolean {
   return areHere && extension !== "extended";
 }
 
 /** What neither side may send to the other. */
-export function deniedBothWays(own: StreamsLinked, beyond: StreamsBeyond): readonly string[] {
+export function deniedBothWays(own: StreamsLinked, beyond: RemoteStreams): readonly string[] {
   const isShared = areShared(own, beyond);
   if (own.isSystem) {
     const ofShared = keepsAll(own, beyond) ? ofClusters : [];
@@ -54,7 +54,7 @@ export function deniedBothWays(own: StreamsLinked, beyond: StreamsBeyond): reado
 }
 
 /** What only this side may not send: our own domain is nowhere else. */
-export function deniedOutgoing(own: StreamsLinked, beyond: StreamsBeyond): readonly string[] {
+export function deniedOutgoing(own: StreamsLinked, beyond: RemoteStreams): readonly string[] {
   const { domain, areHere, areThere } = own;
   if (areShared(own, beyond)) {
     return own.isSystem && keepsAll(own, beyond) ? ofAccounts : [];

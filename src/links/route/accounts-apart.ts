@@ -8,17 +8,17 @@ import { type Fabric, noSlot } from "../../wasm/fabric.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import type { RouteSession } from "./route-session.ts";
 
-export interface AccountsApartDeps {
+export interface DedicatedAccountsDeps {
   readonly fabric: Fabric;
   readonly accounts: AccountRegistry;
   readonly options: () => ClusterOptions;
 }
 
-export class AccountsApart {
-  readonly #deps: AccountsApartDeps;
+export class DedicatedAccounts {
+  readonly #deps: DedicatedAccountsDeps;
   readonly #moved: Set<string> = new Set();
 
-  constructor(deps: AccountsApartDeps) {
+  constructor(deps: DedicatedAccountsDeps) {
     this.#deps = deps;
   }
 

@@ -7,7 +7,7 @@ import type { Options } from "../../config/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Network } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { dialFault } from "../dial-fault.ts";
+import { dialError } from "../dial-fault.ts";
 import { isAddress } from "../dial-security.ts";
 import { type DialUrl, steadyRetryMillis } from "../dialler.ts";
 
@@ -80,7 +80,7 @@ export class ConfiguredRoute implements Disposable {
     const attempt = this.#failures;
     const isReported = attempt === 1 || attempt % options().connectErrorReports === 0;
     log[isReported ? "error" : "debug"](
-      `Error trying to connect to route (attempt ${attempt}): ${dialFault(this.url, error)}`,
+      `Error trying to connect to route (attempt ${attempt}): ${dialError(this.url, error)}`,
     );
     this.#resolveLater();
   }

@@ -17,26 +17,27 @@ export const gossipMode = {
 } as const;
 
 /** Whether others are told of a server whose connection was just made. */
-export function isTold({ aim }: RouteSession, info: LinkInfo): boolean {
-  const isLearned = aim !== null && !aim.isConfigured;
+export function isGossiped({ dialTarget }: RouteSession, info: LinkInfo): boolean {
+  const isLearned = dialTarget !== null && !dialTarget.isConfigured;
   return (
-    info.gossipMode !== gossipMode.silent && (!isLearned || aim.gossipMode === gossipMode.passedOn)
+    info.gossipMode !== gossipMode.silent &&
+    (!isLearned || dialTarget.gossipMode === gossipMode.passedOn)
   );
 }
 
-/** The announcement of the server behind `newcomer`. `isToldConfigured`: the recipient is at a configured route. */
+/** The announcement of the server behind `newcomer`. `isReportedConfigured`: the recipient is at a configured route. */
 export function gossipOf(
-  newcomer: RouteSession,
+  added: RouteSession,
   info: LinkInfo,
-  isToldConfigured: boolean,
+  isReportedConfigured: boolean,
 ): LinkInfo {
-  const isConfigured = newcomer.aim?.isConfigured ?? isToldConfigured;
+  const isConfigured = added.dialTarget?.isConfigured ?? isReportedConfigured;
   const { normal, silent, passedOn } = gossipMode;
-  const mode = newcomer.isDialled ? normal : silent;
+  const mode = added.isDialled ? normal : silent;
   return {
     ...info,
-    ip: addressIn(newcomer, info),
-    routeAccount: newcomer.place?.account?.name ?? "",
+    ip: addressIn(added, info),
+    routeAccount: added.poolIndex?.account?.name ?? "",
     gossipMode: isConfigured ? passedOn : mode,
     nonce: "",
   };

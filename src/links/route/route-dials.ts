@@ -138,12 +138,12 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
       [...this.#targets.values()].some(leadsThere) ||
       (byName !== undefined && !this.#targets.has(address));
     if (isCovered) {
-      this.hurry();
+      this.dialNow();
     } else if (this.#targets.has(address) || this.#targets.size < maxTargets) {
       const target = this.#targetAt(url);
       target.announced(serverId, serverName);
       target.gossipMode = target.isConfigured ? 0 : gossipMode;
-      target.hurry();
+      target.dialNow();
       this.#updateTarget(target);
     }
   }
@@ -169,13 +169,13 @@ export class RouteDials implements ConfiguredRouteOwner, Disposable {
   // --- changes of the mesh
 
   /** A server has appeared and may be at any configured address: those without a route are dialled now. */
-  hurry(): void {
+  dialNow(): void {
     for (const route of this.#configured.values()) {
       if (!(this.#isStopped || this.isConnected(route))) {
         route.resolve();
       }
       for (const target of this.#targetsOf(route)) {
-        target.hurry();
+        target.dialNow();
       }
     }
   }

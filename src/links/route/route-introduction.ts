@@ -8,10 +8,10 @@ import { emptyLinkConnect, type LinkConnect } from "../link-connect.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { ClusterName } from "./cluster-name.ts";
 import type { RouteSession } from "./route-session.ts";
-import type { RouteAim } from "./route-target.ts";
+import type { RouteDialTarget } from "./route-target.ts";
 
 /** In no name that is configured either. */
-const hasBlank = /\s/;
+const hasWhitespace = /\s/;
 
 export interface IntroductionDeps {
   readonly name: ClusterName;
@@ -36,7 +36,7 @@ export class RouteIntroduction {
   }
 
   /** What is said first to a server that is dialled. */
-  connectTo({ url }: RouteAim): LinkConnect {
+  connectTo({ url }: RouteDialTarget): LinkConnect {
     const { name, ownInfo } = this.#deps;
     const { serverId, headers, tlsRequired } = ownInfo();
     return {
@@ -54,7 +54,7 @@ export class RouteIntroduction {
     };
   }
 
-  judge(route: RouteSession, connect: LinkConnect): void {
+  authenticate(route: RouteSession, connect: LinkConnect): void {
     const welcome = this.#deps.isWelcome(connect, route.connection.tls?.peerCertificate ?? null);
     if (typeof welcome === "boolean") {
       this.#decide(route, connect, welcome);
@@ -92,7 +92,7 @@ export class RouteIntroduction {
     if (theirs === name.text) {
       return true;
     }
-    if (!name.yieldsTo(theirs, isDynamic) || hasBlank.test(theirs)) {
+    if (!name.yieldsTo(theirs, isDynamic) || hasWhitespace.test(theirs)) {
       return false;
     }
     name.text = theirs;

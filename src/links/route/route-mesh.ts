@@ -18,13 +18,13 @@ import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import type { MissingLink } from "../missing-links.ts";
 import { bothStore, haveOwnStores } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
-import { AccountsApart, type AccountsApartDeps, requestToMove } from "./accounts-apart.ts";
-import { directAddress, gossipMode, gossipOf, isAmong, isTold } from "./gossip.ts";
+import { DedicatedAccounts, type DedicatedAccountsDeps, requestToMove } from "./accounts-apart.ts";
+import { directAddress, gossipMode, gossipOf, isAmong, isGossiped } from "./gossip.ts";
 import { missingServers, readPeerList, writePeerList } from "./peer-lists.ts";
 import type { AnnouncedServer, RouteDials } from "./route-dials.ts";
 import { type IntroductionDeps, RouteIntroduction } from "./route-introduction.ts";
-import type { RouteKeeper, RoutePlace, RouteSession } from "./route-session.ts";
-import type { MeshView, RouteAim, RouteNeeds } from "./route-target.ts";
+import type { RouteManager, RoutePoolSlot, RouteSession } from "./route-session.ts";
+import type { MeshView, RouteDialTarget, RouteNeeds } from "./route-target.ts";
 import { RoutedServer } from "./routed-server.ts";
 import { supersedes } from "./tie-break.ts";
 
@@ -34,9 +34,9 @@ const listedServerDelayMillis = 200;
 const stalledPoolMillis = 1000;
 const requestIdBytes = 11;
 /** Connections to one server, whatever it asks for. */
-const placesMost = 256;
+const maxPoolSize = 256;
 
-export interface MeshDeps extends IntroductionDeps, AccountsApartDeps {
+export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   readonly random: Random;
   readonly timers: Timers;
   readonly dials: RouteDials;
@@ -55,10 +55,10 @@ export interface MeshDeps extends IntroductionDeps, AccountsApartDeps {
   readonly onGateway: (info: LinkInfo) => boolean;
 }
 
-export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Disposable {
+export class RouteMesh implements RouteManager, MeshView, AccountListener, Disposable {
   readonly #deps: MeshDeps;
   readonly #introduction: RouteIntroduction;
-  readonly #apart: AccountsApart;
+  readonly #dedicated: DedicatedAccounts;
   readonly #servers: Map<string, RoutedServer> = new Map();
   #missing: ReadonlyMap<string, AnnouncedServer> = new Map();
   /** The missing servers that have been passed to RouteDials. */
@@ -69,7 +69,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
   constructor(deps: MeshDeps) {
     this.#deps = deps;
-    this.#apart = new AccountsApart(deps);
+    this.#dedicated = new DedicatedAccounts(deps);
     this.#introduction = new RouteIntroduction(deps, (serverId) =>
       this.#closeAll(closedReason.clusterNameConflict, ({ id }) => id !== serverId),
     );
@@ -130,7 +130,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     if (!(hasPool && routes.some(({ isProven }) => isProven))) {
       return { accounts: [], isDialledHere };
     }
-    const dedicated = this.#apart.names.filter(
+    const dedicated = this.#dedicated.names.filter(
       (name) => server.ofAccount(name) === undefined && this.#deps.accounts.find(name) !== null,
     );
     return { accounts: isComplete ? dedicated : ["", ...dedicated], isDialledHere };
@@ -150,7 +150,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
       const route = server.shared.find(({ isProven }) => isProven);
       if (route !== undefined && server.info.meshVersion > 0 && server.sentPeers !== text) {
         server.sentPeers = text;
-        route.tell({ ...emptyLinkInfo, serverId: own.serverId, isPeerList: true, peers });
+        route.sendInfo({ ...emptyLinkInfo, serverId: own.serverId, isPeerList: true, peers });
       }
     }
     this.#dialledMissing = new Set([...this.#dialledMissing].filter((id) => this.#missing.has(id)));
@@ -206,25 +206,25 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
   // --- introductions
 
-  greetingFor({ aim, compression }: RouteSession): LinkInfo {
-    const { account = "", gossipMode: mode = gossipMode.normal } = aim ?? {};
+  greetingFor({ dialTarget, compression }: RouteSession): LinkInfo {
+    const { account = "", gossipMode: mode = gossipMode.normal } = dialTarget ?? {};
     const own = this.#deps.ownInfo();
-    const told = compression?.told ?? own.compression;
-    return { ...own, routeAccount: account, gossipMode: mode, compression: told };
+    const advertised = compression?.advertisedMode ?? own.compression;
+    return { ...own, routeAccount: account, gossipMode: mode, compression: advertised };
   }
 
-  connectTo(aim: RouteAim): LinkConnect {
-    return this.#introduction.connectTo(aim);
+  connectTo(dialTarget: RouteDialTarget): LinkConnect {
+    return this.#introduction.connectTo(dialTarget);
   }
 
   introduced(route: RouteSession, connect: LinkConnect): void {
-    this.#introduction.judge(route, connect);
+    this.#introduction.authenticate(route, connect);
   }
 
   /** The dialling side sends its INFO when it has chosen the connection's place. */
   #greetLate(route: RouteSession, routePoolIndex: number): void {
     if (route.isDialled) {
-      route.tell({ ...this.greetingFor(route), routePoolIndex });
+      route.sendInfo({ ...this.greetingFor(route), routePoolIndex });
     }
   }
 
@@ -234,7 +234,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     route.info = info;
     const own = this.#deps.ownInfo();
     if (info.serverId !== own.serverId) {
-      route.aim?.target.reached(info, isIndirect(route, info));
+      route.dialTarget?.target.reached(info, isIndirect(route, info));
     }
     if (info.serverId === own.serverId) {
       this.#metItself(route);
@@ -247,10 +247,10 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
       route.log("error", `Remote server has a duplicate name: ${goQuote(info.serverName)}`);
       route.connection.closeFor(closedReason.duplicateServerName);
     } else if (haveOwnStores(info, own)) {
-      route.isUnsuited = true;
+      route.isIncompatible = true;
       route.reject(bothStore(info.serverName));
     } else {
-      const account = route.isDialled ? (route.aim?.account ?? "") : info.routeAccount;
+      const account = route.isDialled ? (route.dialTarget?.account ?? "") : info.routeAccount;
       if (account === "") {
         this.#joinShared(route, info);
       } else {
@@ -260,7 +260,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
   }
 
   #metItself(route: RouteSession): void {
-    const target = route.aim?.target;
+    const target = route.dialTarget?.target;
     const { ip, host = "", port = 0 } = target?.url ?? {};
     target?.reachedSelf(this.#deps.isOwnListener(ip ?? host, port));
     route.isSurplus = true;
@@ -270,7 +270,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
   #serverOf(route: RouteSession, info: LinkInfo): RoutedServer {
     const hasPool = this.#poolSize > 0 && info.routePoolSize > 0;
-    const wanted = Math.min(Math.max(this.#poolSize, info.routePoolSize), placesMost);
+    const wanted = Math.min(Math.max(this.#poolSize, info.routePoolSize), maxPoolSize);
     const places = hasPool ? wanted : 1;
     const known = this.#servers.get(info.serverId);
     known?.needPlaces(places);
@@ -279,12 +279,13 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
   #joinShared(route: RouteSession, info: LinkInfo): void {
     const server = this.#serverOf(route, info);
-    const fault = placeFault(route, server, info);
-    if (fault !== null) {
-      route.reject(fault);
+    const error = poolIndexError(route, server, info);
+    if (error !== null) {
+      route.reject(error);
       return;
     }
-    const wanted = route.isDialled || !server.hasPool ? server.freePlace() : info.routePoolIndex;
+    const wanted =
+      route.isDialled || !server.hasPool ? server.freePoolIndex() : info.routePoolIndex;
     const other = server.at(Math.max(wanted, 0));
     if (wanted < 0 || (other !== undefined && !this.#supersedes(route, other))) {
       this.#closeSurplus(route, other);
@@ -296,8 +297,8 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     const share = wanted < of ? { index: wanted, of } : null;
     this.#admit(route, info, server, { index: wanted, share, account: null }, other);
     if (isFirst) {
-      this.#doubtFormer(info);
-      this.#tellOthers(route, info);
+      this.#checkPreviousServer(info);
+      this.#gossipToOthers(route, info);
       this.#deps.onServersChanged();
     }
   }
@@ -307,11 +308,11 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
   }
 
   /** Names are unique: who had this one before has most likely ended, perhaps without a word. */
-  #doubtFormer({ serverId, serverName }: LinkInfo): void {
+  #checkPreviousServer({ serverId, serverName }: LinkInfo): void {
     for (const { info, routes } of this.#servers.values()) {
       if (info.serverName === serverName && info.serverId !== serverId) {
         for (const route of routes) {
-          route.doubt();
+          route.checkLiveness();
         }
       }
     }
@@ -328,14 +329,14 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     } else if (account === null) {
       this.#deps.wantAccount(name);
       route.reject(`Unable to lookup account ${goQuote(name)}`, closedReason.missingAccount);
-    } else if (!this.#apart.names.includes(name)) {
+    } else if (!this.#dedicated.names.includes(name)) {
       route.reject(`No route for account ${goQuote(name)}`);
     } else if (other !== undefined && !this.#supersedes(route, other)) {
       this.#closeSurplus(route, other);
     } else {
       this.#greetLate(route, 0);
       this.#admit(route, info, server, { index: -1, share: { index: 0, of: 1 }, account }, other);
-      this.#tellOthers(route, info);
+      this.#gossipToOthers(route, info);
     }
   }
 
@@ -343,19 +344,19 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     route: RouteSession,
     info: LinkInfo,
     server: RoutedServer,
-    place: Pick<RoutePlace, "index" | "share" | "account">,
+    poolIndex: Pick<RoutePoolSlot, "index" | "share" | "account">,
     replaced: RouteSession | undefined,
   ): void {
     this.#servers.set(server.id, server);
-    server.put(route, place.index, place.account?.name ?? "");
+    server.put(route, poolIndex.index, poolIndex.account?.name ?? "");
     const { slotOptions, hashOf } = this.#deps;
     route.admit(info, {
-      ...place,
+      ...poolIndex,
       isOnly: !server.hasPool,
       slotOptions: slotOptions(),
       hash: hashOf(server.id),
     });
-    const whose = place.account === null ? "" : ` for account "${place.account.name}"`;
+    const whose = poolIndex.account === null ? "" : ` for account "${poolIndex.account.name}"`;
     route.log("debug", `Registering remote route ${goQuote(server.id)}${whose}`);
     if (replaced !== undefined) {
       this.#closeSurplus(replaced, undefined);
@@ -369,7 +370,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     if (route.isDialled) {
       kept?.probe();
     } else {
-      kept?.doubt();
+      kept?.checkLiveness();
     }
     route.isSurplus = true;
     route.connection.closeFor(closedReason.duplicateRoute);
@@ -378,17 +379,17 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
   // --- after the handshake
 
   proven(route: RouteSession): void {
-    const { aim, info } = route;
+    const { dialTarget, info } = route;
     const { dials } = this.#deps;
     const server = this.#servers.get(info.serverId);
-    aim?.target.established(aim.account);
+    dialTarget?.target.established(dialTarget.account);
     if (server?.routes.every((other) => other === route || !other.isProven)) {
       dials.forgetFormer(info.serverId, info.serverName);
-      dials.hurry();
+      dials.dialNow();
     }
-    if (server !== undefined && aim?.target.isBalanced === true) {
+    if (server !== undefined && dialTarget?.target.isBalanced === true) {
       // The rest of the pool is dialled directly, because a load balancer picks any server.
-      const url = { ...aim.url, host: server.address.host, port: server.address.port };
+      const url = { ...dialTarget.url, host: server.address.host, port: server.address.port };
       const { ip: _resolved, ...direct }: DialUrl = url;
       dials.learn(
         { serverId: server.id, serverName: info.serverName, url: direct },
@@ -402,7 +403,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     return this.#deps.interest.take(route, line);
   }
 
-  hear(route: RouteSession, info: LinkInfo): void {
+  onInfo(route: RouteSession, info: LinkInfo): void {
     const server = this.#servers.get(route.info.serverId);
     if (info.isPeerList) {
       if (server !== undefined) {
@@ -410,7 +411,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
         this.#update();
       }
     } else if (info.routeAccountRequestId !== "") {
-      this.#moveApart(route, info);
+      this.#moveToDedicated(route, info);
     } else if (info.gateway !== "") {
       if (!this.#deps.onGateway(info)) {
         const text = `Received information about gateway ${goQuote(info.gateway)} from ${goQuote(route.info.serverId)}`;
@@ -427,7 +428,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     } else {
       // What it lets others ask for may be more than it was.
       route.info = { ...route.info, import: info.import, export: info.export };
-      route.tellInterest();
+      route.sendInterest();
     }
   }
 
@@ -437,43 +438,43 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     const { serverId, serverName, routeAccount: account } = info;
     const server = this.#servers.get(serverId);
     const isRouted = account === "" ? server !== undefined : server?.ofAccount(account);
-    const isOurs = account === "" || this.#apart.names.includes(account);
+    const isOurs = account === "" || this.#dedicated.names.includes(account);
     const url = parseLinkUrl(info.ip, info.port);
     if (serverId === ownInfo().serverId || isRouted || !isOurs || url === null || url.host === "") {
       return;
     }
     if (isAmong(options().routes, info, url)) {
-      dials.hurry();
+      dials.dialNow();
     } else {
       this.#dial({ serverId, serverName, url }, info.authRequired, info.gossipMode);
     }
   }
 
   /** Of the server behind a new connection. */
-  #tellOthers(newcomer: RouteSession, info: LinkInfo): void {
-    if (!isTold(newcomer, info)) {
+  #gossipToOthers(added: RouteSession, info: LinkInfo): void {
+    if (!isGossiped(added, info)) {
       return;
     }
-    const account = newcomer.place?.account?.name ?? "";
+    const account = added.poolIndex?.account?.name ?? "";
     for (const server of this.#servers.values()) {
-      const told = server.ofAccount(account) ?? server.shared[0];
-      if (server.id !== info.serverId && told && (account === "" || server.hasPool)) {
-        told.tell(gossipOf(newcomer, info, this.solicitationOf(server.id) === "configured"));
+      const advertised = server.ofAccount(account) ?? server.shared[0];
+      if (server.id !== info.serverId && advertised && (account === "" || server.hasPool)) {
+        advertised.sendInfo(gossipOf(added, info, this.solicitationOf(server.id) === "configured"));
       }
     }
   }
 
-  #moveApart(route: RouteSession, request: LinkInfo): void {
+  #moveToDedicated(route: RouteSession, request: LinkInfo): void {
     if (request.routeAccount !== "") {
-      this.#apart.move(request.routeAccount, this.#pooled);
-      route.tell({ ...request, routeAccount: "" });
+      this.#dedicated.move(request.routeAccount, this.#pooled);
+      route.sendInfo({ ...request, routeAccount: "" });
       this.#update();
     }
   }
 
   /** Connections that accounts share where others have their own. */
   get #pooled(): readonly RouteSession[] {
-    return this.routes.filter(({ place }) => place?.account === null && !place.isOnly);
+    return this.routes.filter(({ poolIndex }) => poolIndex?.account === null && !poolIndex.isOnly);
   }
 
   // --- what changes while it runs
@@ -481,7 +482,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
   /** Clients shall go elsewhere, also those of the other servers. */
   leave(): void {
     for (const { shared } of this.#servers.values()) {
-      shared[0]?.tell({ ...this.#deps.ownInfo(), lameDuckMode: true });
+      shared[0]?.sendInfo({ ...this.#deps.ownInfo(), lameDuckMode: true });
     }
   }
 
@@ -491,22 +492,22 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
     for (const account of accounts) {
       for (const { shared, hasPool } of this.#servers.values()) {
         if (hasPool) {
-          shared[0]?.tell(requestToMove(account, this.#deps.ownInfo(), id));
+          shared[0]?.sendInfo(requestToMove(account, this.#deps.ownInfo(), id));
         }
       }
-      this.#apart.move(account, this.#pooled);
+      this.#dedicated.move(account, this.#pooled);
     }
     this.#update();
   }
 
   /** What was agreed on when they were made holds no more: all connections are made anew. */
   renew(): void {
-    this.#apart.apply();
+    this.#dedicated.apply();
     this.#closeAll(closedReason.routeRemoved, () => true);
   }
 
   /** JetStream may have been switched on here: who has it too must come again, and is refused. */
-  judgeStores(): void {
+  checkStoreConflicts(): void {
     if (this.#servers.size > 0) {
       const own = this.#deps.ownInfo();
       this.#closeAll(closedReason.routeRemoved, ({ info }) => haveOwnStores(info, own));
@@ -531,7 +532,7 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
   onAccountOpened(account: Account): void {
     const { fabric, interest } = this.#deps;
-    const isApart = this.#apart.has(account);
+    const isApart = this.#dedicated.has(account);
     fabric.links.setApart(account.index, isApart);
     for (const { connection } of interest.opened(account, byteTextOf(account.name))) {
       // It told more than could be kept, and must tell it again.
@@ -552,10 +553,10 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
   left(route: RouteSession): void {
     this.#deps.interest.forget(route);
-    const { aim, place, isProven, isSurplus, isUnsuited } = route;
-    if (aim !== null && !isProven) {
-      const why = isUnsuited ? "unsuited" : "rejected";
-      aim.target.abandoned(aim.account, isSurplus ? "duplicate" : why);
+    const { dialTarget, poolIndex, isProven, isSurplus, isIncompatible } = route;
+    if (dialTarget !== null && !isProven) {
+      const why = isIncompatible ? "unsuited" : "rejected";
+      dialTarget.target.abandoned(dialTarget.account, isSurplus ? "duplicate" : why);
     }
     const server = this.#servers.get(route.info.serverId);
     if (server?.remove(route)) {
@@ -570,10 +571,10 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
         this.#deps.onServersChanged();
       }
       if (isProven) {
-        this.#deps.dials.lost(server.id, place?.account?.name ?? "");
+        this.#deps.dials.lost(server.id, poolIndex?.account?.name ?? "");
       }
     }
-    if (aim !== null || place !== null) {
+    if (dialTarget !== null || poolIndex !== null) {
       this.#update();
     }
   }
@@ -589,13 +590,13 @@ export class RouteMesh implements RouteKeeper, MeshView, AccountListener, Dispos
 
 /** True if the server that answered listens on another address than the one that was dialled. */
 function isIndirect(route: RouteSession, info: LinkInfo): boolean {
-  const { ip, host = "", port } = route.aim?.target.url ?? {};
+  const { ip, host = "", port } = route.dialTarget?.target.url ?? {};
   const direct = directAddress(route, info);
   return direct.port !== port || (isAddress(direct.host) && direct.host !== (ip ?? host));
 }
 
 /** Who dialled says which place a connection has. */
-function placeFault(route: RouteSession, server: RoutedServer, info: LinkInfo): string | null {
+function poolIndexError(route: RouteSession, server: RoutedServer, info: LinkInfo): string | null {
   const { routePoolIndex: index } = info;
   if (!server.hasPool) {
     return null;

@@ -10,15 +10,15 @@ import { type AccountShare, linkKind } from "../../wasm/links.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
-import type { RouteAim } from "./route-target.ts";
+import type { RouteDialTarget } from "./route-target.ts";
 
 /** For an answer of a server that may have lost the connection without a word. */
-const doubtMillis = 2000;
+const livenessTimeoutMillis = 2000;
 
 /** Who keeps the routes of this server. */
-export interface RouteKeeper {
+export interface RouteManager {
   /** What is said first to a server that is dialled. */
-  connectTo(aim: RouteAim): LinkConnect;
+  connectTo(dialTarget: RouteDialTarget): LinkConnect;
   /** What this server says of itself. */
   greetingFor(route: RouteSession): LinkInfo;
   /** Somebody dialled and says who it is. It may end the connection. */
@@ -26,7 +26,7 @@ export interface RouteKeeper {
   /** The first INFO: the connection gets its place, or ends. */
   join(route: RouteSession, info: LinkInfo): void;
   /** Any later one. */
-  hear(route: RouteSession, info: LinkInfo): void;
+  onInfo(route: RouteSession, info: LinkInfo): void;
   /** The other side answered since it has its place: it takes us for who we are. */
   proven(route: RouteSession): void;
   /** Interest that the fabric leaves to us. False: it is no such line. */
@@ -35,7 +35,7 @@ export interface RouteKeeper {
 }
 
 /** Where a connection stands among those to the same server. */
-export interface RoutePlace {
+export interface RoutePoolSlot {
   /** Among those that all accounts share; -1 is one for an account alone. */
   readonly index: number;
   /** The accounts that it is told of. Null: none fall to it. */
@@ -52,31 +52,31 @@ export interface RoutePlace {
 export class RouteSession extends LinkSession {
   readonly kind = "route" as const;
   /** Why this server dialled the connection. Null if the other server dialled. */
-  readonly aim: RouteAim | null;
+  readonly dialTarget: RouteDialTarget | null;
   /** It was closed because another connection serves the same purpose, or because it led back to this server. */
   isSurplus = false;
   /** As they are configured the two cannot be in one cluster. */
-  isUnsuited = false;
+  isIncompatible = false;
   /** What the other server said first of itself, and of its permissions last. */
   info: LinkInfo = emptyLinkInfo;
-  place: RoutePlace | null = null;
+  poolIndex: RoutePoolSlot | null = null;
   /** When the other server first answered a PING, which shows that it has admitted the connection too. */
   provenMillis: number | null = null;
   #isIntroduced: boolean;
-  #isDoubted = false;
-  readonly #keeper: RouteKeeper;
+  #isCheckingLiveness = false;
+  readonly #manager: RouteManager;
 
   constructor(
     deps: LinkDeps,
-    keeper: RouteKeeper,
+    manager: RouteManager,
     connection: Connection,
-    aim: RouteAim | null,
+    dialTarget: RouteDialTarget | null,
     timing: LinkTiming,
   ) {
-    super(deps, connection, aim !== null, timing);
-    this.#keeper = keeper;
-    this.aim = aim;
-    this.#isIntroduced = aim !== null;
+    super(deps, connection, dialTarget !== null, timing);
+    this.#manager = manager;
+    this.dialTarget = dialTarget;
+    this.#isIntroduced = dialTarget !== null;
   }
 
   get isProven(): boolean {
@@ -85,22 +85,22 @@ export class RouteSession extends LinkSession {
 
   /** One connection to each server is enough to notice that the server has restarted. */
   protected override get sendsProbes(): boolean {
-    return this.place?.index === 0;
+    return this.poolIndex?.index === 0;
   }
 
   greet(): void {
     this.#open(false, true);
-    if (this.aim === null) {
-      this.tell(this.#keeper.greetingFor(this));
+    if (this.dialTarget === null) {
+      this.sendInfo(this.#manager.greetingFor(this));
     } else {
       // The dialling side sends its INFO later, when it knows which server answered and has chosen a pool index.
       this.log("debug", "Route connect msg sent");
-      this.connection.write(linkConnectLine(this.#keeper.connectTo(this.aim), false));
+      this.connection.write(linkConnectLine(this.#manager.connectTo(this.dialTarget), false));
     }
     this.log("notice", "Route connection created");
   }
 
-  tell(info: LinkInfo): void {
+  sendInfo(info: LinkInfo): void {
     this.connection.write(linkInfoLine(info));
   }
 
@@ -111,7 +111,7 @@ export class RouteSession extends LinkSession {
       namesAccount,
       takesOrigin,
       isOnly,
-      peer: this.place?.hash ?? "",
+      peer: this.poolIndex?.hash ?? "",
       takesTraces: this.takesTraces,
       isNatsServer: this.info?.go.startsWith("go") ?? false,
     };
@@ -119,23 +119,27 @@ export class RouteSession extends LinkSession {
   }
 
   /** From now on messages pass, and the other server is told who listens here. */
-  admit(info: LinkInfo, place: RoutePlace): void {
+  admit(info: LinkInfo, poolIndex: RoutePoolSlot): void {
     this.info = info;
-    this.place = place;
+    this.poolIndex = poolIndex;
     this.remoteName = info.serverName;
     this.remoteProtocol = info.protocol;
     const takesOrigin = info.takesLeafOrigin && info.takesLeafOriginBack;
-    this.#open(takesOrigin || info.takesNoLeafCluster, place.account === null, place.isOnly);
-    this.register(place.account, { headers: info.headers, ...place.slotOptions });
-    this.tellInterest();
+    this.#open(
+      takesOrigin || info.takesNoLeafCluster,
+      poolIndex.account === null,
+      poolIndex.isOnly,
+    );
+    this.register(poolIndex.account, { headers: info.headers, ...poolIndex.slotOptions });
+    this.sendInterest();
     this.ping();
   }
 
   /** All that stands here, and every change from now on. */
-  tellInterest(): void {
-    const share = this.place?.share ?? null;
+  sendInterest(): void {
+    const share = this.poolIndex?.share ?? null;
     if (share !== null) {
-      this.deps.broker.interests.tellLink(this.connection.slot, share);
+      this.deps.broker.interests.advertiseToLink(this.connection.slot, share);
     }
   }
 
@@ -145,16 +149,18 @@ export class RouteSession extends LinkSession {
       return;
     }
     this.#isIntroduced = true;
-    this.#keeper.introduced(this, connect);
+    this.#manager.introduced(this, connect);
   }
 
   protected onInfo(info: LinkInfo): void {
     if (!this.#isIntroduced) {
       this.refuse();
-    } else if (this.place !== null) {
-      this.#keeper.hear(this, info);
-    } else if (!this.turnsToCompression(info, () => this.tell(this.#keeper.greetingFor(this)))) {
-      this.#keeper.join(this, info);
+    } else if (this.poolIndex !== null) {
+      this.#manager.onInfo(this, info);
+    } else if (
+      !this.turnsToCompression(info, () => this.sendInfo(this.#manager.greetingFor(this)))
+    ) {
+      this.#manager.join(this, info);
     }
   }
 
@@ -171,7 +177,7 @@ export class RouteSession extends LinkSession {
   }
 
   protected onLine(line: string): boolean {
-    return this.place !== null && this.#keeper.interest(this, line);
+    return this.poolIndex !== null && this.#manager.interest(this, line);
   }
 
   protected onError(text: string): void {
@@ -180,16 +186,16 @@ export class RouteSession extends LinkSession {
   }
 
   /** The other side acts as if this connection were gone: it ends unless an answer comes soon. */
-  doubt(): void {
-    if (!this.#isDoubted && !this.connection.isHeld) {
-      this.#isDoubted = true;
+  checkLiveness(): void {
+    if (!this.#isCheckingLiveness && !this.connection.isHeld) {
+      this.#isCheckingLiveness = true;
       this.ping();
-      this.connection.dueAfter(doubtMillis);
+      this.connection.dueAfter(livenessTimeoutMillis);
     }
   }
 
   override onDue(nowMillis: number): void {
-    if (this.#isDoubted && !this.connection.isHeld) {
+    if (this.#isCheckingLiveness && !this.connection.isHeld) {
       this.end(violation.staleConnection);
     } else {
       super.onDue(nowMillis);
@@ -197,15 +203,15 @@ export class RouteSession extends LinkSession {
   }
 
   protected override onRoundTrip(): void {
-    this.#isDoubted = false;
-    if (this.place !== null && !this.isProven) {
+    this.#isCheckingLiveness = false;
+    if (this.poolIndex !== null && !this.isProven) {
       this.provenMillis = this.deps.clock.monotonicMillis();
-      this.#keeper.proven(this);
+      this.#manager.proven(this);
     }
   }
 
   onClosed(): void {
-    this.#keeper.left(this);
+    this.#manager.left(this);
   }
 
   /** Public for its keeper. */

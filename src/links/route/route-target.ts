@@ -7,7 +7,7 @@ import { hostAndPort } from "../../config/link-url.ts";
 import type { Options } from "../../config/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import { dialFault } from "../dial-fault.ts";
+import { dialError } from "../dial-fault.ts";
 import {
   Dialler,
   type DiallerDeps,
@@ -28,7 +28,7 @@ const probeIntervalMillis = 10;
 const peerHeadStartMillis = 250;
 
 /** Why a connection was dialled. */
-export interface RouteAim {
+export interface RouteDialTarget {
   readonly target: RouteTarget;
   readonly url: LinkUrl;
   /** False if the address was learned from another server. */
@@ -60,7 +60,7 @@ export interface RouteTargetDeps extends DiallerDeps {
   readonly log: Log;
   readonly options: () => Options;
   readonly mesh: () => MeshView;
-  readonly open: (socket: Socket, aim: RouteAim) => SocketHandlers;
+  readonly open: (socket: Socket, dialTarget: RouteDialTarget) => SocketHandlers;
   /** An attempt to connect failed. */
   readonly onFailed: (target: RouteTarget) => void;
 }
@@ -93,9 +93,9 @@ export class RouteTarget implements Disposable {
   readonly #seenIds: Set<string> = new Set();
   #isIndirect = false;
   /** Consecutive connections that found no new server. */
-  #fruitless = 0;
+  #redundantDials = 0;
   #wasConnected = false;
-  #isUnsuited = false;
+  #isIncompatible = false;
   #aliveMillis: number;
 
   constructor(deps: RouteTargetDeps, url: DialUrl) {
@@ -107,7 +107,7 @@ export class RouteTarget implements Disposable {
   /** More connections must be made to find out which servers are behind this address. */
   get isExploring(): boolean {
     const probes = this.isBalanced ? balancerProbes : indirectProbes;
-    return (this.isBalanced || this.#isIndirect) && this.#fruitless < probes;
+    return (this.isBalanced || this.#isIndirect) && this.#redundantDials < probes;
   }
 
   get isExpired(): boolean {
@@ -131,7 +131,7 @@ export class RouteTarget implements Disposable {
     if (!this.isBalanced && this.#deps.mesh().needsOf(this.serverId) !== null) {
       // Either the routed server has gone without a trace, or the address is shared. Dialling it shows which.
       this.#isIndirect = true;
-      this.#fruitless = 0;
+      this.#redundantDials = 0;
       return;
     }
     this.serverId = serverId;
@@ -145,7 +145,7 @@ export class RouteTarget implements Disposable {
     this.hasAnswered = true;
     this.isOwnListener = isOwnListener;
     this.isBalanced = !isOwnListener;
-    this.#fruitless += 1;
+    this.#redundantDials += 1;
   }
 
   /** Another server answered. `isIndirect` is true if it listens on a different address than the one dialled. */
@@ -156,7 +156,7 @@ export class RouteTarget implements Disposable {
       isOther && this.#seenIds.has(this.serverId) && mesh.needsOf(this.serverId) !== null;
     this.#isIndirect = isIndirect;
     const isNew = !this.#seenIds.has(serverId);
-    this.#fruitless = isNew ? 0 : this.#fruitless + 1;
+    this.#redundantDials = isNew ? 0 : this.#redundantDials + 1;
     if (isNew) {
       const routed = new Set(mesh.routedIds);
       for (const id of [...this.#seenIds].filter((seen) => !routed.has(seen))) {
@@ -180,7 +180,7 @@ export class RouteTarget implements Disposable {
   abandoned(account: string, why: "duplicate" | "rejected" | "unsuited"): void {
     this.#joining.delete(account);
     this.#closed.add(account);
-    this.#isUnsuited = why === "unsuited";
+    this.#isIncompatible = why === "unsuited";
     if (why !== "duplicate") {
       this.outcome = "rejected";
     }
@@ -192,13 +192,13 @@ export class RouteTarget implements Disposable {
       this.#closed.add(account);
       this.#aliveMillis = this.#deps.clock.monotonicMillis();
       this.#wasConnected = true;
-      this.#fruitless = this.isBalanced ? 0 : this.#fruitless;
+      this.#redundantDials = this.isBalanced ? 0 : this.#redundantDials;
     }
   }
 
-  hurry(): void {
+  dialNow(): void {
     for (const dialler of this.#diallers.values()) {
-      dialler.hurry();
+      dialler.dialNow();
     }
   }
 
@@ -222,7 +222,7 @@ export class RouteTarget implements Disposable {
       } else if (this.isExploring && this.outcome !== "rejected") {
         dialler.dial(probeIntervalMillis);
       } else {
-        dialler.redial(this.#isUnsuited ? slowRetryMillis : 0);
+        dialler.redial(this.#isIncompatible ? slowRetryMillis : 0);
       }
     }
     this.#closed.clear();
@@ -301,9 +301,9 @@ export class RouteTarget implements Disposable {
       ? !this.#seemsUnused
       : attempt <= (cluster?.connectRetries ?? 0) + 1;
     const isReported = isExpected && (attempt === 1 || attempt % reports === 0);
-    const fault = dialFault({ ...to, host: to.ip ?? to.host }, error);
+    const problem = dialError({ ...to, host: to.ip ?? to.host }, error);
     log[isReported ? "error" : "debug"](
-      `Error trying to connect to route (attempt ${attempt}): ${fault}`,
+      `Error trying to connect to route (attempt ${attempt}): ${problem}`,
     );
     onFailed(this);
   }

@@ -56,26 +56,26 @@ export class RoutedServer {
   }
 
   /** -1: there is none. */
-  freePlace(): number {
-    for (let place = 0; place < this.#places; place++) {
-      if (this.#shared[place] === undefined) {
-        return place;
+  freePoolIndex(): number {
+    for (let poolIndex = 0; poolIndex < this.#places; poolIndex++) {
+      if (this.#shared[poolIndex] === undefined) {
+        return poolIndex;
       }
     }
     return -1;
   }
 
-  at(place: number): RouteSession | undefined {
-    return this.#shared[place];
+  at(poolIndex: number): RouteSession | undefined {
+    return this.#shared[poolIndex];
   }
 
   ofAccount(account: string): RouteSession | undefined {
     return this.#ofAccounts.get(account);
   }
 
-  put(route: RouteSession, place: number, account: string): void {
+  put(route: RouteSession, poolIndex: number, account: string): void {
     if (account === "") {
-      this.#shared[place] = route;
+      this.#shared[poolIndex] = route;
     } else {
       this.#ofAccounts.set(account, route);
     }
@@ -83,9 +83,9 @@ export class RoutedServer {
 
   /** False: it did not stand here. */
   remove(route: RouteSession): boolean {
-    const place = this.#shared.indexOf(route);
-    if (place >= 0) {
-      this.#shared[place] = undefined;
+    const poolIndex = this.#shared.indexOf(route);
+    if (poolIndex >= 0) {
+      this.#shared[poolIndex] = undefined;
       return true;
     }
     const found = [...this.#ofAccounts].find(([, other]) => other === route);

@@ -5,12 +5,12 @@ import type { LinkInfo } from "../link-info.ts";
 import type { RouteSession } from "./route-session.ts";
 
 /** True if `newcomer` replaces `holder`, which has the place that the newcomer asks for. */
-export function supersedes(newcomer: RouteSession, holder: RouteSession, own: LinkInfo): boolean {
-  if (newcomer.isDialled) {
+export function supersedes(added: RouteSession, holder: RouteSession, own: LinkInfo): boolean {
+  if (added.isDialled) {
     // The other server has not been sent an INFO on it, so it can be closed without any effect there.
     return false;
   }
-  const { meshVersion, serverId, routePoolSize, routeAccount } = newcomer.info;
+  const { meshVersion, serverId, routePoolSize, routeAccount } = added.info;
   if (holder.provenMillis === null) {
     // Both servers dialled at once. The connection dialled by the server with the lower id wins. nats-server and older
     // Midge versions always keep the connection that they dialled, so this server yields to them.
@@ -19,5 +19,5 @@ export function supersedes(newcomer: RouteSession, holder: RouteSession, own: Li
   // The other server asks for a place only if that place is free on its side when it receives the greeting. If it had
   // confirmed the holder before then, it has lost the holder since.
   const asksAfterGreeting = meshVersion > 0 || (routePoolSize > 0 && routeAccount === "");
-  return asksAfterGreeting && holder.provenMillis < newcomer.connection.startMillis;
+  return asksAfterGreeting && holder.provenMillis < added.connection.startMillis;
 }

@@ -37,7 +37,7 @@ function* clientMetrics(scrape: Scrape): Generator<string> {
   if (scrape.options.connections) {
     const now = view.nowNanos();
     yield* exposition.table(
-      [...figures(`${core}_connz_`), ...times(`${core}_connz_`, now)],
+      [...stats(`${core}_connz_`), ...times(`${core}_connz_`, now)],
       scrape.atMost("connections", view.openConnections()),
       (client) => clientLabels(serverLabel, client),
     );
@@ -65,7 +65,7 @@ function clientLabels(server: Labels, client: ConnectionRecord): Labels {
 }
 
 /** Of any connection, under the names that the pages have for them. */
-function figures(prefix: string): readonly Column<ConnectionRecord>[] {
+function stats(prefix: string): readonly Column<ConnectionRecord>[] {
   return [
     {
       name: `${prefix}pending_bytes`,
@@ -193,7 +193,7 @@ function* routeMetrics(scrape: Scrape): Generator<string> {
   });
   yield* exposition.table<Route>(
     [
-      ...figures("midge_route_").map(summed),
+      ...stats("midge_route_").map(summed),
       {
         name: "midge_route_rtt_seconds",
         help: "Highest round-trip time of the route connections to the server",
@@ -304,7 +304,7 @@ function* gatewaysOf(
         (one) => now - one.lastActivityNanos,
       ),
       seconds("rtt", "Round-trip time in seconds", ({ rttNanos }) => rttNanos),
-      ...figures(`${prefix}conn_`).map(ofLink),
+      ...stats(`${prefix}conn_`).map(ofLink),
     ],
     scrape.atMost(`${direction} gateways`, gateways),
     ({ connection, cluster: remote }) => {

@@ -12,7 +12,7 @@ import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
 import type { ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
 import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
-import type { JetStreamFigures } from "../../system/jetstream-figures.ts";
+import type { JetStreamStats } from "../../system/jetstream-figures.ts";
 import type { JetStreamView } from "../server-view.ts";
 import { type Column, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
@@ -32,11 +32,11 @@ interface StreamRow {
   readonly leader: string;
   readonly isLeader: boolean;
   readonly labels: Labels;
-  readonly replicas: readonly ReplicaShown[];
+  readonly replicas: readonly ReplicaStatus[];
 }
 
 /** As infos show the others that have the stream. */
-interface ReplicaShown {
+interface ReplicaStatus {
   readonly name: string;
   readonly current: boolean;
   readonly offline?: boolean;
@@ -44,20 +44,20 @@ interface ReplicaShown {
   readonly active: number;
 }
 
-interface GroupShown {
+interface GroupStatus {
   /** Of the cluster. */
   readonly name?: string;
   readonly raft_group?: string;
   readonly leader?: string;
-  readonly replicas?: readonly ReplicaShown[];
+  readonly replicas?: readonly ReplicaStatus[];
 }
 
 export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
   const { view, options, exposition } = scrape;
   const jetStream = view.jetStream();
-  const figures = view.jetStreamFigures();
+  const stats = view.jetStreamStats();
   const status = jetStream?.context.cluster?.status ?? null;
-  const meta = (status?.meta() ?? {}) as GroupShown;
+  const meta = (status?.meta() ?? {}) as GroupStatus;
   const { name, domain } = view.identity();
   const place = labelled({
     server_name: name,
@@ -72,13 +72,13 @@ export function* jetStreamMetrics(scrape: Scrape): Generator<string> {
     "jetstream_disabled",
     "1 if JetStream is disabled",
   );
-  const isOff = jetStream === null || figures === null;
+  const isOff = jetStream === null || stats === null;
   yield* exposition.numbers([{ ...disabled, value: () => Number(isOff) }], labels);
   if (isOff) {
     return;
   }
   const enabled = [...jetStream.accounts].filter(({ isEnabled }) => isEnabled);
-  yield* totals(scrape, figures, enabled, labels);
+  yield* totals(scrape, stats, enabled, labels);
   yield* syncMetrics(scrape, jetStream);
   yield* scrubMetrics(scrape, jetStream);
   if (status !== null) {
@@ -112,7 +112,7 @@ function* streamsOf(accounts: readonly ApiAccount[]): Generator<ApiStream> {
 
 function* totals(
   scrape: Scrape,
-  { maxMemory, maxStore }: JetStreamFigures,
+  { maxMemory, maxStore }: JetStreamStats,
   accounts: readonly ApiAccount[],
   labels: Labels,
 ): Generator<string> {
@@ -228,7 +228,7 @@ function rowOf(
   labels: Labels,
 ): StreamRow {
   const { account, name } = stream.access;
-  const group = jetStream.context.cluster?.status.shown(account, name) as GroupShown | undefined;
+  const group = jetStream.context.cluster?.status.shown(account, name) as GroupStatus | undefined;
   const ownName = scrape.view.identity().name;
   const leader = group === undefined ? ownName : (group.leader ?? "");
   const isLeader = leader === ownName;
@@ -350,13 +350,13 @@ function* below<Item>(
   }
 }
 
-type Replica = readonly [replica: ReplicaShown, group: Labels];
+type Replica = readonly [replica: ReplicaStatus, group: Labels];
 
 /** Those of the group that decides for all are apart: they have no stream. */
 function* groupMetrics(
   scrape: Scrape,
   count: number,
-  meta: GroupShown,
+  meta: GroupStatus,
   labels: Labels,
 ): Generator<string> {
   const prefix = "midge_raft_";

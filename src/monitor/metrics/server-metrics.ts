@@ -3,7 +3,7 @@
 import { goJson } from "../../base/go-json.ts";
 import { bigNanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
 import { healthz } from "../pages/healthz.ts";
-import { figuresBody } from "../pages/subsz.ts";
+import { statsBody } from "../pages/subsz.ts";
 import { type RequestCounts, varz } from "../pages/varz.ts";
 import { type Column, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
@@ -42,7 +42,7 @@ export function* serverMetrics(scrape: Scrape, requests: RequestCounts): Generat
     },
   ];
   yield* exposition.numbers(times, serverLabel);
-  yield* pageMetrics(scrape, `${core}_subsz`, figuresBody(view.interest()));
+  yield* pageMetrics(scrape, `${core}_subsz`, statsBody(view.interest()));
   yield* healthMetrics(scrape);
   yield* processMetrics(scrape);
 }

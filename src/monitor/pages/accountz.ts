@@ -9,7 +9,7 @@ import type { LatencyOptions, MappingDestination, MappingOptions } from "../../c
 import { withPlaceholders } from "../../subjects/transform.ts";
 import type { AccountDetail, ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";
-import { figuresBody, noFigures } from "./subsz.ts";
+import { noStats, statsBody } from "./subsz.ts";
 import { withSystemExports } from "./system-exports.ts";
 
 const wholeWeight = 100;
@@ -75,7 +75,7 @@ function accountBody(
     ]),
     issuer_key: omitEmpty(account.token?.issuer),
     name_tag: account.token?.name || name,
-    sublist_stats: figuresBody({ ...noFigures, subscriptions: traffic.subscriptions }),
+    sublist_stats: statsBody({ ...noStats, subscriptions: traffic.subscriptions }),
   };
 }
 

@@ -15,7 +15,7 @@ import type {
   SubscriptionRecord,
 } from "../../broker/connection/connection-record.ts";
 import { collide } from "../../subjects/overlap.ts";
-import { shownRoundTripNanos } from "../../system/round-trip.ts";
+import { roundedRttNanos } from "../../system/round-trip.ts";
 import type { ServerView } from "../server-view.ts";
 import { compareBy, isOfClosed, isOrder, type Listed } from "./connz-order.ts";
 import type { PageResult } from "./page-result.ts";
@@ -24,16 +24,16 @@ import { type Window, windowOf } from "./window.ts";
 const everySubject = ">";
 const defaultOrder = "cid";
 const gradualFrom = 1000;
-const lookedAtOnce = 100;
+const scanBatchSize = 100;
 
-export type SubscriptionsShown = "none" | "names" | "detail";
+export type SubscriptionListing = "none" | "names" | "detail";
 export type ConnectionState = "open" | "closed" | "any";
 
 export interface ConnzOptions {
   /** "" is by connection id. */
   readonly sort: string;
   readonly auth: boolean;
-  readonly subscriptions: SubscriptionsShown;
+  readonly subscriptions: SubscriptionListing;
   readonly offset: number;
   readonly limit: number;
   /** 0 is every connection. */
@@ -76,7 +76,7 @@ function* pageOf(
       first.add(connection);
     }
     looked += 1;
-    if (looked % lookedAtOnce === 0) {
+    if (looked % scanBatchSize === 0) {
       yield;
     }
   }
@@ -165,10 +165,10 @@ function connectionBody(
     last_activity: goTime(connection.lastActivityNanos),
     stop: isClosed(connection) ? goTime(connection.stopNanos) : undefined,
     reason: isClosed(connection) ? connection.reason : undefined,
-    rtt: goDuration(shownRoundTripNanos(connection.rttNanos)),
+    rtt: goDuration(roundedRttNanos(connection.rttNanos)),
     uptime: goUptime(end - connection.startNanos),
     idle: goUptime(end - connection.lastActivityNanos),
-    ...connectionFigures(connection),
+    ...connectionStats(connection),
     ...security(connection, options.auth && !isClosed(connection)),
     authorized_user: options.auth ? omitEmpty(connection.user) : undefined,
     account: isAccountShown ? account : undefined,
@@ -184,7 +184,7 @@ function connectionBody(
   };
 }
 
-export function connectionFigures(connection: ConnectionRecord): object {
+export function connectionStats(connection: ConnectionRecord): object {
   return {
     pending_bytes: connection.pendingBytes,
     in_msgs: connection.received.messages,
@@ -219,7 +219,7 @@ function security({ tls }: ConnectionRecord, isAuthShown: boolean): object {
 
 export function subscriptionLists(
   view: ServerView,
-  shown: SubscriptionsShown,
+  shown: SubscriptionListing,
   connection: Listed,
 ): object {
   if (shown === "none") {
@@ -231,18 +231,18 @@ export function subscriptionLists(
     : connection.subscriptions;
   const isLong = count > gradualFrom;
   if (shown === "names") {
-    return { subscriptions_list: shownList(list, isLong, ({ subject }) => readableText(subject)) };
+    return { subscriptions_list: formatList(list, isLong, ({ subject }) => readableText(subject)) };
   }
   const account = isClosed(connection) ? connection.account : "";
   return {
-    subscriptions_list_detail: shownList(list, isLong, (subscription) =>
+    subscriptions_list_detail: formatList(list, isLong, (subscription) =>
       subscriptionBody(subscription, account, connection.id),
     ),
   };
 }
 
 /** One connection may have a million: such a list is written in many turns. */
-function shownList<Item>(
+function formatList<Item>(
   list: Iterable<Item>,
   isLong: boolean,
   make: (item: Item) => unknown,

@@ -4,7 +4,7 @@ import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../base/go-time.ts";
 import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.ts";
-import { connectionFigures, type SubscriptionsShown, subscriptionBody } from "./connz.ts";
+import { connectionStats, type SubscriptionListing, subscriptionBody } from "./connz.ts";
 
 /** Servers send no more than is wanted, from the start; tools know this mode, and when it once began. */
 const interestMode = { interest_mode: "Interest-Only", interest_only_threshold: 1000 };
@@ -15,7 +15,7 @@ export interface GatewayzOptions {
   readonly showsAccounts: boolean;
   /** "" is every account. */
   readonly account: string;
-  readonly subscriptions: SubscriptionsShown;
+  readonly subscriptions: SubscriptionListing;
 }
 
 export function gatewayz(view: ServerView, options: GatewayzOptions): object {
@@ -62,7 +62,7 @@ function gatewayBody(view: ServerView, gateway: GatewayRecord, options: Gatewayz
       rtt: connection.rttNanos === 0 ? undefined : goDuration(connection.rttNanos),
       uptime: goUptime(now - connection.startNanos),
       idle: goUptime(now - connection.lastActivityNanos),
-      ...connectionFigures({ ...connection, name: serverId }),
+      ...connectionStats({ ...connection, name: serverId }),
     },
     accounts: omitEmpty(accounts.map((account) => accountBody(account, connection.id, options))),
   };

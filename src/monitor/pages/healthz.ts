@@ -45,7 +45,7 @@ export interface HealthBody {
 }
 
 /** What is not well, and whose. */
-interface Trouble {
+interface Problem {
   readonly type: string;
   readonly account?: string;
   readonly stream?: string;
@@ -66,7 +66,7 @@ export function healthz(view: ServerView, options: HealthzOptions): Health {
   if (links.length === 0) {
     return health;
   }
-  const errors = links.map(({ problem }): Trouble => ({ type: "CONNECTION", error: problem }));
+  const errors = links.map(({ problem }): Problem => ({ type: "CONNECTION", error: problem }));
   return {
     code: health.code === ok ? serviceUnavailable : health.code,
     body: { status: "error", errors: [...(health.body.errors ?? []), ...errors] },
@@ -76,7 +76,9 @@ export function healthz(view: ServerView, options: HealthzOptions): Health {
 function localHealth(view: ServerView, options: HealthzOptions): Health {
   const { account, stream, consumer } = options;
   const misuse = (what: string, checked: string): Health =>
-    unwell(options, badRequest, "error", [{ type: "BAD_REQUEST", error: missing(what, checked) }]);
+    unhealthy(options, badRequest, "error", [
+      { type: "BAD_REQUEST", error: missing(what, checked) },
+    ]);
   if (account === "" && stream !== "") {
     return misuse("account", "stream");
   }
@@ -89,15 +91,15 @@ function localHealth(view: ServerView, options: HealthzOptions): Health {
   }
   const notReady = view.notReady();
   if (notReady !== null) {
-    return unwell(options, internalError, "error", [{ type: "CONNECTION", error: notReady }]);
+    return unhealthy(options, internalError, "error", [{ type: "CONNECTION", error: notReady }]);
   }
   const missed = options.needsHubs ? view.missedHubs() : [];
   if (missed.length > 0) {
-    return unwell(options, serviceUnavailable, unavailable, missed.map(missedHub));
+    return unhealthy(options, serviceUnavailable, unavailable, missed.map(missedHub));
   }
   const expiry = options.needsOperator ? view.operatorsExpiry() : null;
   if (expiry !== null) {
-    return unwell(options, serviceUnavailable, unavailable, [
+    return unhealthy(options, serviceUnavailable, unavailable, [
       { type: "CONNECTION", error: expiry },
     ]);
   }
@@ -105,7 +107,7 @@ function localHealth(view: ServerView, options: HealthzOptions): Health {
 }
 
 /** Without names, passwords and files: anybody may read it. */
-function missedHub({ account, urls }: LeafnodeRemote): Trouble {
+function missedHub({ account, urls }: LeafnodeRemote): Problem {
   const shown = urls.map((url) => JSON.stringify(`${url.scheme}://${hostAndPort(url)}`)).join(" ");
   const whose = `account ${JSON.stringify(account ?? globalAccountName)} (urls=[${shown}])`;
   return { type: "CONNECTION", error: `leafnode remote for ${whose} is not connected` };
@@ -116,11 +118,11 @@ function recoveryOf(view: ServerView, options: HealthzOptions): Health | null {
   const jetStream = view.jetStream();
   return jetStream === null || jetStream.isRecovered
     ? null
-    : jetStreamTrouble(options, "JetStream is still recovering streams");
+    : jetStreamProblem(options, "JetStream is still recovering streams");
 }
 
-function jetStreamTrouble(options: HealthzOptions, error: string): Health {
-  return unwell(options, serviceUnavailable, unavailable, [{ type: "JETSTREAM", error }]);
+function jetStreamProblem(options: HealthzOptions, error: string): Health {
+  return unhealthy(options, serviceUnavailable, unavailable, [{ type: "JETSTREAM", error }]);
 }
 
 function jetStreamHealth(view: ServerView, options: HealthzOptions): Health {
@@ -129,30 +131,30 @@ function jetStreamHealth(view: ServerView, options: HealthzOptions): Health {
   }
   const jetStream = view.jetStream();
   if (jetStream === null) {
-    return jetStreamTrouble(options, "JetStream not enabled (10076)");
+    return jetStreamProblem(options, "JetStream not enabled (10076)");
   }
   if (options.isEnabledOnly) {
     return well;
   }
   const { status = null } = jetStream.context.cluster ?? {};
-  const trouble = status?.trouble() ?? null;
-  if (trouble !== null) {
-    return jetStreamTrouble(options, trouble);
+  const problem = status?.problem() ?? null;
+  if (problem !== null) {
+    return jetStreamProblem(options, problem);
   }
   if (status !== null && options.isMetaOnly) {
     return well;
   }
   const absence = absenceOf(jetStream, options);
   if (absence !== null) {
-    return unwell(options, notFound, unavailable, [absence]);
+    return unhealthy(options, notFound, unavailable, [absence]);
   }
-  const troubles = [...troublesOf(jetStream, options)];
-  const warnings: Trouble[] = [];
+  const problems = [...problemsOf(jetStream, options)];
+  const warnings: Problem[] = [];
   for (const { isRepairable, ...loss } of lossesOf(jetStream, options)) {
-    (isRepairable ? troubles : warnings).push(loss);
+    (isRepairable ? problems : warnings).push(loss);
   }
   const { code, body } =
-    troubles.length === 0 ? well : unwell(options, serviceUnavailable, unavailable, troubles);
+    problems.length === 0 ? well : unhealthy(options, serviceUnavailable, unavailable, problems);
   return { code, body: warnings.length === 0 ? body : { ...body, warnings } };
 }
 
@@ -160,7 +162,7 @@ function jetStreamHealth(view: ServerView, options: HealthzOptions): Health {
 function* lossesOf(
   jetStream: JetStreamView,
   options: HealthzOptions,
-): Iterable<Trouble & { readonly isRepairable: boolean }> {
+): Iterable<Problem & { readonly isRepairable: boolean }> {
   for (const account of jetStream.accounts) {
     const isAsked = options.account === "" || options.account === account.name;
     for (const { access } of isAsked ? account.streams() : []) {
@@ -179,7 +181,7 @@ function* lossesOf(
 }
 
 /** What was asked about by name is not there. */
-function absenceOf(jetStream: JetStreamView, options: HealthzOptions): Trouble | null {
+function absenceOf(jetStream: JetStreamView, options: HealthzOptions): Problem | null {
   const { account, stream, consumer } = options;
   if (account === "") {
     return null;
@@ -203,13 +205,13 @@ function absenceOf(jetStream: JetStreamView, options: HealthzOptions): Trouble |
   return null;
 }
 
-function* troublesOf(jetStream: JetStreamView, options: HealthzOptions): Iterable<Trouble> {
+function* problemsOf(jetStream: JetStreamView, options: HealthzOptions): Iterable<Problem> {
   const isAsked = (account: string, stream: string): boolean =>
     (options.account === "" || options.account === account) &&
     (options.stream === "" || options.stream === stream);
   for (const account of jetStream.accounts) {
     if (isAsked(account.name, options.stream)) {
-      yield* troublesOfAccount(account, options.stream);
+      yield* problemsOfAccount(account, options.stream);
     }
   }
   const { status = null } = jetStream.context.cluster ?? {};
@@ -226,7 +228,7 @@ function* troublesOf(jetStream: JetStreamView, options: HealthzOptions): Iterabl
   }
 }
 
-function failedAsset({ account, stream, consumer, reason, isOfName }: AssetFailure): Trouble {
+function failedAsset({ account, stream, consumer, reason, isOfName }: AssetFailure): Problem {
   if (consumer !== "") {
     const error = `JetStream consumer '${account} > ${stream} > ${consumer}' write error: ${reason}`;
     return { type: "CONSUMER", account, stream, consumer, error };
@@ -236,7 +238,7 @@ function failedAsset({ account, stream, consumer, reason, isOfName }: AssetFailu
   return { type: "STREAM", account, stream, error };
 }
 
-function* troublesOfAccount(account: ApiAccount, only: string): Iterable<Trouble> {
+function* problemsOfAccount(account: ApiAccount, only: string): Iterable<Problem> {
   // There may be very many, nearly all of them well: no more is looked at than that.
   for (const one of account.streams()) {
     const { offlineReason } = one;
@@ -254,14 +256,14 @@ function missing(what: string, checked: string): string {
 }
 
 /** Without details only the first trouble is told. */
-function unwell(
+function unhealthy(
   options: HealthzOptions,
   code: number,
   status: string,
-  troubles: readonly Trouble[],
+  problems: readonly Problem[],
 ): Health {
   if (options.hasDetails) {
-    return { code, body: { status: "error", errors: troubles } };
+    return { code, body: { status: "error", errors: problems } };
   }
-  return { code, body: { status, error: troubles[0]?.error ?? "" } };
+  return { code, body: { status, error: problems[0]?.error ?? "" } };
 }

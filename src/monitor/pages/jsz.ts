@@ -17,13 +17,13 @@ import {
   jetStreamStatsBody,
 } from "../../system/jetstream-figures.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
-import { shownFigures } from "../shown-figures.ts";
+import { formatStats } from "../shown-figures.ts";
 import type { PageResult } from "./page-result.ts";
 import { cut, windowOf } from "./window.ts";
 
 /** How no limit looks as a number without a sign. */
 const unlimited = 2n ** 64n - 1n;
-const lookedAtOnce = 100;
+const scanBatchSize = 100;
 
 export interface JszOptions {
   /** "" is all. */
@@ -47,23 +47,23 @@ export function leadsAll(jetStream: JetStreamView | null): boolean {
 
 export function jsz(view: ServerView, options: JszOptions): PageResult {
   const jetStream = view.jetStream();
-  const figures = shownFigures(view);
+  const stats = formatStats(view);
   if (options.leaderOnly && !leadsAll(jetStream)) {
     return refused("filtered response: not leader");
   }
-  if (jetStream === null || figures === null) {
+  if (jetStream === null || stats === null) {
     return accepted(disabled(view));
   }
   const enabled = [...jetStream.accounts].filter(({ isEnabled }) => isEnabled);
   return accepted(
     new GradualValue(function* (): Gradual<object> {
       return {
-        ...jetStreamStatsBody(figures),
+        ...jetStreamStatsBody(stats),
         ...head(view),
-        config: jetStreamConfigBody(figures),
-        limits: jetStreamLimitsBody(figures),
+        config: jetStreamConfigBody(stats),
+        limits: jetStreamLimitsBody(stats),
         ...(yield* sums(jetStream, enabled, options.raft)),
-        meta_cluster: figures.metaGroup ?? undefined,
+        meta_cluster: stats.metaGroup ?? undefined,
         account_details: listUnlessEmpty(selected(enabled, options), (account) =>
           accountBody(view, jetStream, account, options),
         ),
@@ -114,7 +114,7 @@ function head(view: ServerView): object {
 }
 
 /** A server of its own leads everything it has. */
-function isLedHere({ context }: JetStreamView, { access }: ApiStream): boolean {
+function isLocalLeader({ context }: JetStreamView, { access }: ApiStream): boolean {
   return context.cluster?.status.leads(access.account, access.name) ?? true;
 }
 
@@ -131,14 +131,14 @@ function* sums(
   for (const account of accounts) {
     for (const stream of account.streams()) {
       const { access, consumerCount } = stream;
-      const isLed = areLeadersShown && isLedHere(jetStream, stream);
-      led.streams += isLed ? 1 : 0;
-      led.consumers += isLed ? consumerCount : 0;
+      const hasLeader = areLeadersShown && isLocalLeader(jetStream, stream);
+      led.streams += hasLeader ? 1 : 0;
+      led.consumers += hasLeader ? consumerCount : 0;
       streams += 1;
       consumers += consumerCount;
       messages += access.store.state.messages;
       bytes += access.store.state.bytes;
-      if (streams % lookedAtOnce === 0) {
+      if (streams % scanBatchSize === 0) {
         yield;
       }
     }
@@ -176,7 +176,9 @@ function accountBody(
   const { total, errors, inflight } = account.counts;
   const areStreamsShown = options.streams || options.consumers;
   const streams = areStreamsShown
-    ? [...account.streams()].filter((one) => !options.streamLeaderOnly || isLedHere(jetStream, one))
+    ? [...account.streams()].filter(
+        (one) => !options.streamLeaderOnly || isLocalLeader(jetStream, one),
+      )
     : [];
   return {
     name: view.account(account.name)?.token?.name || account.name,

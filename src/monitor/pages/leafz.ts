@@ -3,10 +3,10 @@
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime } from "../../base/go-time.ts";
 import type { LeafnodeRecord, ServerView } from "../server-view.ts";
-import { type SubscriptionsShown, subscriptionLists } from "./connz.ts";
+import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
 
 export interface LeafzOptions {
-  readonly subscriptions: SubscriptionsShown;
+  readonly subscriptions: SubscriptionListing;
   /** "" is every account. */
   readonly account: string;
 }

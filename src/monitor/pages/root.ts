@@ -25,8 +25,8 @@ const style =
 
 /** Relative, so that links hold behind a proxy: a browser resolves them against the parent of `basePath`. */
 export function wayFromRoot(basePath: string): string {
-  const folder = basePath.slice(basePath.lastIndexOf("/") + 1);
-  return folder === "" ? "." : `./${folder}`;
+  const directory = basePath.slice(basePath.lastIndexOf("/") + 1);
+  return directory === "" ? "." : `./${directory}`;
 }
 
 export function rootPage(view: ServerView, basePath: string): string {

@@ -2,11 +2,11 @@
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../base/go-time.ts";
-import { listsShown } from "../../links/link-info.ts";
+import { subjectListsJson } from "../../links/link-info.ts";
 import type { RouteRecord, ServerView } from "../server-view.ts";
-import { type SubscriptionsShown, subscriptionLists } from "./connz.ts";
+import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
 
-export function routez(view: ServerView, subscriptions: SubscriptionsShown): object {
+export function routez(view: ServerView, subscriptions: SubscriptionListing): object {
   const { id, name } = view.identity();
   const now = view.nowNanos();
   const permissions = view.options().cluster?.permissions ?? null;
@@ -15,8 +15,8 @@ export function routez(view: ServerView, subscriptions: SubscriptionsShown): obj
     server_id: id,
     server_name: name,
     now: goTime(now),
-    import: permissions === null ? undefined : listsShown(permissions.import),
-    export: permissions === null ? undefined : listsShown(permissions.export),
+    import: permissions === null ? undefined : subjectListsJson(permissions.import),
+    export: permissions === null ? undefined : subjectListsJson(permissions.export),
     num_routes: routes.length,
     routes: routes.map((route) => routeBody(view, route, now, subscriptions)),
   };
@@ -26,7 +26,7 @@ function routeBody(
   view: ServerView,
   route: RouteRecord,
   now: bigint,
-  subscriptions: SubscriptionsShown,
+  subscriptions: SubscriptionListing,
 ): object {
   const { connection } = route;
   return {

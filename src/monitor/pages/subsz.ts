@@ -6,8 +6,8 @@ import type { Gradual } from "../../base/gradual.ts";
 import { GradualList, GradualValue } from "../../base/gradual-json.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
-import type { InterestFacts } from "../../system/server-facts.ts";
-import type { InterestFigures, ServerView } from "../server-view.ts";
+import type { InterestStats } from "../../system/server-facts.ts";
+import type { ServerView, SublistStats } from "../server-view.ts";
 import { subscriptionBody } from "./connz.ts";
 import type { PageResult } from "./page-result.ts";
 import { cut, type Window, windowOf } from "./window.ts";
@@ -45,7 +45,7 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
   return {
     server_id: view.identity().id,
     now,
-    ...figuresBody(account === "" ? view.interest() : figuresOf(view, accounts)),
+    ...statsBody(account === "" ? view.interest() : statsOf(view, accounts)),
     total: found.total,
     offset: window.offset,
     limit: window.limit,
@@ -56,7 +56,7 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
 interface Found {
   readonly total: number;
   /** At least as many as are wanted, where there are as many. */
-  readonly list: readonly InterestFacts[];
+  readonly list: readonly InterestStats[];
 }
 
 /** Without a test subject no more is gathered than is shown: there may be millions. */
@@ -66,7 +66,7 @@ function* subscriptionsFound(
   test: string,
   wanted: number,
 ): Gradual<Found> {
-  const list: InterestFacts[] = [];
+  const list: InterestStats[] = [];
   let total = 0;
   for (const account of accounts) {
     if (test !== "") {
@@ -86,12 +86,12 @@ function* subscriptionsFound(
 }
 
 /** Of some accounts no more than the number is known: the other figures are kept for the whole graph. */
-function figuresOf(view: ServerView, accounts: readonly string[]): InterestFigures {
+function statsOf(view: ServerView, accounts: readonly string[]): SublistStats {
   const counts = accounts.map((name) => view.accountTraffic(name)?.subscriptions ?? 0);
-  return { ...noFigures, subscriptions: counts.reduce((sum, count) => sum + count, 0) };
+  return { ...noStats, subscriptions: counts.reduce((sum, count) => sum + count, 0) };
 }
 
-export const noFigures: InterestFigures = {
+export const noStats: SublistStats = {
   subscriptions: 0,
   cachedSubjects: 0,
   inserts: 0,
@@ -102,15 +102,15 @@ export const noFigures: InterestFigures = {
   averageFanout: 0,
 };
 
-export function figuresBody(figures: InterestFigures): object {
+export function statsBody(stats: SublistStats): object {
   return {
-    num_subscriptions: figures.subscriptions,
-    num_cache: figures.cachedSubjects,
-    num_inserts: figures.inserts,
-    num_removes: figures.removes,
-    num_matches: figures.matches,
-    cache_hit_rate: figures.matches === 0 ? 0 : figures.cacheHits / figures.matches,
-    max_fanout: figures.maxFanout,
-    avg_fanout: figures.averageFanout,
+    num_subscriptions: stats.subscriptions,
+    num_cache: stats.cachedSubjects,
+    num_inserts: stats.inserts,
+    num_removes: stats.removes,
+    num_matches: stats.matches,
+    cache_hit_rate: stats.matches === 0 ? 0 : stats.cacheHits / stats.matches,
+    max_fanout: stats.maxFanout,
+    avg_fanout: stats.averageFanout,
   };
 }

@@ -8,7 +8,7 @@ import { hostAndPort } from "../../config/link-url.ts";
 import { type TlsOptions, tlsTimeoutMillis } from "../../config/tls-options.ts";
 import type { ServerView } from "../server-view.ts";
 
-export function clusterShown(view: ServerView): object {
+export function clusterJson(view: ServerView): object {
   const { cluster } = view.options();
   const name = omitEmpty(view.identity().cluster);
   if (cluster === null) {
@@ -20,13 +20,13 @@ export function clusterShown(view: ServerView): object {
     cluster_port: omitEmpty(view.clusterPort()),
     auth_timeout: seconds(loginTimeoutMillis(cluster.authTimeoutMillis, cluster.tls)),
     urls: omitEmpty(cluster.routes.map(hostAndPort)),
-    ...tlsShown(cluster.tls, cluster.tls !== null),
+    ...tlsJson(cluster.tls, cluster.tls !== null),
     pool_size: omitEmpty(cluster.poolSize),
-    ...writesShown(cluster),
+    ...writeLimitsJson(cluster),
   };
 }
 
-export function gatewayShown(view: ServerView): object {
+export function gatewayJson(view: ServerView): object {
   const { gateway } = view.options();
   const running = view.gateways();
   return gateway === null
@@ -36,21 +36,21 @@ export function gatewayShown(view: ServerView): object {
         host: gateway.listen?.host,
         port: omitEmpty(running?.port ?? gateway.listen?.port ?? 0),
         auth_timeout: seconds(loginTimeoutMillis(gateway.authTimeoutMillis, gateway.tls)),
-        ...tlsShown(gateway.tls, gateway.tls !== null),
+        ...tlsJson(gateway.tls, gateway.tls !== null),
         advertise: omitEmpty(gateway.advertise ?? ""),
         connect_retries: omitEmpty(gateway.connectRetries),
         gateways: omitEmpty(
           gateway.gateways.map((remote) => {
             const urls = running?.urlsOf(remote.name) ?? [];
-            return { ...remoteShown(remote), ...(urls.length > 0 && { urls }) };
+            return { ...remoteJson(remote), ...(urls.length > 0 && { urls }) };
           }),
         ),
         reject_unknown: omitEmpty(gateway.rejectsUnknown),
-        ...writesShown(gateway),
+        ...writeLimitsJson(gateway),
       };
 }
 
-export function leafnodesShown(view: ServerView): object {
+export function leafnodesJson(view: ServerView): object {
   const { leafnodes } = view.options();
   if (leafnodes === null) {
     return {};
@@ -63,20 +63,20 @@ export function leafnodesShown(view: ServerView): object {
           host: listen.host,
           port: omitEmpty(view.leafnodePort()),
           auth_timeout: seconds(loginTimeoutMillis(authTimeoutMillis, tls)),
-          ...tlsShown(tls, tls?.verifiesClients ?? false),
+          ...tlsJson(tls, tls?.verifiesClients ?? false),
         };
   const shownRemotes = remotes.map(({ account, denyExports, denyImports, ...remote }) => ({
     local_account: account ?? "$G",
-    ...remoteShown(remote),
+    ...remoteJson(remote),
     deny:
       denyExports.length + denyImports.length === 0
         ? undefined
         : { exports: omitEmpty(denyExports), imports: omitEmpty(denyImports) },
   }));
-  return { ...listener, remotes: omitEmpty(shownRemotes), ...writesShown(leafnodes) };
+  return { ...listener, remotes: omitEmpty(shownRemotes), ...writeLimitsJson(leafnodes) };
 }
 
-function remoteShown(remote: {
+function remoteJson(remote: {
   readonly name?: string;
   readonly urls: readonly LinkUrl[];
   readonly tls: TlsOptions | null;
@@ -89,7 +89,7 @@ function remoteShown(remote: {
   };
 }
 
-function tlsShown(tls: TlsOptions | null, isVerified: boolean): object {
+function tlsJson(tls: TlsOptions | null, isVerified: boolean): object {
   return {
     tls_timeout: seconds(tlsTimeoutMillis(tls)),
     tls_required: omitEmpty(tls !== null),
@@ -97,7 +97,7 @@ function tlsShown(tls: TlsOptions | null, isVerified: boolean): object {
   };
 }
 
-function writesShown({
+function writeLimitsJson({
   writeDeadlineMillis,
   writeTimeout,
 }: Pick<MeshOptions, "writeDeadlineMillis" | "writeTimeout">): object {

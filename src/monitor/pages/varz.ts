@@ -6,12 +6,12 @@ import { goTime, goUptime } from "../../base/go-time.ts";
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
 import { authTimeoutMillis } from "../../config/auth-timeout.ts";
 import { tlsTimeoutMillis } from "../../config/tls-options.ts";
-import { type JetStreamFigures, jetStreamBody } from "../../system/jetstream-figures.ts";
-import { shownPercent } from "../../system/server-facts.ts";
-import { shownByKind, trafficOfClients } from "../../system/traffic-by-kind.ts";
+import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-figures.ts";
+import { formatPercent } from "../../system/server-facts.ts";
+import { formatByKind, trafficOfClients } from "../../system/traffic-by-kind.ts";
 import type { ServerView } from "../server-view.ts";
-import { shownFigures } from "../shown-figures.ts";
-import { clusterShown, gatewayShown, leafnodesShown } from "./varz-links.ts";
+import { formatStats } from "../shown-figures.ts";
+import { clusterJson, gatewayJson, leafnodesJson } from "./varz-links.ts";
 
 /** How often each page was asked for over HTTP, by its path. */
 export type RequestCounts = Readonly<Record<string, number>>;
@@ -55,12 +55,12 @@ function limits(view: ServerView): object {
     max_control_line: options.maxControlLine,
     max_payload: options.maxPayload,
     max_pending: options.maxPending,
-    cluster: clusterShown(view),
-    gateway: gatewayShown(view),
-    leaf: leafnodesShown(view),
+    cluster: clusterJson(view),
+    gateway: gatewayJson(view),
+    leaf: leafnodesJson(view),
     mqtt: {},
     websocket: websocket(view),
-    jetstream: jetStreamBody(shownFigures(view)),
+    jetstream: jetStreamBody(formatStats(view)),
     tls_timeout: tlsTimeoutMillis(options.tls) / millisPerSecond,
     write_deadline: options.writeDeadlineMillis * nanosPerMilli,
     write_timeout: options.writeTimeout === "default" ? undefined : options.writeTimeout,
@@ -103,7 +103,7 @@ function running(view: ServerView): object {
     mem: process.residentBytes,
     cores: process.cores,
     gomaxprocs: process.cores,
-    cpu: shownPercent(process.cpuPercent),
+    cpu: formatPercent(process.cpuPercent),
     connections: traffic.connections,
     total_connections: traffic.totalConnections,
     routes: routes.length,
@@ -137,9 +137,9 @@ function configured(view: ServerView, requests: RequestCounts): object {
     feature_flags: omitEmpty(sortedMap(identity.featureFlags)),
     system_account: omitEmpty(view.systemAccount() ?? ""),
     pinned_account_fails: omitEmpty(pinnedFailures),
-    slow_consumer_stats: shownByKind(slowConsumers, ofLinks?.slow),
-    stale_connection_stats: shownByKind(staleConnections, ofLinks?.stale),
-    disk_io_wait_stats: diskWaits(view.jetStreamFigures()),
+    slow_consumer_stats: formatByKind(slowConsumers, ofLinks?.slow),
+    stale_connection_stats: formatByKind(staleConnections, ofLinks?.stale),
+    disk_io_wait_stats: diskWaits(view.jetStreamStats()),
     proxies:
       trustedProxies.length === 0 ? undefined : { trusted: trustedProxies.map((key) => ({ key })) },
     tls_cert_not_after: expiry(view, "clients"),
@@ -152,8 +152,8 @@ function expiry(view: ServerView, listener: "clients" | "websockets"): string | 
   return millis === null ? undefined : goTime(BigInt(millis) * BigInt(nanosPerMilli));
 }
 
-function diskWaits(figures: JetStreamFigures | null): object {
-  const waits = figures?.diskWaits;
+function diskWaits(stats: JetStreamStats | null): object {
+  const waits = stats?.diskWaits;
   return {
     waiters: waits?.waiters ?? 0,
     waits: waits?.waits ?? 0,

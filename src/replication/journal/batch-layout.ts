@@ -24,7 +24,7 @@ const contentAt = 5;
 const checksumBytes = 8;
 const recordOverhead: number = contentAt + checksumBytes;
 /** The shortest record. */
-export const recordLeast: number = recordOverhead;
+export const minRecordBytes: number = recordOverhead;
 /** Of a head, before what is in varints. */
 const fixedBytes = 8;
 const firstCapacity = 4096;
@@ -116,8 +116,8 @@ export class BatchWriter {
   }
 
   /** Gives its memory back when it grew beyond `most`. */
-  trim(most: number): void {
-    if (this.#bytes.length > most) {
+  trim(max: number): void {
+    if (this.#bytes.length > max) {
       this.#bytes = new Uint8Array(firstCapacity);
       this.#view = new DataView(this.#bytes.buffer);
     }

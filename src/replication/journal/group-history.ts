@@ -5,7 +5,7 @@ import { decodeMembers, type Entry, entryKind, noBytes } from "../../raft/entry.
 import { RaftLog } from "../../raft/log.ts";
 import type { SavedMember } from "../../raft/member-store.ts";
 import type { BatchEntry } from "./batch-layout.ts";
-import { GroupPlace } from "./group-place.ts";
+import { GroupPosition } from "./group-place.ts";
 import type { GroupSummary } from "./group-summary.ts";
 
 interface Step {
@@ -14,7 +14,7 @@ interface Step {
 }
 
 export class GroupHistory {
-  readonly place: GroupPlace = new GroupPlace();
+  readonly place: GroupPosition = new GroupPosition();
   #steps: Step[] = [];
   #log: RaftLog = new RaftLog();
   /** What the log had from its end on cannot be told any more. */
@@ -29,7 +29,7 @@ export class GroupHistory {
       this.#steps = [];
     }
     this.#steps.push({ summary, entries });
-    const first = entries.reduce((least, { entry }) => Math.min(least, entry.index), Infinity);
+    const first = entries.reduce((min, { entry }) => Math.min(min, entry.index), Infinity);
     this.place.wrote(segment, first, summary.isComplete);
   }
 

@@ -6,7 +6,7 @@ interface Span {
   first: number;
 }
 
-export class GroupPlace {
+export class GroupPosition {
   #spans: Span[] = [];
   #lastSegment = 0;
 

@@ -3,7 +3,7 @@
 
 import type { VarintReader } from "../../base/varint-reader.ts";
 import type { VarintWriter } from "../../base/varint-writer.ts";
-import { type Marker, readMembers, writeMembers } from "../../raft/entry.ts";
+import { readMembers, type SnapshotPoint, writeMembers } from "../../raft/entry.ts";
 import type { SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
 
@@ -12,7 +12,7 @@ export interface GroupSummary {
   /** The replica that this journal belongs to; nobody: the group is no longer here. */
   readonly member: MemberId;
   readonly state: SavedState;
-  readonly marker: Marker;
+  readonly marker: SnapshotPoint;
   /** All entries behind the marker stand in this batch: nothing before it is needed. */
   readonly isComplete: boolean;
   /** Where the log ends behind the batch. */

@@ -1,18 +1,18 @@
 // What the journal has to say of one group, and what of it is yet to be written.
 
-import type { Marker } from "../../raft/entry.ts";
+import type { SnapshotPoint } from "../../raft/entry.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
 import type { EntryRun, GroupPart } from "./batch-layout.ts";
-import { GroupPlace } from "./group-place.ts";
+import { GroupPosition } from "./group-place.ts";
 
 export class JournalGroup {
   readonly name: string;
   member: MemberId;
-  readonly place: GroupPlace;
+  readonly place: GroupPosition;
   #state: SavedState;
-  #marker: Marker;
+  #marker: SnapshotPoint;
   #lastIndex: number;
   #lastTerm: number;
   #runs: EntryRun[] = [];
@@ -22,7 +22,7 @@ export class JournalGroup {
     name: string,
     member: MemberId,
     { state, log }: { readonly state: SavedState; readonly log: RaftLog },
-    place: GroupPlace = new GroupPlace(),
+    place: GroupPosition = new GroupPosition(),
   ) {
     this.name = name;
     this.member = member;
@@ -67,7 +67,7 @@ export class JournalGroup {
     this.#runs = [];
     this.#isComplete = false;
     const first = runs.reduce(
-      (least, { entries }) => Math.min(least, entries[0]?.index ?? least),
+      (min, { entries }) => Math.min(min, entries[0]?.index ?? min),
       Number.POSITIVE_INFINITY,
     );
     this.place.wrote(segment, first, isComplete);

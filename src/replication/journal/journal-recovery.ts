@@ -45,13 +45,17 @@ interface ReadSegment {
 }
 
 /** Throws ServerError when it cannot be read, which is never taken for an empty one. */
-export function recoverJournal(deps: LogDeps, folder: string, sealer: Sealer | null): FoundJournal {
-  return new JournalRecovery(deps, folder, sealer).run();
+export function recoverJournal(
+  deps: LogDeps,
+  directory: string,
+  sealer: Sealer | null,
+): FoundJournal {
+  return new JournalRecovery(deps, directory, sealer).run();
 }
 
 class JournalRecovery {
   readonly #deps: LogDeps;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #sealer: Sealer | null;
   readonly #groups: Map<string, GroupHistory> = new Map();
   #nextBatch = 0;
@@ -60,20 +64,20 @@ class JournalRecovery {
   #end = 0;
   #goesOn = true;
 
-  constructor(deps: LogDeps, folder: string, sealer: Sealer | null) {
+  constructor(deps: LogDeps, directory: string, sealer: Sealer | null) {
     this.#deps = deps;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#sealer = sealer;
   }
 
   run(): FoundJournal {
     const { disk, checksum } = this.#deps;
-    const names = disk.isDirectory(this.#folder) ? disk.list(this.#folder) : [];
+    const names = disk.isDirectory(this.#directory) ? disk.list(this.#directory) : [];
     const all = segmentNumbers(names).map((number) => this.#read(number));
     const head = all
       .map(({ bytes }) => readSegmentHead(bytes, checksum))
       .find((one) => one !== null);
-    const stored = readWatermark(this.#deps, watermarkPath(this.#folder));
+    const stored = readWatermark(this.#deps, watermarkPath(this.#directory));
     const isOurs = typeof stored !== "string" && stored.owner === (head ?? stored).owner;
     const watermark = isOurs ? stored : null;
     const segments = this.#inUse(all, watermark);
@@ -82,7 +86,7 @@ class JournalRecovery {
       const advice = "remove the directory; the server then fetches its replicas from its peers";
       throw new ServerError(
         "EIO",
-        `${this.#folder}: the replication journal cannot be read: ${advice}`,
+        `${this.#directory}: the replication journal cannot be read: ${advice}`,
       );
     }
     segments.forEach((segment, at) => {
@@ -145,7 +149,7 @@ class JournalRecovery {
   }
 
   #read(number: number): ReadSegment {
-    const path = `${this.#folder}/${segmentName(number)}`;
+    const path = `${this.#directory}/${segmentName(number)}`;
     return { number, path, bytes: readAll(this.#deps.disk, path) };
   }
 
@@ -207,7 +211,7 @@ class JournalRecovery {
     this.#goesOn &&= size >= this.#end;
     rewriting.rewrite(path, isFirst ? 0 : last.start, this.#end);
     files.file(path).syncNow();
-    disk.syncDirectoryNow(this.#folder);
+    disk.syncDirectoryNow(this.#directory);
   }
 }
 

@@ -6,7 +6,7 @@ import { newToken } from "../../base/ids.ts";
 import { failureOf } from "../../base/server-error.ts";
 import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedMember } from "../../raft/member-store.ts";
-import { type MemberId, nobody } from "../../raft/members.ts";
+import { type MemberId, noMember } from "../../raft/members.ts";
 import type { Sealer } from "../../storage/crypto/sealing.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { LogSync } from "../../storage/log/log-sync.ts";
@@ -18,12 +18,12 @@ import { encodeSegmentHead, segmentName } from "./journal-segment.ts";
 import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
 /** A file that has more is followed by another. */
-const segmentBytesMost = 16 * 1024 * 1024;
+const maxSegmentBytes = 16 * 1024 * 1024;
 /** More files are not kept: what groups need of the oldest is written again. */
-const segmentsMost = 8;
+const maxSegments = 8;
 /** Of a batch's memory that is kept for the next; more until `rest`, since fresh pages cost more than what is copied into them. */
-const bufferBytesMost = 1024 * 1024;
-const busyBytesMost = 16 * 1024 * 1024;
+const maxBufferBytes = 1024 * 1024;
+const maxBusyBytes = 16 * 1024 * 1024;
 const ownerLength = 12;
 /** The last segment is extended sparsely by this much beyond its content. The amount doubles with each extension. */
 const minReserveBytes = 32 * 1024;
@@ -35,7 +35,7 @@ const maxLostTerms = 1024;
 
 export interface JournalOptions {
   readonly deps: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   /** Of entries; who belongs to which group can be read by anybody. */
   readonly sealer: Sealer | null;
   /** Smaller ones let tests see in little what happens in large. */
@@ -87,11 +87,11 @@ export class Journal {
 
   /** Throws ServerError when it cannot be read. */
   constructor(options: JournalOptions, owner: JournalOwner) {
-    const { deps, folder, sealer } = options;
+    const { deps, directory, sealer } = options;
     this.#options = options;
     this.#owner = owner;
     this.#writer = new BatchWriter(deps.checksum, sealer);
-    const recovered = recoverJournal(deps, folder, sealer);
+    const recovered = recoverJournal(deps, directory, sealer);
     this.#segments = [...recovered.segments];
     this.#end = recovered.end;
     this.#nextSegment = recovered.nextSegment;
@@ -105,11 +105,11 @@ export class Journal {
     }
     const watermark = this.#watermarkAfter(recovered);
     this.#isEnded ||= watermark.rewriteBelow >= this.#nextSegment;
-    this.#watermark = new WatermarkFile(deps, watermarkPath(folder), watermark);
+    this.#watermark = new WatermarkFile(deps, watermarkPath(directory), watermark);
     for (const [name, history] of recovered.groups) {
       const restored = history.restore();
-      const member = history.last?.member ?? nobody;
-      if (restored !== null && member !== nobody) {
+      const member = history.last?.member ?? noMember;
+      if (restored !== null && member !== noMember) {
         this.#groups.set(name, new JournalGroup(name, member, restored, history.place));
         const saved = history.mayBeStale ? this.markTruncated(name, restored) : restored;
         this.found.set(name, { member, saved });
@@ -117,10 +117,10 @@ export class Journal {
     }
     if (recovered.hasLost) {
       deps.log.error(
-        `Replication: the journal in ${folder} is truncated or damaged; the affected replicas do not vote until they have caught up with their peers`,
+        `Replication: the journal in ${directory} is truncated or damaged; the affected replicas do not vote until they have caught up with their peers`,
       );
     }
-    this.#sync = new LogSync(deps, folder, {
+    this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => {
         this.#onSynced(ticket);
       },
@@ -170,7 +170,7 @@ export class Journal {
 
   /** Records that a group's log was once longer, and returns the state to resume it with. */
   markTruncated(name: string, { log }: SavedMember): SavedMember {
-    const state = { term: this.termCeiling, vote: nobody, lostTerm: this.termCeiling };
+    const state = { term: this.termCeiling, vote: noMember, lostTerm: this.termCeiling };
     const { lastIndex, lastTerm } = log;
     this.change(name, { change: 0, state, writes: [], lastIndex, lastTerm });
     return { state, log };
@@ -204,7 +204,7 @@ export class Journal {
     if (group === undefined) {
       return 0;
     }
-    group.member = nobody;
+    group.member = noMember;
     return this.#touch(group);
   }
 
@@ -215,7 +215,7 @@ export class Journal {
     return oldest >= rewriteBelow || this.#sync.isRunning || this.#failure !== null
       ? []
       : [...this.#groups.values()]
-          .filter(({ neededFrom, member }) => neededFrom < rewriteBelow && member !== nobody)
+          .filter(({ neededFrom, member }) => neededFrom < rewriteBelow && member !== noMember)
           .map(({ name }) => name);
   }
 
@@ -236,7 +236,7 @@ export class Journal {
 
   /** Called about once a second. Releases the memory of large batches and syncs the watermark. */
   rest(): void {
-    this.#writer.trim(bufferBytesMost);
+    this.#writer.trim(maxBufferBytes);
     this.#syncWatermark();
   }
 
@@ -298,7 +298,7 @@ export class Journal {
   }
 
   #pathOf(number: number): string {
-    return `${this.#options.folder}/${segmentName(number)}`;
+    return `${this.#options.directory}/${segmentName(number)}`;
   }
 
   #headOf(number: number): Uint8Array {
@@ -312,14 +312,14 @@ export class Journal {
 
   /** Others know the owner from now on: it is waited for. Throws DiskError. */
   #create(): void {
-    const { deps, folder } = this.#options;
-    deps.directories.settleNow(folder);
+    const { deps, directory } = this.#options;
+    deps.directories.settleNow(directory);
     const number = this.#nextSegment;
     const head = this.#headOf(number);
     const file = deps.files.file(this.#pathOf(number), "create");
     file.write(head, 0, head.length, 0);
     file.syncNow();
-    deps.disk.syncDirectoryNow(folder);
+    deps.disk.syncDirectoryNow(directory);
     this.#segments = [number];
     this.#nextSegment++;
     this.#isEnded = false;
@@ -328,7 +328,7 @@ export class Journal {
 
   /** Throws DiskError. */
   #write(): void {
-    const { deps, segmentBytes = segmentBytesMost } = this.#options;
+    const { deps, segmentBytes = maxSegmentBytes } = this.#options;
     const touched = this.#touched;
     this.#touched = new Set();
     const isNew = this.#isEnded || this.#end >= segmentBytes;
@@ -345,7 +345,7 @@ export class Journal {
     if (isNew) {
       this.#ahead = new WriteAhead();
       this.#reservedBytes = 0;
-      this.#sync.makeFolder();
+      this.#sync.makeDirectory();
       deps.files.file(path, "create").writeAll([...head, batch], 0);
       this.#sync.madeFile();
       this.#segments.push(number);
@@ -358,7 +358,7 @@ export class Journal {
     this.#end = start + batch.length;
     this.#reserve(path, segmentBytes);
     this.#nextBatch++;
-    this.#writer.trim(busyBytesMost);
+    this.#writer.trim(maxBusyBytes);
     if (isNew || (this.#segments[0] ?? 0) < this.#watermark.value.rewriteBelow) {
       this.#drop();
     }
@@ -394,16 +394,16 @@ export class Journal {
   #drop(): void {
     let oldest = this.#segments.at(-1) ?? 0;
     for (const group of this.#groups.values()) {
-      oldest = group.member === nobody ? oldest : Math.min(oldest, group.neededFrom);
+      oldest = group.member === noMember ? oldest : Math.min(oldest, group.neededFrom);
     }
     this.#retired.push(...this.#segments.filter((number) => number < oldest));
     this.#segments = this.#segments.filter((number) => number >= oldest);
-    if (this.#segments.length > segmentsMost) {
+    if (this.#segments.length > maxSegments) {
       const { value } = this.#watermark;
       value.rewriteBelow = Math.max(value.rewriteBelow, oldest + 1);
     }
     for (const [name, { member, neededFrom }] of this.#groups) {
-      if (member === nobody && neededFrom < oldest) {
+      if (member === noMember && neededFrom < oldest) {
         this.#groups.delete(name);
       }
     }

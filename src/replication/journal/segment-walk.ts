@@ -8,9 +8,9 @@ import {
   type BatchHead,
   batchKind,
   contentOf,
+  minRecordBytes,
   readEntry,
   readHead,
-  recordLeast,
 } from "./batch-layout.ts";
 import { segmentHeadBytes } from "./journal-segment.ts";
 import { countEmptySectors, isEmpty, sectorBytes } from "./sectors.ts";
@@ -56,7 +56,7 @@ export class SegmentWalk {
         at,
         length,
         this.#salt,
-        recordLeast,
+        minRecordBytes,
       );
       for (; at < good; at += this.#view.getUint32(at, true)) {
         this.#record(at);
@@ -201,10 +201,10 @@ export class SegmentWalk {
       return behind;
     }
     let at = from + 1;
-    while (at + recordLeast <= length && !this.#isSound(at)) {
+    while (at + minRecordBytes <= length && !this.#isSound(at)) {
       at++;
     }
-    return at + recordLeast <= length ? at : length;
+    return at + minRecordBytes <= length ? at : length;
   }
 
   #isSound(at: number): boolean {
@@ -218,7 +218,7 @@ export class SegmentWalk {
         at,
         this.#bytes.length,
         this.#salt,
-        recordLeast,
+        minRecordBytes,
       )
     );
   }

@@ -1,6 +1,6 @@
 // What the doctor says of a store or a server.
 
-export interface Finding {
+export interface Diagnostic {
   /** "note" is nothing to do anything about. */
   readonly severity: "error" | "warning" | "note";
   /** What it is about, as people call it: stream 'A > S', connection 7. */
@@ -11,7 +11,7 @@ export interface Finding {
 }
 
 /** Runs of numbers as people write them: 3-5, 9 */
-export function shownRuns(numbers: readonly number[], most = 10): string {
+export function formatRanges(numbers: readonly number[], max = 10): string {
   const runs: string[] = [];
   let first = 0;
   for (const [at, number] of numbers.entries()) {
@@ -21,6 +21,6 @@ export function shownRuns(numbers: readonly number[], most = 10): string {
       runs.push(first === number ? `${number}` : `${first}-${number}`);
     }
   }
-  const more = runs.length > most ? `, and ${runs.length - most} more` : "";
-  return `${runs.slice(0, most).join(", ")}${more}`;
+  const more = runs.length > max ? `, and ${runs.length - max} more` : "";
+  return `${runs.slice(0, max).join(", ")}${more}`;
 }

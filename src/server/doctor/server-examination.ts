@@ -4,12 +4,12 @@ import { Fields, parseJsonObject } from "../../base/decode.ts";
 import { trimEnd } from "../../base/trim.ts";
 import { friendlyBytes } from "../../config/quantity.ts";
 import type { HttpClient } from "../../ports/http-client.ts";
-import type { Finding } from "./finding.ts";
+import type { Diagnostic } from "./finding.ts";
 import { inside, objectsIn, timeIn } from "./page-fields.ts";
 import { examineStream } from "./stream-examination.ts";
 
 const timeoutMillis = 30_000;
-const answerBytesMost = 512 * 1024 * 1024;
+const maxAnswerBytes = 512 * 1024 * 1024;
 const nearLimit = 0.9;
 const millisPerDay = 24 * 60 * 60 * 1000;
 const warningDays = 14;
@@ -19,9 +19,9 @@ export async function* examineServer(
   client: HttpClient,
   url: string,
   wallMillis: number,
-): AsyncGenerator<Finding> {
+): AsyncGenerator<Diagnostic> {
   const page = async (path: string): Promise<Fields> => {
-    const options = { timeoutMillis, bytesMax: answerBytesMost, tls: null };
+    const options = { timeoutMillis, maxBytes: maxAnswerBytes, tls: null };
     const { body, status } = await client.get(`${trimEnd(url, "/")}${path}`, options);
     const parsed = parseJsonObject(body);
     if (!parsed.ok) {
@@ -40,7 +40,7 @@ export async function* examineServer(
   }
 }
 
-function* examineHealth(healthz: Fields): Iterable<Finding> {
+function* examineHealth(healthz: Fields): Iterable<Diagnostic> {
   const single = healthz.string("error", "");
   const errors = [
     ...Iterator.from(objectsIn(healthz, "errors")).map((error) => error.string("error", "")),
@@ -61,14 +61,14 @@ function* examineHealth(healthz: Fields): Iterable<Finding> {
   }
 }
 
-function* examineGeneral(varz: Fields, wallMillis: number): Iterable<Finding> {
+function* examineGeneral(varz: Fields, wallMillis: number): Iterable<Diagnostic> {
   const connections = varz.integer("connections", 0);
-  const most = varz.integer("max_connections", 0);
-  if (most > 0 && connections > most * nearLimit) {
+  const max = varz.integer("max_connections", 0);
+  if (max > 0 && connections > max * nearLimit) {
     yield {
       severity: "warning",
       subject: "connections",
-      problem: `${connections} clients are connected, close to the limit of ${most}`,
+      problem: `${connections} clients are connected, close to the limit of ${max}`,
       advice: "raise max_connections, or inspect the clients with /connz?sort=idle",
     };
   }
@@ -90,7 +90,7 @@ function* examineGeneral(varz: Fields, wallMillis: number): Iterable<Finding> {
   yield* examineRoom("disk", stats.number("storage", 0), config.number("max_storage", 0));
 }
 
-function* examineCertificate(varz: Fields, wallMillis: number): Iterable<Finding> {
+function* examineCertificate(varz: Fields, wallMillis: number): Iterable<Diagnostic> {
   const expires = timeIn(varz, "tls_cert_not_after");
   const days = Math.floor(((expires ?? Number.POSITIVE_INFINITY) - wallMillis) / millisPerDay);
   if (days < warningDays) {
@@ -103,7 +103,7 @@ function* examineCertificate(varz: Fields, wallMillis: number): Iterable<Finding
   }
 }
 
-function* examineRoutes(varz: Fields): Iterable<Finding> {
+function* examineRoutes(varz: Fields): Iterable<Diagnostic> {
   const others = inside(varz, "cluster").array("urls").length;
   if (others > 0 && varz.integer("routes", 0) === 0) {
     yield {
@@ -116,12 +116,12 @@ function* examineRoutes(varz: Fields): Iterable<Finding> {
   }
 }
 
-function* examineRoom(what: string, used: number, most: number): Iterable<Finding> {
-  if (most > 0 && used > most * nearLimit) {
+function* examineRoom(what: string, used: number, max: number): Iterable<Diagnostic> {
+  if (max > 0 && used > max * nearLimit) {
     yield {
       severity: "warning",
       subject: "JetStream",
-      problem: `${friendlyBytes(used)} of ${friendlyBytes(most)} ${what} are used: new messages are rejected at the limit`,
+      problem: `${friendlyBytes(used)} of ${friendlyBytes(max)} ${what} are used: new messages are rejected at the limit`,
       advice:
         "set limits on the largest streams (max_age, max_bytes), or raise this server's limit",
     };

@@ -17,7 +17,7 @@ import type { Host } from "../../ports/host.ts";
 import type { AdjustableLog } from "../../ports/log.ts";
 import { UntouchedDisk } from "../../storage/file/untouched-disk.ts";
 import { openStores } from "../jetstream-stores.ts";
-import { type Finding, shownRuns } from "./finding.ts";
+import { type Diagnostic, formatRanges } from "./finding.ts";
 
 /** Every store has this file. */
 const lockName = ".lock";
@@ -28,7 +28,7 @@ const restoreAdvice =
 
 export interface StoreToExamine {
   /** That of JetStream. */
-  readonly folder: string;
+  readonly directory: string;
   /** How its files are encrypted. */
   readonly options: JetStreamOptions;
   /** Every message is read, not only what a start reads. */
@@ -36,12 +36,12 @@ export interface StoreToExamine {
 }
 
 /** Throws DiskError unless the directory holds a Midge store. */
-export function requireOwnStore({ disk }: Host, folder: string): void {
-  const problem = natsServerStoreProblem(disk, folder);
+export function requireOwnStore({ disk }: Host, directory: string): void {
+  const problem = natsServerStoreProblem(disk, directory);
   if (problem !== null) {
     throw new DiskError("EINVAL", problem);
   }
-  if (!disk.exists(`${folder}/${lockName}`)) {
+  if (!disk.exists(`${directory}/${lockName}`)) {
     throw new DiskError("ENOENT", "no Midge store found");
   }
 }
@@ -49,29 +49,29 @@ export function requireOwnStore({ disk }: Host, folder: string): void {
 /** Throws DiskError when the folder cannot be used, or a server uses it. */
 export async function* examineStore(
   host: Host,
-  { folder, options, isThorough }: StoreToExamine,
-): AsyncGenerator<Finding> {
+  { directory, options, isThorough }: StoreToExamine,
+): AsyncGenerator<Diagnostic> {
   const { clock, timers, random, checksumModule, ciphers, memory } = host;
   const disk = new UntouchedDisk(host.disk);
-  const said: Finding[] = [];
+  const said: Diagnostic[] = [];
   const log = noting(said);
   const opened: { stores: Stores | null } = { stores: null };
   const stores = openStores({
     host: { clock, timers, random, checksumModule, ciphers, memory, disk, log },
     options: { ...options, isInMemory: false, scrubRate: 0 },
-    folder,
+    directory,
     wake: () => timers.endOfTurn(() => opened.stores?.commitTurn()),
   });
   opened.stores = stores;
-  yield* examineVolume(host, folder);
+  yield* examineVolume(host, directory);
   for (const found of stores.find()) {
     const own = await Array.fromAsync(examineStream(stores, found, isThorough));
     yield* own;
     // What was said on the way is a detail of what was found.
-    const isTold = own.some(({ severity }) => severity === "error");
+    const isReported = own.some(({ severity }) => severity === "error");
     const { account, stream } = found.place;
     for (const line of said.splice(0)) {
-      const severity = isTold ? "note" : line.severity;
+      const severity = isReported ? "note" : line.severity;
       yield { ...line, severity, subject: `stream '${account} > ${stream}'` };
     }
     // What waits for a sync hears that it is done.
@@ -81,8 +81,8 @@ export async function* examineStore(
   await stores.close();
 }
 
-function* examineVolume({ disk }: Host, folder: string): Iterable<Finding> {
-  const { free, total } = disk.space(folder);
+function* examineVolume({ disk }: Host, directory: string): Iterable<Diagnostic> {
+  const { free, total } = disk.space(directory);
   if (free < total * (1 - fullShare)) {
     yield {
       severity: "warning",
@@ -92,7 +92,7 @@ function* examineVolume({ disk }: Host, folder: string): Iterable<Finding> {
         "free disk space, or set stream limits: streams reject new messages when the disk is full",
     };
   }
-  if (!disk.exists(`${folder}/${cleanName}`)) {
+  if (!disk.exists(`${directory}/${cleanName}`)) {
     yield {
       severity: "note",
       subject: "store",
@@ -106,7 +106,7 @@ async function* examineStream(
   stores: Stores,
   found: FoundStream,
   isThorough: boolean,
-): AsyncGenerator<Finding> {
+): AsyncGenerator<Diagnostic> {
   const { place, description } = found;
   const subject = `stream '${place.account} > ${place.stream}'`;
   const read = description === null ? null : decodeStreamDescription(description);
@@ -135,7 +135,7 @@ async function* examineMessages(
   config: StreamConfig,
   subject: string,
   isThorough: boolean,
-): AsyncGenerator<Finding> {
+): AsyncGenerator<Diagnostic> {
   const opened: { store: MessageStore | null } = { store: null };
   const failure = failureOf(() => {
     opened.store = openStore(stores, place.account, config);
@@ -151,7 +151,7 @@ async function* examineMessages(
     yield {
       severity: "error",
       subject,
-      problem: `${gone.length} of its messages are lost to damaged files: ${shownRuns(gone)}`,
+      problem: `${gone.length} of its messages are lost to damaged files: ${formatRanges(gone)}`,
       advice: restoreAdvice,
     };
   }
@@ -161,7 +161,7 @@ async function* examineMessages(
   await store.close();
 }
 
-function unreadable(subject: string, reason: string): Finding {
+function unreadable(subject: string, reason: string): Diagnostic {
   return {
     severity: "error",
     subject,
@@ -196,7 +196,7 @@ async function* examineConsumer(
   { place }: FoundStream,
   { name, description }: FoundStream["consumers"][number],
   subject: string,
-): AsyncGenerator<Finding> {
+): AsyncGenerator<Diagnostic> {
   const read = description === null ? null : decodeConsumerDescription(description);
   if (!read?.ok) {
     yield {
@@ -220,10 +220,10 @@ async function* examineConsumer(
   await journal.close();
 }
 
-function noting(said: Finding[]): AdjustableLog {
+function noting(said: Diagnostic[]): AdjustableLog {
   const ignore = (): void => undefined;
   const note =
-    (severity: Finding["severity"]) =>
+    (severity: Diagnostic["severity"]) =>
     (text: string): void => {
       said.push({ severity, subject: "store", problem: text, advice: "" });
     };

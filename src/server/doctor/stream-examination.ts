@@ -3,7 +3,7 @@
 import type { Fields } from "../../base/decode.ts";
 import { goDuration } from "../../base/go-time.ts";
 import { nanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
-import { type Finding, shownRuns } from "./finding.ts";
+import { type Diagnostic, formatRanges } from "./finding.ts";
 import { inside, objectsIn, timeIn } from "./page-fields.ts";
 
 const nearLimit = 0.9;
@@ -14,7 +14,7 @@ export function* examineStream(
   account: string,
   stream: Fields,
   wallMillis: number,
-): Iterable<Finding> {
+): Iterable<Diagnostic> {
   const name = `${account} > ${stream.string("name", "")}`;
   const subject = `stream '${name}'`;
   yield* examineState(stream, subject);
@@ -36,14 +36,14 @@ export function* examineStream(
   }
 }
 
-function* examineState(stream: Fields, subject: string): Iterable<Finding> {
+function* examineState(stream: Fields, subject: string): Iterable<Diagnostic> {
   const [state, config] = [inside(stream, "state"), inside(stream, "config")];
   const lost = inside(state, "lost").array("msgs");
   if (lost.length > 0) {
     yield {
       severity: "error",
       subject,
-      problem: `${lost.length} messages are lost to damaged files: ${shownRuns(lost.map(Number))}`,
+      problem: `${lost.length} messages are lost to damaged files: ${formatRanges(lost.map(Number))}`,
       advice: "restore them from a backup, a mirror or another replica, and check the disk",
     };
   }
@@ -51,19 +51,19 @@ function* examineState(stream: Fields, subject: string): Iterable<Finding> {
     ["messages", state.number("messages", 0), config.number("max_msgs", -1)],
     ["bytes", state.number("bytes", 0), config.number("max_bytes", -1)],
   ] as const;
-  for (const [what, has, most] of limits) {
-    if (config.string("discard", "old") === "new" && most > 0 && has > most * nearLimit) {
+  for (const [what, has, max] of limits) {
+    if (config.string("discard", "old") === "new" && max > 0 && has > max * nearLimit) {
       yield {
         severity: "warning",
         subject,
-        problem: `it holds ${has} of at most ${most} ${what}, and rejects new messages at the limit`,
+        problem: `it holds ${has} of at most ${max} ${what}, and rejects new messages at the limit`,
         advice: "make sure that its consumers keep up, or raise the limit",
       };
     }
   }
 }
 
-function* examineIntegrity(integrity: Fields, subject: string): Iterable<Finding> {
+function* examineIntegrity(integrity: Fields, subject: string): Iterable<Diagnostic> {
   const found = [
     [integrity.integer("damaged_segments", 0), "segment files were found damaged"],
     [integrity.integer("divergent_messages", 0), "messages differed from the other replicas"],
@@ -80,7 +80,7 @@ function* examineIntegrity(integrity: Fields, subject: string): Iterable<Finding
   }
 }
 
-function* examineReplicas(stream: Fields, subject: string): Iterable<Finding> {
+function* examineReplicas(stream: Fields, subject: string): Iterable<Diagnostic> {
   const cluster = inside(stream, "cluster");
   if (cluster.has("raft_group") && cluster.string("leader", "") === "") {
     yield {
@@ -108,7 +108,7 @@ function* examineReplicas(stream: Fields, subject: string): Iterable<Finding> {
   }
 }
 
-function* examineOrigin(origin: Fields, subject: string): Iterable<Finding> {
+function* examineOrigin(origin: Fields, subject: string): Iterable<Diagnostic> {
   const name = origin.string("name", "");
   const error = inside(origin, "error").string("description", "");
   const active = origin.number("active", 0);
@@ -131,11 +131,11 @@ function* examineConsumer(
   consumer: Fields,
   subject: string,
   wallMillis: number,
-): Iterable<Finding> {
+): Iterable<Diagnostic> {
   const config = inside(consumer, "config");
-  const most = config.integer("max_ack_pending", -1);
+  const max = config.integer("max_ack_pending", -1);
   const unacknowledged = consumer.integer("num_ack_pending", 0);
-  if (most > 0 && unacknowledged >= most) {
+  if (max > 0 && unacknowledged >= max) {
     yield {
       severity: "error",
       subject,

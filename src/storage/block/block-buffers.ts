@@ -6,9 +6,9 @@ import type { BlockMemory } from "./block-memory.ts";
 
 /** Lengths are rounded up to these steps, so that buffers fit each other; longer ones to a quarter of a power of two. */
 const stepBytes = 8 * 1024;
-const steppedMost = 64 * 1024;
+const maxSteppedBytes = 64 * 1024;
 /** All that is kept beside the room. */
-const keptBytesMost = 16 * 1024 * 1024;
+const maxRetainedBytes = 16 * 1024 * 1024;
 
 export class BlockBuffers {
   /** Where buffers come from as long as there are any. */
@@ -49,7 +49,7 @@ export class BlockBuffers {
     }
     const isOurs =
       length > 0 && length === roundedUp(length) && length === buffer.buffer.byteLength;
-    if (isOurs && this.#keptBytes + length <= keptBytesMost) {
+    if (isOurs && this.#keptBytes + length <= maxRetainedBytes) {
       this.#keptBytes += length;
       this.#given.push(buffer);
     }
@@ -76,7 +76,7 @@ export class BlockBuffers {
 
 function roundedUp(length: number): number {
   const step =
-    length <= steppedMost
+    length <= maxSteppedBytes
       ? stepBytes
       : Math.max(stepBytes, 2 ** Math.floor(Math.log2(length - 1)) / 4);
   return Math.ceil(length / step) * step;

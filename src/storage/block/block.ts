@@ -46,17 +46,17 @@ export class Block implements Cached {
   #count = 0;
   #indexed = 0;
   /** It grows up to this. */
-  readonly #most: number;
+  readonly #max: number;
   readonly #buffers: BlockBuffers | null;
 
   private constructor(
     bytes: Uint8Array<ArrayBuffer>,
     used: number,
-    most: number,
+    max: number,
     isLarge: boolean,
     buffers: BlockBuffers | null,
   ) {
-    this.#most = most;
+    this.#max = max;
     this.isLarge = isLarge;
     this.#buffers = buffers;
     this.onEvict = ignore;
@@ -73,12 +73,12 @@ export class Block implements Cached {
     isSealed: boolean,
     buffers: BlockBuffers,
   ): Block {
-    const most = Math.max(length, isSealed ? sealedBlockBytes : blockBytes);
+    const max = Math.max(length, isSealed ? sealedBlockBytes : blockBytes);
     const isSmall = !isBusy && length <= firstCapacity;
     return new Block(
-      isSmall ? new Uint8Array(firstCapacity) : buffers.take(most),
+      isSmall ? new Uint8Array(firstCapacity) : buffers.take(max),
       0,
-      most,
+      max,
       !isSealed && length > blockBytes,
       buffers,
     );
@@ -120,7 +120,7 @@ export class Block implements Cached {
   reserve(length: number): number {
     const place = this.used;
     const end = place + length;
-    if (end > this.#most) {
+    if (end > this.#max) {
       return -1;
     }
     if (end > this.bytes.length) {
@@ -182,7 +182,7 @@ export class Block implements Cached {
     let at = this.#indexed;
     if (at === 0) {
       // Records of one block are mostly alike.
-      this.#resize(Math.ceil(this.#most / Math.max(1, view.getUint32(0, true))) + 1);
+      this.#resize(Math.ceil(this.#max / Math.max(1, view.getUint32(0, true))) + 1);
     }
     while (at < used) {
       const kind = bytes[at + fieldOffset.kind];
@@ -212,8 +212,8 @@ export class Block implements Cached {
     this.#offsets = offsets;
   }
 
-  #grow(least: number): void {
-    const length = Math.min(this.#most, Math.max(least, this.bytes.length * 4));
+  #grow(min: number): void {
+    const length = Math.min(this.#max, Math.max(min, this.bytes.length * 4));
     const bytes =
       length < blockBytes || this.#buffers === null
         ? new Uint8Array(length)

@@ -16,7 +16,7 @@ const margin = 15;
 /** After so many misses in a row the search takes larger steps: what does not compress costs little. */
 const skipShift = 5;
 const longestHeader = 5;
-const mostLength = 2 ** 32 - 1;
+const maxLength = 2 ** 32 - 1;
 
 /** Bytes that are no S2 block. */
 export class S2Error extends Error {
@@ -31,9 +31,9 @@ export class S2Encoder {
 
   /** Valid until the next call. */
   encode(source: Uint8Array): Uint8Array {
-    const most = longestHeader + source.length + Math.ceil(source.length / 60) + 16;
-    if (this.#target.length < most) {
-      this.#target = new Uint8Array(most);
+    const max = longestHeader + source.length + Math.ceil(source.length / 60) + 16;
+    if (this.#target.length < max) {
+      this.#target = new Uint8Array(max);
     }
     this.#end = writeLength(this.#target, source.length);
     const literals = source.length > margin + shortestMatch ? this.#search(source) : 0;
@@ -125,10 +125,10 @@ export function s2DecodedLength(block: Uint8Array): number {
 }
 
 /** Throws S2Error; also when the block says that it is longer than `most`. */
-export function decodeS2(block: Uint8Array, most: number): Uint8Array {
+export function decodeS2(block: Uint8Array, max: number): Uint8Array {
   const decoder = new Decoder(block);
-  if (decoder.length > most) {
-    throw new S2Error(`a block of ${decoder.length} bytes exceeds the limit of ${most}`);
+  if (decoder.length > max) {
+    throw new S2Error(`a block of ${decoder.length} bytes exceeds the limit of ${max}`);
   }
   return decoder.decode();
 }
@@ -181,7 +181,7 @@ class Decoder {
       const byte = this.#take();
       length += (byte & 127) * factor;
       if (byte < 128) {
-        if (length > mostLength) {
+        if (length > maxLength) {
           break;
         }
         return length;

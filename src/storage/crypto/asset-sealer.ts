@@ -15,9 +15,9 @@ const saltBytes = 16;
 const countBytes = 6;
 const headBytes = 1 + saltBytes + countBytes;
 /** Frames sealed with one salt. */
-const mostFrames = 2 ** 32;
+const maxFrames = 2 ** 32;
 /** Salts whose keys are remembered while reading. */
-const mostSessions = 64;
+const maxSessions = 64;
 /** The longest frame that is opened. */
 const longestFrame = 2 ** 30;
 /** Less is not worth compressing. */
@@ -84,7 +84,7 @@ export class AssetSealer implements Sealer {
   }
 
   #encrypted(cipher: CipherName, key: Uint8Array, mark: number, content: Uint8Array): Uint8Array {
-    if (this.#session === null || this.#count === mostFrames) {
+    if (this.#session === null || this.#count === maxFrames) {
       const salt = this.#options.random.bytes(saltBytes);
       this.#session = { salt, key: this.#sessionKey(key, salt) };
       this.#count = 0;
@@ -120,7 +120,7 @@ export class AssetSealer implements Sealer {
     if (known !== undefined) {
       return known;
     }
-    if (this.#known.size === mostSessions) {
+    if (this.#known.size === maxSessions) {
       this.#known.clear();
     }
     const made = { salt: salt.slice(), key: this.#sessionKey(key, salt) };

@@ -34,7 +34,7 @@ export type OnReplaced = (failure: string | null) => void;
  */
 export function replaceFile(
   deps: AtomicDisk,
-  folder: string,
+  directory: string,
   name: string,
   content: Uint8Array,
   onDone: OnReplaced,
@@ -44,9 +44,9 @@ export function replaceFile(
   gate.enter(() => {
     try {
       if (!isWanted()) {
-        throw new ServerError("ECANCELED", `the write of ${folder}/${name} was cancelled`);
+        throw new ServerError("ECANCELED", `the write of ${directory}/${name} was cancelled`);
       }
-      beginToReplace(deps, folder, name, content, onDone);
+      beginToReplace(deps, directory, name, content, onDone);
     } catch (failure) {
       gate.leave();
       // A failure that is known at once is told later all the same.
@@ -60,13 +60,13 @@ export function replaceFile(
 /** Throws DiskError. */
 function beginToReplace(
   { disk, directories, checksum, gate }: AtomicDisk,
-  folder: string,
+  directory: string,
   name: string,
   content: Uint8Array,
   onDone: OnReplaced,
 ): void {
-  const aside = `${folder}/${name}${asideEnding}`;
-  const above = directories.make(folder);
+  const aside = `${directory}/${name}${asideEnding}`;
+  const above = directories.make(directory);
   const file = writeAside(disk, aside, framed(content, checksum));
   file.sync((failure) => {
     file[Symbol.dispose]();
@@ -76,8 +76,8 @@ function beginToReplace(
       return;
     }
     try {
-      disk.rename(aside, `${folder}/${name}`);
-      directories.syncAll([folder, ...above], onDone);
+      disk.rename(aside, `${directory}/${name}`);
+      directories.syncAll([directory, ...above], onDone);
     } catch (thrown) {
       onDone(messageOrRethrow(thrown));
     }
@@ -99,20 +99,20 @@ export function replaceUnsynced(
 /** The same, waited for. Throws DiskError. */
 export function replaceFileNow(
   { disk, directories, checksum }: Pick<AtomicDisk, "disk" | "directories" | "checksum">,
-  folder: string,
+  directory: string,
   name: string,
   content: Uint8Array,
 ): void {
-  const aside = `${folder}/${name}${asideEnding}`;
-  directories.make(folder);
+  const aside = `${directory}/${name}${asideEnding}`;
+  directories.make(directory);
   const file = writeAside(disk, aside, framed(content, checksum));
   try {
     file.syncNow();
   } finally {
     file[Symbol.dispose]();
   }
-  disk.rename(aside, `${folder}/${name}`);
-  directories.settleNow(folder);
+  disk.rename(aside, `${directory}/${name}`);
+  directories.settleNow(directory);
 }
 
 function writeAside(disk: Disk, path: string, bytes: Uint8Array): DiskFile {

@@ -10,9 +10,9 @@ import { SealError, type Sealer } from "../crypto/sealing.ts";
 import { checksumBytes } from "../log/record.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
 
-const chunkMost = 1 << 20;
+const maxChunkBytes = 1 << 20;
 /** A sealed chunk may be so much larger. */
-const sealedMost = chunkMost + (1 << 16);
+const maxSealedBytes = maxChunkBytes + (1 << 16);
 const lengthBytes = 4;
 /** "MIDGECHK" */
 const magic = 0x4b4843454744494dn;
@@ -30,13 +30,13 @@ export class ChunkedWriter {
   constructor(
     file: DiskFile,
     checksum: RecordChecksum,
-    chunkBytes: number = chunkMost,
+    chunkBytes: number = maxChunkBytes,
     sealer: Sealer | null = null,
   ) {
     this.#file = file;
     this.#checksum = checksum;
     this.#sealer = sealer;
-    this.#chunk = new Uint8Array(lengthBytes + Math.min(chunkBytes, chunkMost) + checksumBytes);
+    this.#chunk = new Uint8Array(lengthBytes + Math.min(chunkBytes, maxChunkBytes) + checksumBytes);
     new DataView(this.#chunk.buffer).setBigUint64(0, magic, true);
     file.write(this.#chunk, 0, magicBytes, 0);
   }
@@ -145,7 +145,7 @@ export class ChunkedReader {
     const head = new Uint8Array(lengthBytes);
     this.#file.read(head, 0, lengthBytes, this.#place);
     const length = new DataView(head.buffer).getUint32(0, true);
-    if (length === 0 || length > sealedMost) {
+    if (length === 0 || length > maxSealedBytes) {
       return false;
     }
     const whole = new Uint8Array(lengthBytes + length + checksumBytes);

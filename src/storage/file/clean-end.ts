@@ -7,12 +7,17 @@ import type { Disk } from "../../ports/disk.ts";
 const name = ".clean";
 
 /** `lockName` is all that a folder has before anything was kept there. Throws DiskError. */
-export function beginAfter(assets: OpenAssets, disk: Disk, folder: string, lockName: string): void {
-  const path = `${folder}/${name}`;
+export function beginAfter(
+  assets: OpenAssets,
+  disk: Disk,
+  directory: string,
+  lockName: string,
+): void {
+  const path = `${directory}/${name}`;
   if (disk.exists(path)) {
     disk.remove(path);
-  } else if (disk.list(folder).some((entry) => entry !== lockName)) {
-    disk.syncVolumeNow(folder);
+  } else if (disk.list(directory).some((entry) => entry !== lockName)) {
+    disk.syncVolumeNow(directory);
     assets.mayBeUnsynced = true;
   }
 }
@@ -40,10 +45,10 @@ export class OpenAssets {
 }
 
 /** Nobody waits for this: without it the next start takes longer. */
-export function endAfter(assets: OpenAssets, disk: Disk, folder: string): void {
+export function endAfter(assets: OpenAssets, disk: Disk, directory: string): void {
   try {
     if (assets.haveEndedCleanly) {
-      disk.writeText(`${folder}/${name}`, "");
+      disk.writeText(`${directory}/${name}`, "");
     }
   } catch (failure) {
     if (!(failure instanceof ServerError)) {

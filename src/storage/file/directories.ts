@@ -19,14 +19,14 @@ export class Directories {
   /** Makes the folder if it is missing. Gives those to be synced before what is in it is safe. Throws DiskError. */
   make(path: string): readonly string[] {
     let isMissing = false;
-    for (let folder = path; !this.#disk.isDirectory(folder); ) {
-      const end = folder.lastIndexOf("/");
+    for (let directory = path; !this.#disk.isDirectory(directory); ) {
+      const end = directory.lastIndexOf("/");
       if (end < 0) {
         break;
       }
       isMissing = true;
-      folder = folder.slice(0, end) || "/";
-      this.#unsettled.set(folder, (this.#unsettled.get(folder) ?? 0) + 1);
+      directory = directory.slice(0, end) || "/";
+      this.#unsettled.set(directory, (this.#unsettled.get(directory) ?? 0) + 1);
     }
     if (isMissing) {
       this.#disk.makeDirectory(path);
@@ -35,11 +35,11 @@ export class Directories {
   }
 
   /** As the disk's, but not too many at once. */
-  sync(folder: string, onDone: OnSynced): void {
+  sync(directory: string, onDone: OnSynced): void {
     let isNow = true;
     let thrown: DiskError | null = null;
     this.#gate.enter(() => {
-      const failure = this.#begin(folder, onDone);
+      const failure = this.#begin(directory, onDone);
       if (failure !== null) {
         this.#gate.leave();
         thrown = failure;
@@ -54,13 +54,13 @@ export class Directories {
     }
   }
 
-  #begin(folder: string, onDone: OnSynced): DiskError | null {
-    const changes = this.#unsettled.get(folder);
+  #begin(directory: string, onDone: OnSynced): DiskError | null {
+    const changes = this.#unsettled.get(directory);
     try {
-      this.#disk.syncDirectory(folder, (failure) => {
+      this.#disk.syncDirectory(directory, (failure) => {
         this.#gate.leave();
-        if (failure === null && this.#unsettled.get(folder) === changes) {
-          this.#unsettled.delete(folder);
+        if (failure === null && this.#unsettled.get(directory) === changes) {
+          this.#unsettled.delete(directory);
         }
         onDone(failure);
       });
@@ -74,11 +74,11 @@ export class Directories {
   }
 
   /** All at once. Throws DiskError. */
-  syncAll(folders: readonly string[], onDone: (failure: string | null) => void): void {
-    let left = folders.length;
+  syncAll(directories: readonly string[], onDone: (failure: string | null) => void): void {
+    let left = directories.length;
     let first: string | null = null;
-    for (const folder of folders) {
-      this.sync(folder, (failure) => {
+    for (const directory of directories) {
+      this.sync(directory, (failure) => {
         first ??= failure?.message ?? null;
         left--;
         if (left === 0) {
@@ -90,9 +90,9 @@ export class Directories {
 
   /** The same for one folder and those above it, waited for. Throws DiskError. */
   settleNow(path: string): void {
-    for (const folder of this.make(path)) {
-      this.#disk.syncDirectoryNow(folder);
-      this.#unsettled.delete(folder);
+    for (const directory of this.make(path)) {
+      this.#disk.syncDirectoryNow(directory);
+      this.#unsettled.delete(directory);
     }
     this.#disk.syncDirectoryNow(path);
   }
@@ -100,9 +100,9 @@ export class Directories {
   #above(path: string): readonly string[] {
     const found: string[] = [];
     for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
-      const folder = path.slice(0, end);
-      if (this.#unsettled.has(folder)) {
-        found.push(folder);
+      const directory = path.slice(0, end);
+      if (this.#unsettled.has(directory)) {
+        found.push(directory);
       }
     }
     if (this.#unsettled.has("/")) {

@@ -9,7 +9,7 @@ import type { OnReplaced } from "./atomic-file.ts";
 /** Names that no asset has. */
 const goneMark = ".gone-";
 
-export class FolderRemoval {
+export class DirectoryRemoval {
   readonly #disk: Disk;
   readonly #timers: Timers;
   readonly #gone: string[] = [];
@@ -68,18 +68,18 @@ export class FolderRemoval {
   }
 
   /** Nobody waits for this: a failure leaves it to the next start. */
-  #take(folder: string): void {
-    this.#gone.push(folder);
+  #take(directory: string): void {
+    this.#gone.push(directory);
     if (!this.#isRemoving) {
       this.#removeNext();
     }
   }
 
   #removeNext(): void {
-    const folder = this.#gone.shift();
-    this.#isRemoving = folder !== undefined;
-    if (folder !== undefined) {
-      this.#disk.removeInBackground(folder, () => this.#removeNext());
+    const directory = this.#gone.shift();
+    this.#isRemoving = directory !== undefined;
+    if (directory !== undefined) {
+      this.#disk.removeInBackground(directory, () => this.#removeNext());
     }
   }
 }

@@ -51,10 +51,10 @@ export class GroupCommit {
   /** What it has is worth a sync of its own, which may run while more comes in: it is flushed before the turn ends. */
   soon(committed: Committed): void {
     const flushed = Promise.resolve().then(() => committed.flush());
-    flushed.catch((fault: unknown) => {
+    flushed.catch((error: unknown) => {
       // A fault of ours must end the process, and not as a promise that nobody heeds.
       this.#timers.endOfTurn(() => {
-        throw fault;
+        throw error;
       });
     });
   }

@@ -18,13 +18,13 @@ import {
 } from "./journal-format.ts";
 
 /** A snapshot up to this size is written twice: damage to one of them loses nothing. */
-const twiceMost = 1 << 16;
+const maxDuplicatedBytes = 1 << 16;
 const firstCapacity = 256;
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
 export interface JournalOptions {
   readonly deps: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   /** Of its two files, without what tells them apart. */
   readonly name: string;
   readonly sealer: Sealer | null;
@@ -72,9 +72,9 @@ export class JournalFile implements Committed {
   /** A file that cannot be read makes a journal that has failed. */
   constructor(options: JournalOptions) {
     this.#options = options;
-    const { deps, folder } = options;
+    const { deps, directory } = options;
     deps.assets.opened();
-    this.#sync = new LogSync(deps, folder, {
+    this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => {
         this.#onSynced(ticket);
       },
@@ -159,15 +159,15 @@ export class JournalFile implements Committed {
   }
 
   get #path(): string {
-    const { folder, name } = this.#options;
-    return journalPath(folder, name, this.#generation);
+    const { directory, name } = this.#options;
+    return journalPath(directory, name, this.#generation);
   }
 
   /** True when not all could be read. */
   #recover(): boolean {
-    const { deps, folder, name, sealer } = this.#options;
+    const { deps, directory, name, sealer } = this.#options;
     const { disk, log } = deps;
-    const paths = [0, 1].map((turn) => journalPath(folder, name, turn));
+    const paths = [0, 1].map((turn) => journalPath(directory, name, turn));
     const there = paths.filter((path) => disk.exists(path));
     const found = there
       .map((path) => readJournal(deps, path, sealer))
@@ -177,7 +177,7 @@ export class JournalFile implements Committed {
     if (newest === undefined) {
       const isLost = there.some((path) => disk.size(path) > journalHeadBytes);
       if (isLost) {
-        log.error(`JetStream: ${folder}/${name}: the state cannot be read`);
+        log.error(`JetStream: ${directory}/${name}: the state cannot be read`);
       }
       return isLost;
     }
@@ -230,7 +230,7 @@ export class JournalFile implements Committed {
     const head = encodeJournalHead(this.#salt, this.#generation, deps.checksum);
     this.#bytes.set(head, 0);
     this.#add(journalKind.snapshot, snapshot);
-    if (snapshot.length <= twiceMost) {
+    if (snapshot.length <= maxDuplicatedBytes) {
       this.#add(journalKind.copy, snapshot);
     }
   }
@@ -276,7 +276,7 @@ export class JournalFile implements Committed {
     const path = this.#path;
     checksum.seal(this.#bytes, this.#view, this.#sealedUpTo, this.#used, this.#salt);
     if (this.#isNew) {
-      this.#sync.makeFolder();
+      this.#sync.makeDirectory();
       if (disk.exists(path)) {
         // Of two snapshots ago: what is left of it must not show through where the new one is not written yet.
         files.close(path);
@@ -307,8 +307,8 @@ export class JournalFile implements Committed {
 
   /** The file with the snapshot before goes when the new one is durable. */
   #removeOld(): void {
-    const { deps, folder, name } = this.#options;
-    const old = journalPath(folder, name, this.#generation + 1);
+    const { deps, directory, name } = this.#options;
+    const old = journalPath(directory, name, this.#generation + 1);
     if (deps.disk.exists(old)) {
       this.#sync.removeLater(old, this.written);
     }

@@ -42,8 +42,8 @@ export interface FoundJournal {
 }
 
 /** Two files take turns. */
-export function journalPath(folder: string, name: string, generation: number): string {
-  return `${folder}/${name}.${generation % 2}`;
+export function journalPath(directory: string, name: string, generation: number): string {
+  return `${directory}/${name}.${generation % 2}`;
 }
 
 export function encodeJournalHead(

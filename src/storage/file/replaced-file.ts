@@ -12,7 +12,7 @@ import {
 
 export class ReplacedFile {
   readonly #deps: AtomicDisk;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #name: string;
   readonly #content: () => Uint8Array;
   readonly #sealer: Sealer | null;
@@ -22,13 +22,13 @@ export class ReplacedFile {
   /** `content` is asked when it is written. */
   constructor(
     deps: AtomicDisk,
-    folder: string,
+    directory: string,
     name: string,
     content: () => Uint8Array,
     sealer: Sealer | null = null,
   ) {
     this.#deps = deps;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#name = name;
     this.#content = content;
     this.#sealer = sealer;
@@ -36,13 +36,13 @@ export class ReplacedFile {
 
   /** Returns null if the file is missing or damaged. A file from before there was a key is encrypted now. Throws DiskError or SealError. */
   read(): Uint8Array | null {
-    const bytes = readWhole(this.#deps, `${this.#folder}/${this.#name}`);
+    const bytes = readWhole(this.#deps, `${this.#directory}/${this.#name}`);
     if (bytes === null || this.#sealer === null) {
       return bytes;
     }
     const opened = this.#sealer.open(bytes);
     if (opened === bytes && !this.#isWriting) {
-      replaceFileNow(this.#deps, this.#folder, this.#name, this.#sealer.seal(bytes));
+      replaceFileNow(this.#deps, this.#directory, this.#name, this.#sealer.seal(bytes));
     }
     return opened.slice();
   }
@@ -56,15 +56,15 @@ export class ReplacedFile {
   }
 
   #write(): void {
-    const told = this.#waiting;
+    const callbacks = this.#waiting;
     this.#waiting = [];
     this.#isWriting = true;
     const content = this.#content();
     // It may be written later, when the sealer has sealed something else.
     const sealed = this.#sealer?.seal(content).slice() ?? content;
-    replaceFile(this.#deps, this.#folder, this.#name, sealed, (failure) => {
+    replaceFile(this.#deps, this.#directory, this.#name, sealed, (failure) => {
       this.#isWriting = false;
-      for (const onDone of told) {
+      for (const onDone of callbacks) {
         onDone(failure);
       }
       if (this.#waiting.length > 0 && !this.#isWriting) {

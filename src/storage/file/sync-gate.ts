@@ -19,7 +19,7 @@ interface Waiting {
 
 export class SyncGate {
   readonly #clock: Clock;
-  readonly #most: number;
+  readonly #max: number;
   #running = 0;
   #waiting: Waiting[] = [];
   /** Of those in the list, how many have begun. */
@@ -29,9 +29,9 @@ export class SyncGate {
   #waitMillis = 0;
   #maxWaitMillis = 0;
 
-  constructor(clock: Clock, most: number) {
+  constructor(clock: Clock, max: number) {
     this.#clock = clock;
-    this.#most = most;
+    this.#max = max;
   }
 
   get waits(): SyncWaits {
@@ -45,7 +45,7 @@ export class SyncGate {
 
   /** Calls `begin`, now or later; it must not throw. Each `enter` has its `leave`. */
   enter(begin: () => void): void {
-    if (this.#running < this.#most) {
+    if (this.#running < this.#max) {
       this.#running++;
       begin();
     } else {
@@ -62,7 +62,7 @@ export class SyncGate {
     this.#isLetting = true;
     try {
       let isAnyLeft = true;
-      while (isAnyLeft && this.#running < this.#most) {
+      while (isAnyLeft && this.#running < this.#max) {
         isAnyLeft = this.#letNextIn();
       }
     } finally {

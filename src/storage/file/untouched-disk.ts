@@ -32,8 +32,8 @@ export class UntouchedDisk implements Disk {
     this.#disk = disk;
   }
 
-  get openMost(): number {
-    return this.#disk.openMost;
+  get maxOpenFiles(): number {
+    return this.#disk.maxOpenFiles;
   }
 
   shareFiles(kept: number, giveUp: () => boolean): Disposable {

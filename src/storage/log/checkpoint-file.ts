@@ -14,7 +14,7 @@ const version = 1;
 const summaryNumbers = 8;
 const pairNumbers = 2;
 /** More is not believed: the numbers are followed by as many bytes. */
-const countMost = 1 << 26;
+const maxCount = 1 << 26;
 
 export interface OwnerBytes {
   /** The next bytes of what the owner wrote; null when there are not so many, or they are not right. */
@@ -162,7 +162,7 @@ function takeMany(
   count: number | undefined,
   width: number,
 ): number[][] | null {
-  if (count === undefined || count > countMost) {
+  if (count === undefined || count > maxCount) {
     return null;
   }
   const rows: number[][] = [];

@@ -19,12 +19,12 @@ const blocksPerStep = 16;
 /** This many bytes of restored records count as one block. */
 const restoredBytesPerBlock = 16 * 1024;
 /** Neighbours that become one. */
-const segmentsMost = 16;
+const maxSegments = 16;
 const aside = ".tmp";
 
 export interface CompactedLog {
   readonly list: SegmentList;
-  readonly folder: string;
+  readonly directory: string;
   readonly sealer: Sealer | null;
   /** Below it no message counts. */
   readonly firstSequence: number;
@@ -171,10 +171,10 @@ export class LogCompaction {
     }
     const olds = [first];
     let bytes = first.liveBytes;
-    for (const segment of segments.slice(start + 1, start + segmentsMost)) {
+    for (const segment of segments.slice(start + 1, start + maxSegments)) {
       bytes += segment.liveBytes;
-      const { mostBytes } = this.#deps.segmentLimits;
-      if (!this.#isCandidate(segment) || bytes > mostBytes / 2) {
+      const { maxBytes } = this.#deps.segmentLimits;
+      if (!this.#isCandidate(segment) || bytes > maxBytes / 2) {
         break;
       }
       olds.push(segment);
@@ -232,7 +232,7 @@ export class LogCompaction {
       return true;
     }
     const { bytes, view, used, isDamaged } = list.reader.uncached(segment, work.entry);
-    if (isDamaged && !segment.isMended) {
+    if (isDamaged && !segment.isRepaired) {
       this.#refuse(segment);
       return true;
     }
@@ -284,7 +284,7 @@ export class LogCompaction {
 
   /** The damage may have hit tombstones. The segment's footer, or its state in memory, still has them. */
   #copyKnownRemovals(work: Work, segment: Segment): void {
-    if (!segment.isMended) {
+    if (!segment.isRepaired) {
       return;
     }
     const removed = segment.removed ?? this.#log.list.reader.footer(segment)?.removed;
@@ -359,7 +359,7 @@ export class LogCompaction {
   /** The new file is durable, and all removals that it stands for: it takes its place. */
   #settle(work: Work): void {
     const { disk, files, directories } = this.#deps;
-    const { folder } = this.#log;
+    const { directory } = this.#log;
     const [first] = work.olds;
     const areThere = this.#areThere(work);
     if (first === undefined || !areThere) {
@@ -371,13 +371,13 @@ export class LogCompaction {
     files.close(first.path);
     disk.rename(work.file.path, first.path);
     this.#log.replace(work.olds, this.#newSegment(work, first));
-    if (work.olds.some(({ isMended }) => isMended)) {
+    if (work.olds.some(({ isRepaired }) => isRepaired)) {
       this.#deps.log.notice(`JetStream: damaged segment ${first.path} has been rewritten`);
     }
     for (const segment of work.olds) {
       this.#wanted.delete(segment);
     }
-    directories.sync(folder, (failure) => {
+    directories.sync(directory, (failure) => {
       if (failure === null) {
         this.#attempt(() => {
           this.#removeOthers(work.olds.slice(1));

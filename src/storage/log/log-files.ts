@@ -18,15 +18,15 @@ export interface FoundSegment {
 const unfinished = ".tmp";
 
 /** In order. Throws DiskError. */
-export function findSegments(deps: LogDeps, folder: string): FoundSegment[] {
+export function findSegments(deps: LogDeps, directory: string): FoundSegment[] {
   const { disk } = deps;
-  if (!disk.isDirectory(folder)) {
+  if (!disk.isDirectory(directory)) {
     return [];
   }
   const found: FoundSegment[] = [];
   let behind = 0;
-  for (const name of disk.list(folder)) {
-    const path = `${folder}/${name}`;
+  for (const name of disk.list(directory)) {
+    const path = `${directory}/${name}`;
     const number = segmentNumber(name);
     if (number !== null && number <= behind) {
       // A segment that was written anew stands for this one.

@@ -16,7 +16,7 @@ import { LogWalk, type RecoveryVisitor, type WalkRules } from "./log-walk.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 import { type RecordVisitor, walkRecords } from "./record-walk.ts";
 import { Removals } from "./removals.ts";
-import { TailJudge } from "./tail-judge.ts";
+import { TailInspector } from "./tail-judge.ts";
 
 /** What was true of a segment when a checkpoint was made. */
 export interface SegmentSummary {
@@ -45,7 +45,7 @@ export interface LogCheckpoint {
 
 export interface RecoveryOptions extends Pick<WalkRules, "kept" | "isReplicated"> {
   readonly deps: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   readonly sealer: Sealer | null;
   readonly checkpoint: LogCheckpoint | null;
   /** The tag of messages that promise another behind them. */
@@ -76,8 +76,8 @@ export class LogRecovery {
   /** Throws DiskError. */
   constructor(options: RecoveryOptions) {
     this.#options = options;
-    const { deps, folder, sealer, checkpoint } = options;
-    const found = findSegments(deps, folder);
+    const { deps, directory, sealer, checkpoint } = options;
+    const found = findSegments(deps, directory);
     const salt = findSalt(deps, found) ?? checkpoint?.salt ?? newSalt(deps);
     this.#reader = new SegmentReader(deps, sealer, salt);
     this.list = new SegmentList([], this.#reader);
@@ -207,7 +207,7 @@ export class LogRecovery {
     for (const { segment, from } of this.#walked) {
       const isLast = segment === this.list.last;
       if (isLast) {
-        this.#judgeEnd(segment, from);
+        this.#recoverTail(segment, from);
       }
       const footer = isLast || from > headerBytes ? null : this.#reader.footer(segment);
       if (footer !== null) {
@@ -257,15 +257,15 @@ export class LogRecovery {
   }
 
   /** The last segment is cut where an unfinished batch begins. */
-  #judgeEnd(segment: Segment, from: number): void {
-    const judge = new TailJudge(segment.number, this.#reader, this.#options, from);
+  #recoverTail(segment: Segment, from: number): void {
+    const validate = new TailInspector(segment.number, this.#reader, this.#options, from);
     const { deps } = this.#options;
     const bytes = this.#reader.bytes(segment, from, segment.end);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     const { salt } = this.#reader;
     const range = { start: 0, end: bytes.length };
-    const good = walkRecords(bytes, view, range, salt, deps.checksum, judge);
-    const cut = judge.cut(bytes);
+    const good = walkRecords(bytes, view, range, salt, deps.checksum, validate);
+    const cut = validate.cut(bytes);
     const end = cut < 0 ? from + good : cut;
     if (cut >= 0) {
       deps.log.warn(
@@ -281,7 +281,7 @@ export class LogRecovery {
     const { checkpoint } = this.#options;
     const isKnown = this.isFromCheckpoint && checkpoint !== null;
     const known = isKnown ? checkpoint : { segment: 0, place: 0 };
-    this.tail = rewriteTail(deps, this.list, judge.mark, known);
+    this.tail = rewriteTail(deps, this.list, validate.mark, known);
   }
 
   #walk(segment: Segment, from: number, visitor: RecordVisitor): void {

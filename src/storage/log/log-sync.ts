@@ -7,7 +7,7 @@ import type { RewrittenTail } from "../log-tail.ts";
 import type { LogDeps } from "./log-deps.ts";
 
 /** Syncs of a log that run at the same time. */
-const syncsMost = 2;
+const maxSyncs = 2;
 
 export interface LogSyncOwner {
   /** All up to this ticket is durable. */
@@ -26,7 +26,7 @@ interface RunningSync {
   left: number;
 }
 
-interface Doomed {
+interface PendingDeletion {
   readonly path: string;
   /** The change after which it is not needed. */
   readonly ticket: number;
@@ -34,14 +34,14 @@ interface Doomed {
 
 export class LogSync {
   readonly #deps: LogDeps;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #owner: LogSyncOwner;
   /** Files written to since their last sync. */
   #unsynced: string[] = [];
   /** Of those that are being synced, the ones that may be gone. */
   readonly #forgotten: Set<string> = new Set();
   /** Folders with names that are not synced. */
-  #folders: string[] = [];
+  #directories: string[] = [];
   /** The place in the log up to which all is durable. */
   segment = 0;
   place = 0;
@@ -53,16 +53,16 @@ export class LogSync {
   /** As `marked`, once what was written is durable. */
   #writtenMark = 0;
   #writtenSegment = 0;
-  #writtenPlace = 0;
+  #writtenPosition = 0;
   /** In the order in which they began; who ends early waits for those before it. */
   readonly #running: RunningSync[] = [];
   #hasFailed = false;
-  #doomed: Doomed[] = [];
+  #pendingDeletions: PendingDeletion[] = [];
   #waiting: (() => void)[] = [];
 
-  constructor(deps: LogDeps, folder: string, owner: LogSyncOwner) {
+  constructor(deps: LogDeps, directory: string, owner: LogSyncOwner) {
     this.#deps = deps;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#owner = owner;
   }
 
@@ -72,12 +72,12 @@ export class LogSync {
 
   /** One more may begin. */
   get hasRoom(): boolean {
-    return this.#running.length < syncsMost;
+    return this.#running.length < maxSyncs;
   }
 
   /** Something was written that no sync has begun to cover. */
   get isBehind(): boolean {
-    return this.#unsynced.length > 0 || this.#folders.length > 0;
+    return this.#unsynced.length > 0 || this.#directories.length > 0;
   }
 
   /** All up to here is durable already, but for the tail. */
@@ -85,7 +85,7 @@ export class LogSync {
     this.segment = tail?.segment ?? segment;
     this.place = tail?.place ?? place;
     this.#writtenSegment = segment;
-    this.#writtenPlace = place;
+    this.#writtenPosition = place;
     const paths = tail?.paths ?? [];
     for (const path of paths) {
       this.#deps.rewriting.syncLater(path, (reason) => this.#owner.onFailed(reason));
@@ -100,7 +100,7 @@ export class LogSync {
       this.#unsynced.push(path);
     }
     this.#writtenSegment = segment;
-    this.#writtenPlace = place;
+    this.#writtenPosition = place;
     if (isMarked) {
       this.hasMoved = false;
       this.#writtenMark = this.#synced;
@@ -123,33 +123,33 @@ export class LogSync {
   }
 
   /** The folder of the log is there. */
-  makeFolder(): void {
-    this.#folders.push(...this.#deps.directories.make(this.#folder));
+  makeDirectory(): void {
+    this.#directories.push(...this.#deps.directories.make(this.#directory));
   }
 
   madeFile(): void {
-    if (!this.#folders.includes(this.#folder)) {
-      this.#folders.push(this.#folder);
+    if (!this.#directories.includes(this.#directory)) {
+      this.#directories.push(this.#directory);
     }
   }
 
   /** The file goes when the ticket is durable. */
   removeLater(path: string, ticket: number): void {
-    this.#doomed.push({ path, ticket });
+    this.#pendingDeletions.push({ path, ticket });
   }
 
   start(ticket: number): void {
     const unsynced = this.#unsynced;
-    const folders = this.#folders;
+    const directories = this.#directories;
     this.#unsynced = [];
-    this.#folders = [];
+    this.#directories = [];
     const sync: RunningSync = {
       ticket,
       segment: this.#writtenSegment,
-      place: this.#writtenPlace,
+      place: this.#writtenPosition,
       mark: this.#writtenMark,
       sinceMillis: this.#deps.clock.monotonicMillis(),
-      left: unsynced.length + folders.length,
+      left: unsynced.length + directories.length,
     };
     if (sync.left === 0) {
       return;
@@ -159,7 +159,7 @@ export class LogSync {
     for (const path of unsynced) {
       this.#syncFile(sync, path);
     }
-    for (const path of folders) {
+    for (const path of directories) {
       this.#attempt(sync, () => {
         this.#deps.directories.sync(path, (failure) => {
           this.#ended(sync, failure?.message ?? null);
@@ -241,29 +241,29 @@ export class LogSync {
     this.place = place;
     this.marked = mark;
     this.#synced = ticket;
-    this.#removeDoomed(ticket);
+    this.#deletePending(ticket);
     this.#owner.onSynced(ticket);
   }
 
-  #removeDoomed(ticket: number): void {
-    if (this.#doomed.length === 0) {
+  #deletePending(ticket: number): void {
+    if (this.#pendingDeletions.length === 0) {
       return;
     }
     const { disk, files, log } = this.#deps;
-    const kept: Doomed[] = [];
-    for (const doomed of this.#doomed) {
-      if (doomed.ticket > ticket) {
-        kept.push(doomed);
+    const kept: PendingDeletion[] = [];
+    for (const pendingDeletions of this.#pendingDeletions) {
+      if (pendingDeletions.ticket > ticket) {
+        kept.push(pendingDeletions);
         continue;
       }
-      files.close(doomed.path);
+      files.close(pendingDeletions.path);
       try {
-        disk.remove(doomed.path);
+        disk.remove(pendingDeletions.path);
       } catch (failure) {
         // It holds nothing that counts: the next start finds it again and says so.
         log.warn(`JetStream: ${messageOf(failure)}`);
       }
     }
-    this.#doomed = kept;
+    this.#pendingDeletions = kept;
   }
 }

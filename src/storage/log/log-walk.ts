@@ -4,7 +4,13 @@
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import type { Segment } from "../segment/segment.ts";
 import type { SegmentReader } from "../segment/segment-reader.ts";
-import { fieldOffset, leftOutMost, readUint64, recordKind, recordOverhead } from "./record.ts";
+import {
+  fieldOffset,
+  maxSkippedSequences,
+  readUint64,
+  recordKind,
+  recordOverhead,
+} from "./record.ts";
 import type { RecordVisitor } from "./record-walk.ts";
 
 export interface RecoveryVisitor {
@@ -174,7 +180,7 @@ export class LogWalk implements RecordVisitor {
     if (this.#pendingBytes === 0) {
       return;
     }
-    if (leftOut === leftOutMost) {
+    if (leftOut === maxSkippedSequences) {
       this.#accountUnknown(sequence);
     } else {
       this.#account(sequence - leftOut - 1);

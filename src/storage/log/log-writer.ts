@@ -12,7 +12,7 @@ import {
   backLimit,
   backUnknown,
   fieldOffset,
-  leftOutMost,
+  maxSkippedSequences,
   messageLength,
   type RecordContent,
   readUint64,
@@ -29,7 +29,7 @@ interface PendingBlock {
 }
 
 /** Up to where the log was durable before a batch. */
-export interface DurablePlace {
+export interface DurablePosition {
   readonly segment: number;
   readonly place: number;
   /** What follows is promised without a sync. */
@@ -118,7 +118,7 @@ export class LogWriter {
     const place = this.#place(length);
     const block = this.#tail;
     if (block !== null) {
-      const leftOut = Math.min(content.sequence - this.nextSequence, leftOutMost);
+      const leftOut = Math.min(content.sequence - this.nextSequence, maxSkippedSequences);
       writeMessage(block.bytes, block.view, place, length, content, leftOut, back, this.#copy);
       if (block.isLarge) {
         // While the processor still has it at hand.
@@ -161,7 +161,7 @@ export class LogWriter {
   }
 
   /** Seals what is pending and gives it as parts, to be written from `start` on. The mark says what was durable. */
-  takeParts(start: number, durable: DurablePlace): Uint8Array[] {
+  takeParts(start: number, durable: DurablePosition): Uint8Array[] {
     if (this.#markBlock !== null) {
       const { bytes, view } = this.#markBlock;
       const { segment, place: behind } = durable;

@@ -41,13 +41,13 @@ export class RecordChecksum {
     start: number,
     end: number,
     salt: bigint,
-    least: number = recordOverhead,
+    min: number = recordOverhead,
   ): number {
     const reach = this.#checksum.reachIn(bytes);
     for (let at = start; at < end; ) {
       const stop = Math.min(end, at + reach);
       const good = at + this.#checksum.checkRecords(bytes, at, stop, salt);
-      if (good === at && !this.isSound(bytes, view, at, end, salt, least)) {
+      if (good === at && !this.isSound(bytes, view, at, end, salt, min)) {
         return at;
       }
       // A record cut by the window's end is tried again at the beginning of one; a longer one was checked by itself.
@@ -63,14 +63,14 @@ export class RecordChecksum {
     at: number,
     end: number,
     salt: bigint,
-    least: number = recordOverhead,
+    min: number = recordOverhead,
   ): boolean {
-    if (end - at < least) {
+    if (end - at < min) {
       return false;
     }
     const length = view.getUint32(at, true);
     return (
-      length >= least &&
+      length >= min &&
       length <= end - at &&
       view.getBigUint64(at + length - checksumBytes, true) === this.#sumOf(bytes, at, length, salt)
     );
@@ -83,14 +83,14 @@ export class RecordChecksum {
 
 /** The end of the last record from `start` on that is within reach. */
 function pieceEnd(view: DataView, start: number, end: number, reach: number): number {
-  const most = start + reach;
-  if (end <= most) {
+  const max = start + reach;
+  if (end <= max) {
     return end;
   }
   let at = start;
   for (;;) {
     const next = at + view.getUint32(at, true);
-    if (next > most) {
+    if (next > max) {
       return at;
     }
     at = next;

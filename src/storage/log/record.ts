@@ -59,15 +59,15 @@ export const checksumBytes = 8;
 /** All of a record but its content. */
 export const recordOverhead: number = fieldOffset.content + checksumBytes;
 /** As many sequences left out, or more. */
-export const leftOutMost = 0xffff;
+export const maxSkippedSequences = 0xffff;
 /** Farther back than its field can tell, or not known: all bits of it. */
 export const backUnknown = -1;
 /** So far back can no longer be told. */
 export const backLimit = 0xffff_ffff;
 /** More does not fit its field. */
-export const subjectLengthMax = 0xffff;
+export const maxSubjectLength = 0xffff;
 /** No record is longer: a length above it is a damaged one. */
-export const recordLengthMax = 0x7fff_ffff;
+export const maxRecordLength = 0x7fff_ffff;
 
 const span32 = 0x1_0000_0000;
 

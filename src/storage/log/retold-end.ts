@@ -2,7 +2,7 @@
 // where the first bytes are missing: what stands behind them would be taken for all that there was.
 
 import type { Sealer } from "../crypto/sealing.ts";
-import { type LogPlace, markAt } from "../log-tail.ts";
+import { type LogPosition, markAt } from "../log-tail.ts";
 import { Segment } from "../segment/segment.ts";
 import { headerBytes } from "../segment/segment-header.ts";
 import { SegmentReader } from "../segment/segment-reader.ts";
@@ -10,29 +10,29 @@ import type { LogDeps } from "./log-deps.ts";
 import { type FoundSegment, findSalt, findSegments } from "./log-files.ts";
 import { walkRecords } from "./record-walk.ts";
 
-const wholeLog: LogPlace = { segment: 0, place: 0 };
+const wholeLog: LogPosition = { segment: 0, place: 0 };
 
 interface WalkedSegment {
   /** The last one in it that tells what is durable. */
-  readonly mark: LogPlace | null;
+  readonly mark: LogPosition | null;
   /** Where bytes are damaged, in order. */
   readonly damaged: readonly number[];
 }
 
 /** Gives where it was cut; null when it was not. Throws DiskError. */
-export function cutRetoldEnd(
+export function truncateReplayableTail(
   deps: LogDeps,
-  folder: string,
+  directory: string,
   sealer: Sealer | null,
-): LogPlace | null {
-  const found = deps.assets.mayBeUnsynced ? findSegments(deps, folder) : [];
+): LogPosition | null {
+  const found = deps.assets.mayBeUnsynced ? findSegments(deps, directory) : [];
   const salt = findSalt(deps, found);
   if (salt === null) {
     return null;
   }
   const reader = new SegmentReader(deps, sealer, salt);
   const walked: WalkedSegment[] = [];
-  let durable: LogPlace | null = null;
+  let durable: LogPosition | null = null;
   for (let at = found.length - 1; at >= 0 && !isBehind(found[at], durable); at--) {
     const segment = walk(deps, reader, found[at], found[at + 1]);
     walked.unshift(segment);
@@ -41,11 +41,11 @@ export function cutRetoldEnd(
   const { segment, place } = durable ?? wholeLog;
   const unsure = found.slice(found.length - walked.length);
   for (const [index, file] of unsure.entries()) {
-    const least = file.number === segment ? place : 0;
+    const min = file.number === segment ? place : 0;
     const isNext = index === 0 || unsure[index - 1]?.lastNumber === file.number - 1;
-    const end = isNext ? walked[index]?.damaged.find((from) => from >= least) : 0;
+    const end = isNext ? walked[index]?.damaged.find((from) => from >= min) : 0;
     if (end !== undefined) {
-      cut(deps, folder, unsure.slice(index), end);
+      cut(deps, directory, unsure.slice(index), end);
       return { segment: file.number, place: end };
     }
   }
@@ -53,7 +53,7 @@ export function cutRetoldEnd(
 }
 
 /** It is older than what is known to be durable. */
-function isBehind(file: FoundSegment | undefined, durable: LogPlace | null): boolean {
+function isBehind(file: FoundSegment | undefined, durable: LogPosition | null): boolean {
   return file === undefined || (durable !== null && file.lastNumber < durable.segment);
 }
 
@@ -75,7 +75,7 @@ function walk(
   const bytes = reader.bytes(segment, 0, size);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const damaged: number[] = [];
-  let mark: LogPlace | null = null;
+  let mark: LogPosition | null = null;
   // What stands behind the records is a shortcut, and never synced.
   const known = next?.header?.previousEnd ?? 0;
   const range = { start: headerBytes, end: known > 0 ? Math.min(known, size) : size };
@@ -96,14 +96,14 @@ function walk(
 }
 
 /** The last ones first, and for good, before others get their names: a start in between finds the same end again. */
-function cut(deps: LogDeps, folder: string, files: readonly FoundSegment[], end: number): void {
+function cut(deps: LogDeps, directory: string, files: readonly FoundSegment[], end: number): void {
   const { disk } = deps;
   const [first, ...others] = files;
   for (const { path } of (end > headerBytes ? others : [...files]).reverse()) {
     deps.files.close(path);
     disk.remove(path);
   }
-  disk.syncDirectoryNow(folder);
+  disk.syncDirectoryNow(directory);
   if (first !== undefined && end > headerBytes) {
     const file = deps.files.file(first.path);
     file.truncate(end);

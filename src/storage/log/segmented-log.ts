@@ -41,9 +41,9 @@ export interface LogOwner {
   onFailed(reason: string): void;
 }
 
-export interface LogParts extends LogEnd {
+export interface SegmentedLogContext extends LogEnd {
   readonly deps: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   readonly sealer: Sealer | null;
   /** Durable means written; a sync follows. */
   readonly isRelaxed: boolean;
@@ -53,7 +53,7 @@ export interface LogParts extends LogEnd {
 }
 
 export class SegmentedLog implements Committed, CompactedLog {
-  readonly folder: string;
+  readonly directory: string;
   readonly sealer: Sealer | null;
   readonly #deps: LogDeps;
   readonly #isRelaxed: boolean;
@@ -89,15 +89,15 @@ export class SegmentedLog implements Committed, CompactedLog {
   /** Changes are taken, and written when this ends: its owner then tells the group commit. */
   isHeld = false;
 
-  constructor(parts: LogParts, owner: LogOwner) {
-    const { deps, folder, sealer, list } = parts;
+  constructor(context: SegmentedLogContext, owner: LogOwner) {
+    const { deps, directory, sealer, list } = context;
     this.#deps = deps;
-    this.folder = folder;
+    this.directory = directory;
     this.sealer = sealer;
-    this.#isRelaxed = parts.isRelaxed;
+    this.#isRelaxed = context.isRelaxed;
     this.#owner = owner;
     this.list = list;
-    this.firstSequence = parts.firstSequence;
+    this.firstSequence = context.firstSequence;
     this.#compaction = new LogCompaction(deps, this);
     this.#erasing = new LogErasing(deps, list, this.#compaction);
     this.#begunAtMillis = deps.clock.monotonicMillis();
@@ -111,14 +111,14 @@ export class SegmentedLog implements Committed, CompactedLog {
       last.lastNumber > last.number
     ) {
       this.#isActiveNew = true;
-      this.#active = this.#begin(last?.lastNumber ?? 0, parts.nextSequence);
+      this.#active = this.#begin(last?.lastNumber ?? 0, context.nextSequence);
     } else {
       this.#isActiveNew = false;
       this.#active = last;
     }
     const { reader } = list;
-    this.#writer = new LogWriter(deps, reader, sealer, this.#active, parts);
-    this.#sync = new LogSync(deps, folder, {
+    this.#writer = new LogWriter(deps, reader, sealer, this.#active, context);
+    this.#sync = new LogSync(deps, directory, {
       onSynced: (ticket) => {
         this.#onSynced(ticket);
       },
@@ -126,7 +126,7 @@ export class SegmentedLog implements Committed, CompactedLog {
         this.fail(reason);
       },
     });
-    this.#sync.placed(this.#active.number, this.#active.end, parts.tail);
+    this.#sync.placed(this.#active.number, this.#active.end, context.tail);
     for (const segment of list.segments) {
       this.#compaction.note(segment);
     }
@@ -263,8 +263,8 @@ export class SegmentedLog implements Committed, CompactedLog {
   }
 
   /** Rewrites a damaged segment with its readable and restored records. */
-  mend(segment: Segment): void {
-    segment.isMended = true;
+  repair(segment: Segment): void {
+    segment.isRepaired = true;
     this.finish(segment);
     this.#compaction.want(segment);
   }
@@ -408,7 +408,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     const segment = new Segment({
       number,
       lastNumber: number,
-      path: `${this.folder}/${segmentName(number)}`,
+      path: `${this.directory}/${segmentName(number)}`,
       isSealed: this.sealer !== null,
       firstSequence: nextSequence,
     });
@@ -447,7 +447,7 @@ export class SegmentedLog implements Committed, CompactedLog {
       if (finished !== null) {
         this.#compaction.note(finished);
       }
-      this.#sync.makeFolder();
+      this.#sync.makeDirectory();
       files.file(active.path, "create").writeAll([...head, ...parts], 0);
       this.#sync.madeFile();
       this.#isActiveNew = false;

@@ -1,18 +1,18 @@
 // Where the log really ends. A batch that was being written when the power went may lie there in parts, in any order; it
 // was never acknowledged and is cut. Damage done to bytes that were safely written is something else, and is never cut.
 
-import { type LogPlace, markAt } from "../log-tail.ts";
+import { type LogPosition, markAt } from "../log-tail.ts";
 import type { SegmentReader } from "../segment/segment-reader.ts";
 import { fieldOffset, recordKind, recordOverhead, relaxedMark } from "./record.ts";
 import type { RecordVisitor } from "./record-walk.ts";
-import { isTorn, type Stretch } from "./torn.ts";
+import { type ByteRange, isTorn } from "./torn.ts";
 
-interface DamagedStretch extends Stretch {
+interface DamagedStretch extends ByteRange {
   /** Where the messages begin that promised another one, which is not there; -1 when there are none. */
   readonly openStart: number;
 }
 
-export class TailJudge implements RecordVisitor {
+export class TailInspector implements RecordVisitor {
   readonly #segment: number;
   readonly #reader: SegmentReader;
   readonly #openTag: number;
@@ -20,9 +20,9 @@ export class TailJudge implements RecordVisitor {
   readonly #origin: number;
   readonly #damaged: DamagedStretch[] = [];
   /** What the last mark says; null when there is none. */
-  mark: LogPlace | null = null;
+  mark: LogPosition | null = null;
   /** Before it, all was durable. */
-  #durablePlace: number;
+  #durablePosition: number;
   /** As the last mark says it; until there is one, as the log is promised now. */
   #isRelaxed: boolean;
   #openStart = -1;
@@ -42,7 +42,7 @@ export class TailJudge implements RecordVisitor {
     this.#reader = reader;
     this.#openTag = promise.openTag;
     this.#origin = origin;
-    this.#durablePlace = origin;
+    this.#durablePosition = origin;
   }
 
   record(bytes: Uint8Array, view: DataView, at: number): void {
@@ -69,7 +69,7 @@ export class TailJudge implements RecordVisitor {
       ? undefined
       : this.#damaged.find(
           (stretch) =>
-            stretch.from + this.#origin >= this.#durablePlace &&
+            stretch.from + this.#origin >= this.#durablePosition &&
             isTorn(bytes, stretch, this.#origin, recordOverhead, () =>
               this.#reader.isSoundButLength(bytes, stretch.from, stretch.to),
             ),
@@ -84,7 +84,7 @@ export class TailJudge implements RecordVisitor {
 
   /** Where only what was written is promised, messages that promised another one may be there without it. */
   get #isBroken(): boolean {
-    const isOld = this.#brokenAt + this.#origin < this.#durablePlace;
+    const isOld = this.#brokenAt + this.#origin < this.#durablePosition;
     return this.#brokenStart >= 0 && this.#isRelaxed && !isOld;
   }
 
@@ -94,7 +94,7 @@ export class TailJudge implements RecordVisitor {
     const mark = markAt(bytes, view, at);
     if (mark !== null) {
       this.mark = mark;
-      this.#durablePlace = mark.segment === this.#segment ? mark.place : this.#origin;
+      this.#durablePosition = mark.segment === this.#segment ? mark.place : this.#origin;
       this.#isRelaxed = (tags & relaxedMark) !== 0;
     } else if (kind === recordKind.message || kind === recordKind.erased) {
       const isOpen = (tags & this.#openTag) !== 0;

@@ -3,7 +3,7 @@
 
 const sectorBytes = 512;
 
-export interface Stretch {
+export interface ByteRange {
   readonly from: number;
   readonly to: number;
 }
@@ -14,16 +14,16 @@ export interface Stretch {
  */
 export function isTorn(
   bytes: Uint8Array,
-  stretch: Stretch,
+  stretch: ByteRange,
   origin: number,
-  least: number,
+  min: number,
   isWhole: () => boolean,
 ): boolean {
   const { from, to } = stretch;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const length = from + 4 <= bytes.length ? view.getUint32(from, true) : 0;
   const end = from + length;
-  if (length < least || end > bytes.length) {
+  if (length < min || end > bytes.length) {
     // Zeros at the end count as not written, also those that belong to the record.
     const isLast = areZeros(bytes, to, bytes.length);
     return isMissing(bytes, origin, from, to) || (isLast && !isWhole());

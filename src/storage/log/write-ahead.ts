@@ -5,9 +5,9 @@ import { DiskError } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 
 /** A larger batch waits for its own bytes longer than for the file's length. */
-const batchMost = 32 * 1024;
+const maxBatchBytes = 32 * 1024;
 /** So many small batches, each soon after the one before, before anything is done. */
-const batchesLeast = 8;
+const minBatches = 8;
 const soonMillis = 250;
 const firstStep = 16 * 1024;
 const lastStep = 256 * 1024;
@@ -55,11 +55,11 @@ export class WriteAhead {
   #plan(nowMillis: number, end: number, batchBytes: number): number {
     const isSoon = nowMillis - this.#lastMillis < soonMillis;
     this.#lastMillis = nowMillis;
-    if (batchBytes > batchMost) {
+    if (batchBytes > maxBatchBytes) {
       this.#batches = 0;
     } else {
       this.#batches = isSoon ? this.#batches + 1 : 1;
     }
-    return end <= this.#fileEnd || this.#batches < batchesLeast ? 0 : this.#step;
+    return end <= this.#fileEnd || this.#batches < minBatches ? 0 : this.#step;
   }
 }

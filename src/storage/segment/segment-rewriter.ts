@@ -8,7 +8,7 @@ import type { Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
 import {
   fieldOffset,
-  leftOutMost,
+  maxSkippedSequences,
   readUint64,
   recordKind,
   recordOverhead,
@@ -57,7 +57,7 @@ export class SegmentRewriter {
     const place = this.#reserve(length);
     this.#bytes.set(bytes.subarray(at, at + length), place);
     const sequence = readUint64(view, at + fieldOffset.sequence);
-    const leftOut = Math.min(sequence - this.#next, leftOutMost);
+    const leftOut = Math.min(sequence - this.#next, maxSkippedSequences);
     this.#view.setUint16(place + fieldOffset.leftOut, leftOut, true);
     this.#next = sequence + 1;
     this.lastSequence = sequence;

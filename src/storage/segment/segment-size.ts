@@ -5,17 +5,17 @@ import type { Segment } from "./segment.ts";
 
 export interface SegmentLimits {
   /** A segment is never finished before it has this size. */
-  readonly leastBytes: number;
+  readonly minBytes: number;
   /** And always when it has this. */
-  readonly mostBytes: number;
+  readonly maxBytes: number;
   /** In between it must have been begun so long ago. */
-  readonly leastMillis: number;
+  readonly minMillis: number;
 }
 
 export const segmentLimits: SegmentLimits = {
-  leastBytes: 1 << 20,
-  mostBytes: 1 << 25,
-  leastMillis: 1000,
+  minBytes: 1 << 20,
+  maxBytes: 1 << 25,
+  minMillis: 1000,
 };
 
 /** In between, a segment is finished when it is this share of what counts. */
@@ -23,7 +23,7 @@ const share = 4;
 /** A segment is sparse when less than one of so many bytes counts. */
 const sparseShare = 2;
 /** Smaller ones are not worth it. */
-const sparseLeastBytes = 4096;
+const minSparseBytes = 4096;
 
 export function isSegmentFull(
   limits: SegmentLimits,
@@ -32,11 +32,11 @@ export function isSegmentFull(
   ageMillis: number,
 ): boolean {
   return (
-    bytes >= limits.mostBytes ||
-    (bytes >= limits.leastBytes && bytes * share >= liveBytes && ageMillis >= limits.leastMillis)
+    bytes >= limits.maxBytes ||
+    (bytes >= limits.minBytes && bytes * share >= liveBytes && ageMillis >= limits.minMillis)
   );
 }
 
 export function isSparse(segment: Segment): boolean {
-  return segment.end >= sparseLeastBytes && segment.liveBytes * sparseShare < segment.end;
+  return segment.end >= minSparseBytes && segment.liveBytes * sparseShare < segment.end;
 }

@@ -42,7 +42,7 @@ export class Segment {
   /** The scrubber has looked for all messages that the damage took. It skips the segment until the next start. */
   isExamined = false;
   /** No missing message is expected back any more, so the segment may be rewritten despite its damage. */
-  isMended = false;
+  isRepaired = false;
 
   constructor(origin: SegmentOrigin) {
     this.number = origin.number;

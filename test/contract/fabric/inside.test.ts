@@ -358,7 +358,7 @@ describeFabrics("shadows", (implementation) => {
       here.fabric.subscriptionsOf(client.slot, {
         after: listed.at(-1) ?? null,
         listed: listed.length,
-        most: 4,
+        max: 4,
       });
     listed.push(...next());
     // Behind one that has gone, the same place is found by counting.

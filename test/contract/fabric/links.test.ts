@@ -2,7 +2,7 @@
 
 import { beforeEach, expect, test } from "bun:test";
 import { interestSource } from "../../../src/wasm/fabric.ts";
-import { type LinkKind, type LinkOptions, linkKind, weightMost } from "../../../src/wasm/links.ts";
+import { type LinkKind, type LinkOptions, linkKind, maxWeight } from "../../../src/wasm/links.ts";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { bytes, type Client, Stage } from "./fabric-stage.ts";
 
@@ -345,7 +345,7 @@ describeFabrics("links", ({ create }) => {
     here.fabric.watchInterest(here.account, true);
     want(link(route), "a", "q", 0x7fffffff);
     want(link(route), "a", "q", 0xffffffff);
-    expect(here.fabric.takeInterestChange()?.weight).toBe(2 * weightMost);
+    expect(here.fabric.takeInterestChange()?.weight).toBe(2 * maxWeight);
   });
 
   test("a requester is told that nobody is there when no link wants it either", () => {

@@ -27,11 +27,11 @@ describeFabrics("links are told", ({ create }) => {
     const plain = { kind, cluster: "", namesAccount: isRouted, takesOrigin: kind === route };
     here.fabric.links.open(client.slot, { ...plain, ...more });
     here.fabric.links.tell(client.slot, share);
-    tellAll(client);
+    broadcast(client);
     return client;
   }
 
-  function tellAll({ slot }: Client): void {
+  function broadcast({ slot }: Client): void {
     expect(here.fabric.takeInterestChange()).toBeNull();
     for (let rounds = 0; here.fabric.links.tellMore(slot); rounds++) {
       expect(rounds).toBeLessThan(1000);
@@ -203,7 +203,7 @@ describeFabrics("links are told", ({ create }) => {
       takesOrigin: true,
     });
     here.fabric.links.tell(own.slot);
-    tellAll(own);
+    broadcast(own);
     expect(told(own)).toEqual(["RS+ x"]);
   });
 

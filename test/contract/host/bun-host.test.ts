@@ -14,20 +14,20 @@ import { diskContract, fileContract } from "./disk-contract.ts";
 import { httpContract } from "./http-contract.ts";
 import { clockContract, cryptoContract, randomContract, timersContract } from "./ports-contract.ts";
 
-let folder = "";
+let directory = "";
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-disk-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-disk-"));
 });
 
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 clockContract("the clock of Bun", new BunClock());
 timersContract("the timers of Bun", new BunTimers());
 randomContract("the randomness of Bun", new BunRandom());
 cryptoContract("the crypto of Bun", new BunCrypto());
-diskContract("the disk of Bun", new BunDisk(), () => folder);
-fileContract("the files of Bun", new BunDisk(), () => folder);
+diskContract("the disk of Bun", new BunDisk(), () => directory);
+fileContract("the files of Bun", new BunDisk(), () => directory);
 httpContract("the HTTP of Bun", new BunHttp(), new BunNetwork());

@@ -16,9 +16,9 @@ function codeOf(action: () => unknown): string {
 }
 
 /** Files at places, syncs, locks: what stores need. */
-export function fileContract(name: string, disk: Disk, folder: () => string): void {
+export function fileContract(name: string, disk: Disk, directory: () => string): void {
   describe(name, () => {
-    const at = (file: string): string => `${folder()}/${file}`;
+    const at = (file: string): string => `${directory()}/${file}`;
     const textOf = (file: DiskFile): string => {
       const bytes = new Uint8Array(file.size());
       expect(file.read(bytes, 0, bytes.length, 0)).toBe(bytes.length);
@@ -77,15 +77,15 @@ export function fileContract(name: string, disk: Disk, folder: () => string): vo
       expect(anew.size()).toBe(0);
       expect(codeOf(() => disk.openFile(at("nowhere"), "update"))).toBe("ENOENT");
       expect(codeOf(() => disk.openFile(at("nowhere"), "read"))).toBe("ENOENT");
-      expect(codeOf(() => disk.openFile(folder(), "update"))).toBe("EISDIR");
+      expect(codeOf(() => disk.openFile(directory(), "update"))).toBe("EISDIR");
     });
 
     test("a sync answers later, of files and of folders", async () => {
       using file = disk.openFile(at("synced"), "create");
       file.write(ascii("x"), 0, 1, 0);
       file.syncNow();
-      disk.syncDirectoryNow(folder());
-      disk.syncVolumeNow(folder());
+      disk.syncDirectoryNow(directory());
+      disk.syncVolumeNow(directory());
       const told: string[] = [];
       await new Promise<void>((resolve) => {
         const count = (what: string, failure: DiskError | null): void => {
@@ -97,7 +97,7 @@ export function fileContract(name: string, disk: Disk, folder: () => string): vo
         file.sync((failure) => {
           count("file", failure);
         });
-        disk.syncDirectory(folder(), (failure) => {
+        disk.syncDirectory(directory(), (failure) => {
           count("folder", failure);
         });
         expect(told).toEqual([]);
@@ -168,16 +168,16 @@ export function fileContract(name: string, disk: Disk, folder: () => string): vo
     });
 
     test("the volume has less free than it holds", () => {
-      const { free, total } = disk.space(folder());
+      const { free, total } = disk.space(directory());
       expect(free).toBeGreaterThan(0);
       expect(total).toBeGreaterThanOrEqual(free);
     });
   });
 }
 
-export function diskContract(name: string, disk: Disk, folder: () => string): void {
+export function diskContract(name: string, disk: Disk, directory: () => string): void {
   describe(name, () => {
-    const at = (file: string): string => `${folder()}/${file}`;
+    const at = (file: string): string => `${directory()}/${file}`;
 
     test("what was written is read again, as text and as bytes", () => {
       disk.writeText(at("a.txt"), "grüße\n");

@@ -15,7 +15,7 @@ import { clockContract, cryptoContract, randomContract, timersContract } from ".
 const time = new SimulatedTime();
 const random = new SimulatedRandom(1);
 const disk = new SimulatedDisk({ random, timers: time, capacity: 1 << 30 });
-const folder = "/data";
+const directory = "/data";
 let isOver = false;
 
 /** Lets simulated time go on while a test waits. */
@@ -29,7 +29,7 @@ async function keepGoing(): Promise<void> {
 let going: Promise<void> | null = null;
 
 beforeAll(() => {
-  disk.makeDirectory(folder);
+  disk.makeDirectory(directory);
   going = keepGoing();
 });
 
@@ -41,8 +41,8 @@ afterAll(async () => {
 clockContract("the simulated clock", time);
 timersContract("the simulated timers", time);
 randomContract("the simulated randomness", random);
-diskContract("the simulated disk", disk, () => folder);
-fileContract("the files of the simulated disk", disk, () => folder);
+diskContract("the simulated disk", disk, () => directory);
+fileContract("the files of the simulated disk", disk, () => directory);
 cryptoContract("the crypto of a simulation", simulatedCrypto());
 networkContract("the simulated network", () => {
   const network = new SimulatedNetwork(time, random);

@@ -10,37 +10,37 @@ import { diskContract, fileContract } from "./disk-contract.ts";
 
 const below = new BunDisk();
 const disk = new UntouchedDisk(below);
-let folder = "";
+let directory = "";
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-untouched-"));
-  below.makeDirectory(join(folder, "there/deep"));
-  below.writeText(join(folder, "there/a"), "x".repeat(10_000));
-  below.writeText(join(folder, "there/deep/b"), "b");
+  directory = mkdtempSync(join(tmpdir(), "midge-untouched-"));
+  below.makeDirectory(join(directory, "there/deep"));
+  below.writeText(join(directory, "there/a"), "x".repeat(10_000));
+  below.writeText(join(directory, "there/deep/b"), "b");
 });
 
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
-diskContract("a disk to look at", disk, () => folder);
-fileContract("files of a disk to look at", disk, () => folder);
+diskContract("a disk to look at", disk, () => directory);
+fileContract("files of a disk to look at", disk, () => directory);
 
 test("what is there is changed, moved and removed for who looks, and for nobody else", () => {
-  const there = join(folder, "there");
+  const there = join(directory, "there");
   const look = new UntouchedDisk(below);
   using file = look.openFile(join(there, "a"), "update");
   file.write(new TextEncoder().encode("changed"), 0, 7, 5000);
   file.truncate(6000);
-  look.rename(there, join(folder, "moved"));
+  look.rename(there, join(directory, "moved"));
   expect(look.exists(join(there, "a"))).toBe(false);
-  expect(look.list(join(folder, "moved"))).toEqual(["a", "deep"]);
-  expect(look.readText(join(folder, "moved/deep/b"))).toBe("b");
-  const text = look.readText(join(folder, "moved/a"));
+  expect(look.list(join(directory, "moved"))).toEqual(["a", "deep"]);
+  expect(look.readText(join(directory, "moved/deep/b"))).toBe("b");
+  const text = look.readText(join(directory, "moved/a"));
   expect([text.length, text.slice(4998, 5009)]).toEqual([6000, "xxchangedxx"]);
-  look.remove(join(folder, "moved/deep/b"));
-  expect(look.list(join(folder, "moved/deep"))).toEqual([]);
-  look.removeDirectory(join(folder, "moved"));
+  look.remove(join(directory, "moved/deep/b"));
+  expect(look.list(join(directory, "moved/deep"))).toEqual([]);
+  look.removeDirectory(join(directory, "moved"));
   look.makeDirectory(there);
   expect(look.list(there)).toEqual([]);
 

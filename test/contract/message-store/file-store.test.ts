@@ -17,7 +17,7 @@ const checksumModule = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../wasm/checksum.wasm")),
 );
 
-function openStores(folder: string, syncIntervalMillis: number): Stores {
+function openStores(directory: string, syncIntervalMillis: number): Stores {
   return openFileStores({
     disk: new BunDisk(),
     clock: new BunClock(),
@@ -25,7 +25,7 @@ function openStores(folder: string, syncIntervalMillis: number): Stores {
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
-    folder: join(folder, "jetstream"),
+    directory: join(directory, "jetstream"),
     syncIntervalMillis,
     sealers: null,
     wake: () => undefined,
@@ -40,8 +40,8 @@ function opener(
   keepsIndex: boolean,
 ): (firstSequence: number) => Promise<OpenedStore> {
   return (firstSequence) => {
-    const folder = mkdtempSync(join(tmpdir(), "midge-store-"));
-    let stores = openStores(folder, syncIntervalMillis);
+    const directory = mkdtempSync(join(tmpdir(), "midge-store-"));
+    let stores = openStores(directory, syncIntervalMillis);
     const open = (): OpenedStore["store"] =>
       stores.openMessages(place, {
         storage: "file",
@@ -63,16 +63,16 @@ function opener(
         await store.close();
         await stores.close();
         if (!keepsIndex) {
-          rmSync(join(folder, "jetstream/A/streams/S/messages/index"));
+          rmSync(join(directory, "jetstream/A/streams/S/messages/index"));
         }
-        stores = openStores(folder, syncIntervalMillis);
+        stores = openStores(directory, syncIntervalMillis);
         store = open();
         return store;
       },
       dispose: async () => {
         await store.close();
         await stores.close();
-        rmSync(folder, { recursive: true });
+        rmSync(directory, { recursive: true });
       },
     });
   };

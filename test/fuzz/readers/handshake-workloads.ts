@@ -9,7 +9,7 @@ import { BunTls } from "../../../src/host/bun-tls.ts";
 import { HeadReader } from "../../../src/host/upgrade-head.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Handshake, TlsSession, TlsSettings } from "../../../src/ports/tls.ts";
-import { judgeUpgrade } from "../../../src/websocket/upgrade.ts";
+import { validateUpgrade } from "../../../src/websocket/upgrade.ts";
 import {
   type CertificateRequest,
   der,
@@ -37,8 +37,8 @@ const extensionIds = ["551d11", "551d0f", "551d25", "551d1e", "551d20", "2a03"];
 const users = new Map(["CN=a,O=b", "a"].map((name) => [name, { name }]));
 
 function unusualRequest({ random, mutator }: World): CertificateRequest {
-  const some = <T>(most: number, make: () => T): T[] =>
-    Array.from({ length: random.below(most + 1) }, make);
+  const some = <T>(max: number, make: () => T): T[] =>
+    Array.from({ length: random.below(max + 1) }, make);
   const text = (): string => mutator.word().slice(0, 1200);
   const attribute = (): Uint8Array =>
     sequence(objectId(random.pick(attributeIds)), der(random.pick(valueTags), Buffer.from(text())));
@@ -143,7 +143,7 @@ export function websocketWorkload({ random, mutator }: World): Promise<void> {
     const head = new HeadReader().take(Buffer.from(`${text}\r\n\r\n`));
     if (typeof head === "object" && head !== null) {
       const header = (wanted: string): string | null => head.headers.get(wanted) ?? null;
-      judgeUpgrade({ ...head, header, remoteAddress: "", remotePort: 1, tls: null }, rules);
+      validateUpgrade({ ...head, header, remoteAddress: "", remotePort: 1, tls: null }, rules);
     }
   }
   return Promise.resolve();

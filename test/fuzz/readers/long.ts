@@ -23,7 +23,7 @@ process.on("unhandledRejection", report);
 process.stdout.write(`first seed: ${firstSeed}\n`);
 while (performance.now() < end) {
   // Every reader gets the same share of the time.
-  const total = totals.reduce((least, one) => (one.millis < least.millis ? one : least));
+  const total = totals.reduce((min, one) => (one.millis < min.millis ? one : min));
   const seed = firstSeed + total.seeds++;
   const began = process.cpuUsage();
   current = `${total.reader.name}, seed ${seed}`;

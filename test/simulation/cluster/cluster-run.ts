@@ -8,7 +8,7 @@ const rounds = 8;
 const subjects = ["a", "b", "b.c", "a.c.d"];
 const patterns = ["a", "b", "b.*", "a.>", ">", "b.c", "*.c"];
 const groups = ["", "", "q", "r"];
-const messagesMost = 6;
+const maxMessages = 6;
 const settleMillis = 400;
 /** Lost connections are noticed by PINGs, and configured addresses tried again. */
 const healMillis = 150_000;
@@ -82,7 +82,7 @@ class ClusterRun {
 
   #publish(): readonly Sent[] {
     return this.#world.clients.flatMap((client, index) =>
-      Array.from({ length: this.#below(messagesMost) }, () => {
+      Array.from({ length: this.#below(maxMessages) }, () => {
         this.#count += 1;
         const id = `${index} ${this.#count}`;
         const subject = this.#pick(subjects);

@@ -167,7 +167,7 @@ describe("a peer that is up but not linked", () => {
     const bodyOf = async (path: string): Promise<string> =>
       (await servers.get(index, path)).split("\r\n\r\n")[1] ?? "";
     const client = { get: async (url: string) => ({ status: 200, body: await bodyOf(url) }) };
-    const findings = await Array.fromAsync(examineServer(client, "", 0));
+    const diagnostics = await Array.fromAsync(examineServer(client, "", 0));
     const metrics = (await servers.get(index, "/metrics")).match(
       /^midge_missing_\w+\{.*\} [1-9]/gm,
     );
@@ -178,7 +178,7 @@ describe("a peer that is up but not linked", () => {
         .join(),
       (await servers.get(index, "/healthz?details=1")).replace(/^\S+ (\d+).*\r\n\r\n/s, "$1 "),
       (metrics ?? []).map((line) => line.replace(/\{.*\}/, "")).join(),
-      findings.map(({ subject, problem }) => `${subject}: ${problem}`).join(),
+      diagnostics.map(({ subject, problem }) => `${subject}: ${problem}`).join(),
     ];
   }
 

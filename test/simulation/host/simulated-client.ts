@@ -16,7 +16,7 @@ export interface Received {
 
 type Receive = (message: Received) => void;
 
-export interface ClientParts {
+export interface TestClientDeps {
   readonly network: Network;
   readonly timers: Timers;
   readonly server: { readonly host: string; readonly port: number };
@@ -33,7 +33,7 @@ export class SimulatedClient {
   readonly name: string;
   /** The delay between connection attempts. Long outages are cheaper to simulate with a longer one. */
   reconnectMillis = 40;
-  readonly #parts: ClientParts;
+  readonly #deps: TestClientDeps;
   readonly #subscriptions: Map<string, readonly [string, Receive]> = new Map();
   /** Those that wait for an answer, and what they do when the connection is lost. */
   readonly #asking: Map<string, { readonly answer: Receive; readonly lose: () => void }> =
@@ -47,9 +47,9 @@ export class SimulatedClient {
   #isOver = false;
   readonly errors: string[] = [];
 
-  constructor(name: string, parts: ClientParts) {
+  constructor(name: string, deps: TestClientDeps) {
     this.name = name;
-    this.#parts = parts;
+    this.#deps = deps;
     this.#inbox = `_INBOX.${name}`;
     this.subscribe(`${this.#inbox}.*`, (message) => {
       this.#asking.get(message.subject)?.answer(message);
@@ -140,7 +140,7 @@ export class SimulatedClient {
         resolve(true);
       }
     });
-    using _timer = this.#parts.timers.after(pullMillis, () => resolve(false));
+    using _timer = this.#deps.timers.after(pullMillis, () => resolve(false));
     this.#asking.set(reply, { answer: () => undefined, lose: () => resolve(false) });
     this.publish(subject, body, reply);
     const isWhole = await promise;
@@ -167,7 +167,7 @@ export class SimulatedClient {
       this.#asking.delete(reply);
       resolve(result);
     };
-    const timer = this.#parts.timers.after(timeoutMillis, () => end(null));
+    const timer = this.#deps.timers.after(timeoutMillis, () => end(null));
     const answer = (message: Received): void => {
       answers.push(message);
       if (isLast(message)) {
@@ -186,17 +186,17 @@ export class SimulatedClient {
 
   #pause(millis: number): Promise<null> {
     const { promise, resolve } = Promise.withResolvers<null>();
-    this.#parts.timers.after(millis, () => resolve(null));
+    this.#deps.timers.after(millis, () => resolve(null));
     return promise;
   }
 
   #dial(): void {
     const again = (): void => {
       if (!this.#isOver) {
-        this.#parts.timers.after(this.reconnectMillis, () => this.#dial());
+        this.#deps.timers.after(this.reconnectMillis, () => this.#dial());
       }
     };
-    const { network, server } = this.#parts;
+    const { network, server } = this.#deps;
     const address = { ...server, timeoutMillis: dialMillis };
     network.dial(address, (socket) => this.#opened(socket, again), again);
   }
@@ -206,7 +206,7 @@ export class SimulatedClient {
     this.#connections += 1;
     this.#text = "";
     this.#unsent = new Uint8Array(0);
-    const { user } = this.#parts;
+    const { user } = this.#deps;
     const login = user === undefined ? {} : { user, pass: user };
     const options = { verbose: false, headers: true, no_responders: true, protocol: 1, ...login };
     this.#send(`CONNECT ${JSON.stringify(options)}\r\n`);

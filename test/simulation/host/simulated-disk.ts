@@ -14,7 +14,7 @@ import type {
 } from "../../../src/ports/disk.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import { SimulatedFile } from "./simulated-file.ts";
-import { isFile, isFolder, SimulatedFolder } from "./simulated-folder.ts";
+import { isDirectory, isFile, SimulatedDirectory } from "./simulated-folder.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 
 export type FaultyAction = "read" | "write" | "sync" | "rename" | "open";
@@ -45,17 +45,17 @@ export class SimulatedDisk implements Disk {
   /** Asked before everything that can fail. */
   fault: Fault = () => null;
   capacity: number;
-  readonly openMost = 20_000;
-  readonly #askers: Set<() => boolean> = new Set();
+  readonly maxOpenFiles = 20_000;
+  readonly #waiters: Set<() => boolean> = new Set();
   readonly #random: SimulatedRandom;
   readonly #timers: Timers;
   readonly #locks: Set<string> = new Set();
-  readonly #root: SimulatedFolder;
+  readonly #root: SimulatedDirectory;
   /** The power is gone: this disk answers nobody any more. */
   #isDead = false;
   #used = 0;
 
-  constructor(options: SimulatedDiskOptions, root: SimulatedFolder = new SimulatedFolder()) {
+  constructor(options: SimulatedDiskOptions, root: SimulatedDirectory = new SimulatedDirectory()) {
     this.#root = root;
     this.#random = options.random;
     this.#timers = options.timers;
@@ -90,14 +90,14 @@ export class SimulatedDisk implements Disk {
     for (const [path, bytes] of files) {
       const parts = partsOf(path);
       const name = parts.pop() ?? "";
-      let folder = disk.#root;
+      let directory = disk.#root;
       for (const part of parts) {
-        const known = folder.get(part);
-        const inner = isFolder(known) ? known : new SimulatedFolder();
-        folder.put(part, inner);
-        folder = inner;
+        const known = directory.get(part);
+        const inner = isDirectory(known) ? known : new SimulatedDirectory();
+        directory.put(part, inner);
+        directory = inner;
       }
-      folder.put(name, SimulatedFile.durable(bytes));
+      directory.put(name, SimulatedFile.durable(bytes));
       disk.#used += bytes.length;
     }
     return disk;
@@ -106,10 +106,10 @@ export class SimulatedDisk implements Disk {
   // --- the port
 
   shareFiles(_kept: number, giveUp: () => boolean): Disposable {
-    this.#askers.add(giveUp);
+    this.#waiters.add(giveUp);
     return {
       [Symbol.dispose]: () => {
-        this.#askers.delete(giveUp);
+        this.#waiters.delete(giveUp);
       },
     };
   }
@@ -146,7 +146,7 @@ export class SimulatedDisk implements Disk {
   remove(path: string): void {
     const file = this.#file("remove", path);
     this.#used -= file.size;
-    this.#folderOf(path).change([[nameOf(path), null]]);
+    this.#directoryOf(path).change([[nameOf(path), null]]);
   }
 
   rename(from: string, to: string): void {
@@ -155,7 +155,7 @@ export class SimulatedDisk implements Disk {
     if (node === undefined) {
       throw failure("rename", from, "ENOENT");
     }
-    const [source, target] = [this.#folderOf(from), this.#folderOf(to)];
+    const [source, target] = [this.#directoryOf(from), this.#directoryOf(to)];
     if (source === target) {
       source.change([
         [nameOf(from), null],
@@ -172,7 +172,7 @@ export class SimulatedDisk implements Disk {
   }
 
   isDirectory(path: string): boolean {
-    return isFolder(this.#lookUp(path));
+    return isDirectory(this.#lookUp(path));
   }
 
   size(path: string): number {
@@ -180,22 +180,22 @@ export class SimulatedDisk implements Disk {
   }
 
   list(path: string): readonly string[] {
-    return this.#folder("open", path).list();
+    return this.#directory("open", path).list();
   }
 
   makeDirectory(path: string): void {
     this.#alive(path);
-    let folder = this.#root;
+    let directory = this.#root;
     for (const part of partsOf(path)) {
-      let inner = folder.get(part);
+      let inner = directory.get(part);
       if (inner === undefined) {
-        inner = new SimulatedFolder();
-        folder.change([[part, inner]]);
+        inner = new SimulatedDirectory();
+        directory.change([[part, inner]]);
       }
-      if (!isFolder(inner)) {
+      if (!isDirectory(inner)) {
         throw failure("mkdir", path, "ENOTDIR");
       }
-      folder = inner;
+      directory = inner;
     }
   }
 
@@ -210,7 +210,7 @@ export class SimulatedDisk implements Disk {
   openFile(path: string, access: FileAccess): DiskFile {
     this.#check("open", path);
     const known = this.#lookUp(path);
-    if (isFolder(known)) {
+    if (isDirectory(known)) {
       throw failure("open", path, "EISDIR");
     }
     if (access !== "create") {
@@ -223,17 +223,17 @@ export class SimulatedDisk implements Disk {
   }
 
   syncDirectory(path: string, onDone: OnSynced): void {
-    const folder = this.#folder("open", path);
-    const { mark } = folder;
+    const directory = this.#directory("open", path);
+    const { mark } = directory;
     this.#later(path, onDone, () => {
-      folder.synced(mark);
+      directory.synced(mark);
     });
   }
 
   syncDirectoryNow(path: string): void {
     this.#check("sync", path);
-    const folder = this.#folder("open", path);
-    folder.synced(folder.mark);
+    const directory = this.#directory("open", path);
+    directory.synced(directory.mark);
   }
 
   syncVolumeNow(path: string): void {
@@ -242,10 +242,10 @@ export class SimulatedDisk implements Disk {
   }
 
   removeDirectory(path: string): void {
-    const folder = this.#lookUp(path);
-    if (isFolder(folder)) {
-      this.#used -= this.#count(folder);
-      this.#folderOf(path).change([[nameOf(path), null]]);
+    const directory = this.#lookUp(path);
+    if (isDirectory(directory)) {
+      this.#used -= this.#count(directory);
+      this.#directoryOf(path).change([[nameOf(path), null]]);
     }
   }
 
@@ -329,7 +329,7 @@ export class SimulatedDisk implements Disk {
 
   // --- inside
 
-  #succeededBy(root: SimulatedFolder, timers: Timers): SimulatedDisk {
+  #succeededBy(root: SimulatedDirectory, timers: Timers): SimulatedDisk {
     this.#isDead = true;
     const { capacity } = this;
     const found = new SimulatedDisk({ random: this.#random, timers, capacity }, root);
@@ -364,7 +364,7 @@ export class SimulatedDisk implements Disk {
   #check(action: FaultyAction, path: string): void {
     this.#alive(path);
     let code = this.fault(action, path);
-    while (code === "EMFILE" && [...this.#askers].some((giveUp) => giveUp())) {
+    while (code === "EMFILE" && [...this.#waiters].some((giveUp) => giveUp())) {
       code = this.fault(action, path);
     }
     if (code !== null) {
@@ -372,10 +372,10 @@ export class SimulatedDisk implements Disk {
     }
   }
 
-  #lookUp(path: string): SimulatedFile | SimulatedFolder | undefined {
-    let node: SimulatedFile | SimulatedFolder | undefined = this.#root;
+  #lookUp(path: string): SimulatedFile | SimulatedDirectory | undefined {
+    let node: SimulatedFile | SimulatedDirectory | undefined = this.#root;
     for (const part of partsOf(path)) {
-      node = isFolder(node) ? node.get(part) : undefined;
+      node = isDirectory(node) ? node.get(part) : undefined;
     }
     return node;
   }
@@ -389,37 +389,37 @@ export class SimulatedDisk implements Disk {
     return node;
   }
 
-  #folder(action: string, path: string): SimulatedFolder {
+  #directory(action: string, path: string): SimulatedDirectory {
     this.#alive(path);
     const node = this.#lookUp(path);
-    if (!isFolder(node)) {
+    if (!isDirectory(node)) {
       throw failure(action, path, node === undefined ? "ENOENT" : "ENOTDIR");
     }
     return node;
   }
 
-  #folderOf(path: string): SimulatedFolder {
+  #directoryOf(path: string): SimulatedDirectory {
     const end = path.lastIndexOf("/");
-    return end === 0 ? this.#root : this.#folder("open", path.slice(0, end));
+    return end === 0 ? this.#root : this.#directory("open", path.slice(0, end));
   }
 
   #make(path: string): SimulatedFile {
     const file = new SimulatedFile();
-    this.#folderOf(path).change([[nameOf(path), file]]);
+    this.#directoryOf(path).change([[nameOf(path), file]]);
     return file;
   }
 
-  #count(folder: SimulatedFolder): number {
-    return folder.list().reduce((sum, name) => {
-      const node = folder.get(name);
-      return sum + (isFolder(node) ? this.#count(node) : (node?.size ?? 0));
+  #count(directory: SimulatedDirectory): number {
+    return directory.list().reduce((sum, name) => {
+      const node = directory.get(name);
+      return sum + (isDirectory(node) ? this.#count(node) : (node?.size ?? 0));
     }, 0);
   }
 
-  #collect(path: string, folder: SimulatedFolder, into: Map<string, Uint8Array>): void {
-    for (const name of folder.list()) {
-      const node = folder.get(name);
-      if (isFolder(node)) {
+  #collect(path: string, directory: SimulatedDirectory, into: Map<string, Uint8Array>): void {
+    for (const name of directory.list()) {
+      const node = directory.get(name);
+      if (isDirectory(node)) {
         this.#collect(`${path}/${name}`, node, into);
       } else if (node !== undefined) {
         into.set(`${path}/${name}`, node.contents);

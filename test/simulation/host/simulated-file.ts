@@ -148,11 +148,11 @@ function applied(
   return [bytes, Math.max(size, end)];
 }
 
-function grown(bytes: Uint8Array, least: number): Uint8Array {
-  if (bytes.length >= least) {
+function grown(bytes: Uint8Array, min: number): Uint8Array {
+  if (bytes.length >= min) {
     return bytes;
   }
-  const larger = new Uint8Array(Math.max(least, bytes.length * 2));
+  const larger = new Uint8Array(Math.max(min, bytes.length * 2));
   larger.set(bytes);
   return larger;
 }

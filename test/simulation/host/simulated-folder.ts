@@ -4,12 +4,12 @@
 import { SimulatedFile } from "./simulated-file.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 
-export type Node = SimulatedFile | SimulatedFolder;
+export type Node = SimulatedFile | SimulatedDirectory;
 
 /** Names that change together; null is gone. */
 type Change = readonly (readonly [string, Node | null])[];
 
-export class SimulatedFolder {
+export class SimulatedDirectory {
   readonly #names: Map<string, Node> = new Map();
   readonly #durable: Map<string, Node> = new Map();
   readonly #changes: Change[] = [];
@@ -50,7 +50,7 @@ export class SimulatedFolder {
   syncAll(): void {
     this.synced(this.mark);
     for (const node of this.#names.values()) {
-      if (isFolder(node)) {
+      if (isDirectory(node)) {
         node.syncAll();
       } else {
         node.synced(node.mark);
@@ -58,17 +58,17 @@ export class SimulatedFolder {
     }
   }
 
-  afterPowerLoss(random: SimulatedRandom): SimulatedFolder {
+  afterPowerLoss(random: SimulatedRandom): SimulatedDirectory {
     const found = new Map(this.#durable);
     const kept = random.pick([0, this.#changes.length, random.below(this.#changes.length + 1)]);
     for (const change of this.#changes.slice(0, kept)) {
       apply(found, change);
     }
-    const folder = new SimulatedFolder();
+    const directory = new SimulatedDirectory();
     for (const [name, node] of found) {
-      folder.put(name, node.afterPowerLoss(random));
+      directory.put(name, node.afterPowerLoss(random));
     }
-    return folder;
+    return directory;
   }
 }
 
@@ -82,8 +82,8 @@ function apply(names: Map<string, Node>, change: Change): void {
   }
 }
 
-export function isFolder(node: Node | undefined): node is SimulatedFolder {
-  return node instanceof SimulatedFolder;
+export function isDirectory(node: Node | undefined): node is SimulatedDirectory {
+  return node instanceof SimulatedDirectory;
 }
 
 export function isFile(node: Node | undefined): node is SimulatedFile {

@@ -97,7 +97,7 @@ const memory: Memory = {
   preferLargePages: () => undefined,
   collect: () => Bun.gc(true),
   // A real collection would stop every server of the simulation, and changes nothing they can observe.
-  collectBeside: () => undefined,
+  collectInBackground: () => undefined,
   copy: (from, start, end, into, place) => into.set(from.subarray(start, end), place),
 };
 
@@ -118,7 +118,7 @@ export function simulatedCrypto(): BunCrypto {
   );
 }
 
-export interface SimulatedHostParts {
+export interface SimulatedHostDeps {
   readonly address: string;
   readonly pid: number;
   readonly time: SimulatedTime;
@@ -160,13 +160,13 @@ export class SimulatedHost implements Host {
   /** Many servers have to fit beside each other. */
   readonly fabricBytes: number = 2 ** 28;
 
-  constructor(parts: SimulatedHostParts) {
-    const { address, pid, time, environment } = parts;
-    this.clock = new ProcessTime(time, parts.wallOffset);
+  constructor(deps: SimulatedHostDeps) {
+    const { address, pid, time, environment } = deps;
+    this.clock = new ProcessTime(time, deps.wallOffset);
     this.timers = this.clock;
-    this.random = parts.random;
-    this.network = parts.network.portOf(address, this.timers);
-    this.disk = parts.disk;
+    this.random = deps.random;
+    this.network = deps.network.portOf(address, this.timers);
+    this.disk = deps.disk;
     this.http = new SimulatedHttp(this.network);
     this.process = {
       pid,

@@ -5,7 +5,7 @@ import type { SimulatedRandom } from "./simulated-random.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
 
 /** How long TCP tries. By default Linux does for a quarter of an hour. */
-export const patienceMillis = 60_000;
+export const timeoutMillis = 60_000;
 
 export class SimulatedLink {
   /** The least that anything needs, and how much more it may be. */
@@ -102,7 +102,7 @@ export class SimulatedFlow {
     time.after(due - time.monotonicMillis(), () => {
       if (this.#link.isCut) {
         this.#link.hold(this);
-        this.#held = time.after(patienceMillis, () => this.onStuck());
+        this.#held = time.after(timeoutMillis, () => this.onStuck());
         return;
       }
       this.#segments[0]?.arrive();

@@ -3,7 +3,7 @@
 
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
-import { patienceMillis, type SimulatedFlow } from "./simulated-link.ts";
+import { type SimulatedFlow, timeoutMillis } from "./simulated-link.ts";
 
 export type Accept = (socket: Socket) => SocketHandlers;
 
@@ -179,7 +179,7 @@ export class SimulatedSocket implements Socket {
 
   #tryAgain(): void {
     this.#tries += 1;
-    if (this.#tries * retryMillis > patienceMillis) {
+    if (this.#tries * retryMillis > timeoutMillis) {
       this.#giveUp();
     } else {
       this.#owner.after(retryMillis, () => this.#send(() => undefined));

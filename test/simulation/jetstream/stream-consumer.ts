@@ -8,13 +8,13 @@ import { fail, idOf } from "./stream-ledger.ts";
 import type { StreamPlay } from "./stream-play.ts";
 
 const groupMembers = 2;
-const heartbeatsMissedMost = 3;
+const maxHeartbeatsMissed = 3;
 
 interface Listener {
   readonly client: SimulatedClient;
   /** Over the present connection: when something came last, and the consumer's own sequence of it. */
   connection: number;
-  heardAt: number;
+  lastSeenAt: number;
   lastDelivered: number;
 }
 
@@ -71,7 +71,7 @@ export class StreamConsumer {
     const isGroup = delivery === "group";
     const listeners = Array.from({ length: isGroup ? groupMembers : 1 }, (_, at) => {
       const client = this.#play.connect(`${name}${at}`);
-      const listener = { client, connection: 0, heardAt: this.#play.now, lastDelivered: 0 };
+      const listener = { client, connection: 0, lastSeenAt: this.#play.now, lastDelivered: 0 };
       client.subscribe(`push.${name}${isGroup ? " g" : ""}`, (message) =>
         this.#hear(listener, message),
       );
@@ -92,7 +92,7 @@ export class StreamConsumer {
 
   #hear(listener: Listener, message: Received): void {
     this.#renew(listener);
-    listener.heardAt = this.#play.now;
+    listener.lastSeenAt = this.#play.now;
     if (isStatus(message)) {
       this.#hearStatus(listener, message);
       return;
@@ -134,7 +134,7 @@ export class StreamConsumer {
   #renew(listener: Listener): void {
     if (listener.connection !== listener.client.connections) {
       listener.connection = listener.client.connections;
-      listener.heardAt = this.#play.now;
+      listener.lastSeenAt = this.#play.now;
       listener.lastDelivered = 0;
     }
   }
@@ -145,9 +145,9 @@ export class StreamConsumer {
       this.#renew(listener);
       if (!isCalm) {
         // A server may be gone without a word.
-        listener.heardAt = now;
-      } else if (now - listener.heardAt > heartbeatsMissedMost * heartbeatMillis) {
-        fail(`${this.#plan.name} hears nothing since ${listener.heardAt}`);
+        listener.lastSeenAt = now;
+      } else if (now - listener.lastSeenAt > maxHeartbeatsMissed * heartbeatMillis) {
+        fail(`${this.#plan.name} hears nothing since ${listener.lastSeenAt}`);
       }
     }
   }

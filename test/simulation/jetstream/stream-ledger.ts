@@ -4,10 +4,10 @@
 import type { StreamRules } from "./stream-rules.ts";
 
 /** A message counts no more than this beyond its body. */
-const overheadMost = 150;
+const maxOverhead = 150;
 const longestBody = 5100;
 /** What is too old goes soon. */
-const patienceMillis = 3000;
+const timeoutMillis = 3000;
 
 export interface Published {
   readonly subject: string;
@@ -252,12 +252,12 @@ export class StreamLedger {
   #isTooOld(body: string): boolean {
     const { maxAgeMillis } = this.#rules;
     const asked = this.#asked.get(body)?.lastMillis ?? Number.POSITIVE_INFINITY;
-    return maxAgeMillis > 0 && this.#now() - asked >= maxAgeMillis + patienceMillis;
+    return maxAgeMillis > 0 && this.#now() - asked >= maxAgeMillis + timeoutMillis;
   }
 
   /** At most: of some sequences nobody knows what they held. */
   #bytesFrom(sequence: number): number {
-    let bytes = (this.#last - sequence + 1) * (longestBody + overheadMost);
+    let bytes = (this.#last - sequence + 1) * (longestBody + maxOverhead);
     for (const other of this.#known.values()) {
       bytes -= other.sequence >= sequence ? longestBody - other.body.length : 0;
     }

@@ -22,7 +22,7 @@ const clientAddress = "10.0.0.2";
 const stormyMillis = 12_000;
 const calmMillis = 60_000;
 /** Ten times what a run needs: some that go wrong go on at one moment for ever. */
-const mostEvents = 300_000;
+const maxEvents = 300_000;
 /** More than the links ever take. */
 const onTheWayMillis = 100;
 /** How long streams in memory are used before it is calm: they have nothing from before. */
@@ -83,7 +83,7 @@ export class StreamRun {
     let events = 0;
     const isOver = (): boolean => {
       events += 1;
-      const isLate = time.monotonicMillis() > end || events > mostEvents;
+      const isLate = time.monotonicMillis() > end || events > maxEvents;
       return this.#working === 0 || this.#failure !== null || isLate;
     };
     try {
@@ -114,7 +114,7 @@ export class StreamRun {
       const server = this.#start();
       await this.#play.sleep(this.#play.random.pick([5, 300, 1000, 3000]));
       if (this.#play.random.isOne(4)) {
-        await this.#trouble();
+        await this.#problem();
       }
       const end = this.#play.random.pick(["stop", "kill", "power", "power"] as const);
       this.#play.note(`server: ${end}`);
@@ -146,7 +146,7 @@ export class StreamRun {
   }
 
   /** What a server has to live with until somebody starts it again. */
-  async #trouble(): Promise<void> {
+  async #problem(): Promise<void> {
     const { disk } = this.#machine;
     const kind = this.#play.random.pick(["sync", "write", "full", "connections"] as const);
     this.#play.note(`trouble: ${kind}`);

@@ -117,7 +117,7 @@ describe("a leaf node that extends its hub", () => {
         const meta = await metaOf(servers);
         expect(meta?.cluster_size).toBe(3);
         expect(meta?.replicas?.filter(({ current }) => current)).toHaveLength(4);
-        servers.cutOffRegion("leaf");
+        servers.cutOffCluster("leaf");
         // With the votes of the leaf node these two would be a minority.
         servers.kill(2);
         await servers.pause(5000);

@@ -12,8 +12,8 @@ import type { SimulatedMachine, Simulation } from "../host/simulation.ts";
 import { KeyValueState } from "../replication/key-value-state.ts";
 import { SocketTransport } from "../replication/socket-transport.ts";
 
-const folder = "/data/cluster";
-const stateFolder = "/data/state";
+const directory = "/data/cluster";
+const stateDirectory = "/data/state";
 const segmentBytes = 30_000;
 const messagePort = 7001;
 
@@ -41,13 +41,13 @@ export class ClusteredServer {
     const service = new ClusterService({
       mayDecide: () => true,
       storage,
-      folder,
+      directory,
       sealer: null,
       messages,
       segmentBytes,
       frames: new SocketTransport(network, timers, this.#others),
       others: () => (messages.reached.length === this.#others.length ? messages.reached : null),
-      facts: () => ({ name: this.address, cluster: "C", tags: [], ...bytes }),
+      describeServer: () => ({ name: this.address, cluster: "C", tags: [], ...bytes }),
       host: this.#host(storage),
       onLeading: () => undefined,
       onChanged: () => undefined,
@@ -91,10 +91,10 @@ export class ClusteredServer {
       serve: () => false,
       isSettled: () => false,
       separate: () => undefined,
-      open: (replica) => new KeyValueState(storage, stateFolder, replica),
+      open: (replica) => new KeyValueState(storage, stateDirectory, replica),
       placed: () => undefined,
       erase: (replica, onDone) => {
-        const path = `${stateFolder}/${replica}`;
+        const path = `${stateDirectory}/${replica}`;
         if (disk.exists(path)) {
           disk.remove(path);
         }

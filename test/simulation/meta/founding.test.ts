@@ -3,11 +3,11 @@
 
 import { expect, test } from "bun:test";
 import {
-  type FoundingDuty,
-  type FoundingMessage,
-  MetaFounding,
-  nothingFounded,
-  type SavedFounding,
+  type BootstrapAction,
+  type BootstrapMessage,
+  MetaBootstrap,
+  notBootstrapped,
+  type SavedBootstrap,
 } from "../../../src/jetstream/cluster/meta/founding.ts";
 import type { PeerId, ReplicaId } from "../../../src/replication/replica-id.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -19,20 +19,20 @@ const healedTicks = 400;
 interface Letter {
   readonly from: PeerId;
   readonly to: PeerId;
-  readonly message: FoundingMessage;
+  readonly message: BootstrapMessage;
 }
 
 class Newcomer {
   readonly peer: PeerId;
-  saved: SavedFounding = nothingFounded;
-  founding: MetaFounding | null = null;
+  saved: SavedBootstrap = notBootstrapped;
+  bootstrap: MetaBootstrap | null = null;
 
   constructor(peer: PeerId) {
     this.peer = peer;
   }
 }
 
-class FoundingRun {
+class BootstrapRun {
   readonly #random: SimulatedRandom;
   readonly #servers: readonly Newcomer[];
   readonly #letters: Letter[] = [];
@@ -51,10 +51,10 @@ class FoundingRun {
     for (let left = this.#random.below(600); left > 0; left--) {
       const server = this.#random.pick(this.#servers);
       const kind = this.#random.below(20);
-      if (server.founding === null) {
+      if (server.bootstrap === null) {
         this.#start(server);
       } else if (kind === 0) {
-        server.founding = null;
+        server.bootstrap = null;
       } else if (kind < 12) {
         this.#deliver(this.#random.isOne(4));
       } else {
@@ -75,7 +75,7 @@ class FoundingRun {
   }
 
   #start(server: Newcomer): void {
-    server.founding ??= new MetaFounding({
+    server.bootstrap ??= new MetaBootstrap({
       self: server.peer,
       saved: server.saved,
       replica: `${server.peer}-${this.#random.below(1e6)}` as ReplicaId,
@@ -88,62 +88,62 @@ class FoundingRun {
   }
 
   #tick(server: Newcomer, isAlone: boolean): void {
-    server.founding?.tick(this.#othersOf(server, isAlone));
+    server.bootstrap?.tick(this.#othersOf(server, isAlone));
     this.#settle(server);
     this.#work(server);
   }
 
   #othersOf(server: Newcomer, isAlone: boolean): readonly PeerId[] | null {
     const others = this.#servers.filter((other) => other !== server);
-    const areThere = !isAlone && others.every(({ founding }) => founding !== null);
+    const areThere = !isAlone && others.every(({ bootstrap }) => bootstrap !== null);
     return areThere ? others.map(({ peer }) => peer) : null;
   }
 
   /** A group whose founders are there for the most part has a leader before long. */
-  #settle({ saved, founding }: Newcomer): void {
+  #settle({ saved, bootstrap }: Newcomer): void {
     const { begun } = saved;
     const count = this.#servers.filter((other) => other.saved.begun?.id === begun?.id).length;
     if (begun !== null && count * 2 > begun.peers.length && this.#random.isOne(4)) {
-      founding?.settled(begun.id, true);
+      bootstrap?.settled(begun.id, true);
     }
   }
 
   #deliver(isLost: boolean): void {
     const [letter] = this.#letters.splice(this.#random.below(this.#letters.length), 1);
     const server = this.#servers.find(({ peer }) => peer === letter?.to);
-    if (letter !== undefined && !isLost && server?.founding) {
-      server.founding.receive(letter.from, letter.message);
-      server.founding.look(this.#othersOf(server, this.#random.isOne(3)));
+    if (letter !== undefined && !isLost && server?.bootstrap) {
+      server.bootstrap.receive(letter.from, letter.message);
+      server.bootstrap.look(this.#othersOf(server, this.#random.isOne(3)));
       this.#work(server);
     }
   }
 
   #work(server: Newcomer): void {
-    for (const duty of server.founding?.takeDuties() ?? []) {
+    for (const action of server.bootstrap?.takeActions() ?? []) {
       // The process may end between any two.
       if (this.#letters.length > 0 && this.#random.isOne(300)) {
-        server.founding = null;
+        server.bootstrap = null;
         return;
       }
-      this.#do(server, duty);
+      this.#do(server, action);
     }
   }
 
-  #do(server: Newcomer, duty: FoundingDuty): void {
-    switch (duty.kind) {
+  #do(server: Newcomer, action: BootstrapAction): void {
+    switch (action.kind) {
       case "save":
-        server.saved = duty.saved;
+        server.saved = action.saved;
         this.#note(server);
         break;
       case "send":
-        this.#letters.push({ from: server.peer, to: duty.to, message: duty.message });
+        this.#letters.push({ from: server.peer, to: action.to, message: action.message });
         break;
       case "join":
-        server.founding?.settled(duty.group, true);
+        server.bootstrap?.settled(action.group, true);
         this.#work(server);
         break;
       case "conflict":
-        throw new Error(`two groups: ${duty.groups.join(", ")}`);
+        throw new Error(`two groups: ${action.groups.join(", ")}`);
       default:
     }
   }
@@ -165,7 +165,7 @@ class FoundingRun {
 test("servers that start for the first time become one cluster", () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
-      new FoundingRun(seed).play();
+      new BootstrapRun(seed).play();
     } catch (failure) {
       throw new Error(`seed ${seed}: ${String(failure)}`, { cause: failure });
     }

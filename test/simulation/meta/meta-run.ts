@@ -10,9 +10,9 @@ import { Simulation } from "../host/simulation.ts";
 import { encodePut } from "../replication/key-value-state.ts";
 import { ClusteredServer } from "./clustered-server.ts";
 
-const streamsMost = 6;
+const maxStreams = 6;
 const healedSeconds = 90;
-const historyMost = 60;
+const maxHistory = 60;
 
 export class MetaRun {
   readonly history: string[] = [];
@@ -80,7 +80,7 @@ export class MetaRun {
     const kind = this.#random.below(10);
     const streams = [...state.streams.values()];
     const placed = streams.length > 0 ? this.#random.pick(streams) : undefined;
-    if (kind < 3 && streams.length < streamsMost) {
+    if (kind < 3 && streams.length < maxStreams) {
       this.#make();
     } else if (kind < 5 && placed !== undefined) {
       this.#move(placed.stream.group, placed.replicas);
@@ -97,13 +97,20 @@ export class MetaRun {
   #make(): void {
     this.#names++;
     const group = `S-${this.#names}`;
-    const founders = this.#choose(group, this.#random.pick([1, 3]), []);
-    if (founders.length === 0) {
+    const initialMembers = this.#choose(group, this.#random.pick([1, 3]), []);
+    if (initialMembers.length === 0) {
       // Nobody is known yet.
       return;
     }
-    const stream = { group, account: "A", name: group, founders, isInMemory: false, maxBytes: 0 };
-    this.#note(`${group} is made with ${founders.length}`);
+    const stream = {
+      group,
+      account: "A",
+      name: group,
+      initialMembers,
+      isInMemory: false,
+      maxBytes: 0,
+    };
+    this.#note(`${group} is made with ${initialMembers.length}`);
     this.#tell({ kind: "stream", stream: { ...stream, description: utf8Bytes("{}") } });
   }
 
@@ -120,8 +127,8 @@ export class MetaRun {
     const candidates = [...(state?.servers.values() ?? [])].map(
       ({ peer, cluster, tags, fileBytes }): Candidate => {
         const streams = state?.wantedAt(peer).length ?? 0;
-        const burden = { streams, replicated: streams, availableBytes: fileBytes };
-        return { peer, cluster, tags, isOnline: true, ...burden };
+        const load = { streams, replicated: streams, availableBytes: fileBytes };
+        return { peer, cluster, tags, isOnline: true, ...load };
       },
     );
     const chosen = choosePeers(
@@ -132,7 +139,7 @@ export class MetaRun {
         tags: [],
         maxBytes: 0,
         uniqueTag: "",
-        replicatedMost: 0,
+        maxReplicatedStreams: 0,
         staying,
         excluded: [],
       },
@@ -195,6 +202,6 @@ export class MetaRun {
 
   #note(what: string): void {
     this.history.push(`${Math.round(this.#simulation.time.monotonicMillis())} ${what}`);
-    this.history.splice(0, this.history.length - historyMost);
+    this.history.splice(0, this.history.length - maxHistory);
   }
 }

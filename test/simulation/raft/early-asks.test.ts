@@ -20,10 +20,10 @@ test("a member that knew of its leader's loss later gives the vote that it was a
   const node = new RaftNode(second, saved, new SimulatedRandom(1));
   const answers = (): readonly boolean[] =>
     node
-      .takeDuties(Number.POSITIVE_INFINITY)
-      .flatMap((duty) =>
-        duty.kind === "send" && duty.to === first && duty.message.kind === "preVote"
-          ? duty.message.isGranted
+      .takeActions(Number.POSITIVE_INFINITY)
+      .flatMap((action) =>
+        action.kind === "send" && action.to === first && action.message.kind === "preVote"
+          ? action.message.isGranted
           : [],
       );
   const place = { previousIndex: 0, previousTerm: 0, committed: 0, round: 0, entries: [] };

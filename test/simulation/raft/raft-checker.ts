@@ -8,7 +8,7 @@ import {
   isQuorum,
   type MemberId,
   type Members,
-  nobody,
+  noMember,
   noMembers,
 } from "../../../src/raft/members.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
@@ -50,7 +50,7 @@ export class RaftChecker {
   }
 
   stored(id: MemberId, { state, writes }: Changes): void {
-    if (state !== null && state.vote !== nobody) {
+    if (state !== null && state.vote !== noMember) {
       this.#same(this.#votes, `${id} in ${state.term}`, state.vote, "one vote a term");
     }
     for (const write of writes) {

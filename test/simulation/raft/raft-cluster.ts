@@ -4,7 +4,7 @@
 import { unreachable } from "../../../src/base/assert.ts";
 import type { IntegerSource } from "../../../src/base/ids.ts";
 import { VarintWriter } from "../../../src/base/varint-writer.ts";
-import type { Duty } from "../../../src/raft/duty.ts";
+import type { Action } from "../../../src/raft/duty.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import { noState } from "../../../src/raft/member-store.ts";
 import type { MemberId } from "../../../src/raft/members.ts";
@@ -21,13 +21,13 @@ export interface Letter {
 }
 
 /** Hears of what members do. */
-export type OnDuty = (station: RaftStation, duty: Duty) => void;
+export type OnAction = (station: RaftStation, action: Action) => void;
 
 export class RaftCluster {
   readonly stations: Map<MemberId, RaftStation> = new Map();
   readonly checker: RaftChecker = new RaftChecker();
   letters: Letter[] = [];
-  onDuty: OnDuty = () => undefined;
+  onAction: OnAction = () => undefined;
   readonly #draw: (id: MemberId) => IntegerSource;
   readonly #writer: VarintWriter = new VarintWriter();
 
@@ -67,8 +67,8 @@ export class RaftCluster {
     if (node.isLeading) {
       this.checker.leads(node, wasLeading ? committed : node.committed, members);
     }
-    for (const duty of node.takeDuties()) {
-      this.#do(station, node, duty);
+    for (const action of node.takeActions()) {
+      this.#do(station, node, action);
     }
   }
 
@@ -128,22 +128,22 @@ export class RaftCluster {
     return station;
   }
 
-  #do(station: RaftStation, node: RaftNode, duty: Duty): void {
-    switch (duty.kind) {
+  #do(station: RaftStation, node: RaftNode, action: Action): void {
+    switch (action.kind) {
       case "store":
-        station.unsynced.push(duty.changes);
-        this.checker.changed(duty.changes, node);
+        station.unsynced.push(action.changes);
+        this.checker.changed(action.changes, node);
         break;
       case "send":
-        if (duty.after === 0 || station.isStored(duty.after)) {
-          this.#send(station.id, duty.to, duty.message);
+        if (action.after === 0 || station.isStored(action.after)) {
+          this.#send(station.id, action.to, action.message);
         } else {
-          station.held.push(duty);
+          station.held.push(action);
         }
         break;
       case "apply":
-        station.state = duty.entries.reduce(appliedTo, station.state);
-        this.checker.applied(duty.entries, station.state);
+        station.state = action.entries.reduce(appliedTo, station.state);
+        this.checker.applied(action.entries, station.state);
         break;
       case "stopLeading":
       case "lead":
@@ -152,9 +152,9 @@ export class RaftCluster {
       case "halt":
         break;
       default:
-        unreachable(duty);
+        unreachable(action);
     }
-    this.onDuty(station, duty);
+    this.onAction(station, action);
   }
 
   #send(from: MemberId, to: MemberId, message: Message): void {

@@ -1,19 +1,19 @@
 // One run of a group from a seed: anything may fail for a while, then nothing does, and the group has to go on.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import type { Duty } from "../../../src/raft/duty.ts";
-import { allOf, type MemberId, type Members, nobody } from "../../../src/raft/members.ts";
+import type { Action } from "../../../src/raft/duty.ts";
+import { allOf, type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { RaftCluster } from "./raft-cluster.ts";
 import type { RaftStation } from "./raft-station.ts";
 
-const votersMost = 7;
-const historyMost = 600;
-const stepsMost = 2000;
+const maxVoters = 7;
+const maxHistory = 600;
+const maxSteps = 2000;
 /** Ticks within which a healed group must go on. */
-const patienceTicks = 300;
-const lettersMost = 400;
+const minElectionTicks = 300;
+const maxLetters = 400;
 
 interface WantedCopy {
   readonly to: RaftStation;
@@ -36,8 +36,8 @@ export class RaftRun {
   constructor(seed: number) {
     this.#random = new SimulatedRandom(seed);
     this.#cluster = new RaftCluster(() => this.#random.fork());
-    this.#cluster.onDuty = (station, duty) => this.#onDuty(station, duty);
-    const count = 3 + this.#random.below(votersMost - 2);
+    this.#cluster.onAction = (station, action) => this.#onAction(station, action);
+    const count = 3 + this.#random.below(maxVoters - 2);
     this.#cluster.found(Array.from({ length: count }, () => this.#newId()));
     this.#lossy = this.#random.pick([0, 5, 30]);
   }
@@ -47,7 +47,7 @@ export class RaftRun {
   }
 
   play(): void {
-    for (let left = 200 + this.#random.below(stepsMost); left > 0; left--) {
+    for (let left = 200 + this.#random.below(maxSteps); left > 0; left--) {
       this.#fail();
     }
     this.#heal();
@@ -85,7 +85,7 @@ export class RaftRun {
     } else if (kind < 983) {
       this.#changeMembers();
     } else if (kind < 986) {
-      this.#leading()?.handOver();
+      this.#leading()?.transferLeadership();
     } else if (kind < 992) {
       this.#changeNetwork();
     } else {
@@ -101,7 +101,7 @@ export class RaftRun {
       return;
     }
     // Some come twice, and out of order.
-    if (!this.#random.isOne(20) || letters.length > lettersMost) {
+    if (!this.#random.isOne(20) || letters.length > maxLetters) {
       letters.splice(at, 1);
     }
     const isLost = this.#random.below(100) < this.#lossy;
@@ -136,7 +136,7 @@ export class RaftRun {
       if (this.#random.isOne(10) ? isThere : !isThere) {
         node.silent(other.id);
       } else {
-        node.heard(other.id);
+        node.onPeerActive(other.id);
         this.#tellLeaderless(node.id, other);
       }
     });
@@ -144,7 +144,7 @@ export class RaftRun {
 
   #tellLeaderless(to: MemberId, { id, node }: RaftStation): void {
     const station = this.#cluster.stations.get(to);
-    if (node !== null && node.leader === nobody && station !== undefined) {
+    if (node !== null && node.leader === noMember && station !== undefined) {
       station.node?.notLeading(id, node.term);
     }
   }
@@ -230,7 +230,7 @@ export class RaftRun {
         this.#note(`${id} joins`);
         this.#cluster.join(id);
       }
-    } else if (kind === 1 && voters.length < votersMost) {
+    } else if (kind === 1 && voters.length < maxVoters) {
       const all = [...voters, ...learners];
       if (isMinority(this.#hurt(), all)) {
         this.#toldMembers(node.changeMembers(all, []), "learners vote");
@@ -276,7 +276,7 @@ export class RaftRun {
     for (const station of this.#cluster.stations.values()) {
       this.#cluster.step(station, (node) => {
         for (const other of this.#cluster.stations.values()) {
-          node.heard(other.id);
+          node.onPeerActive(other.id);
           this.#tellLeaderless(node.id, other);
         }
       });
@@ -285,7 +285,7 @@ export class RaftRun {
 
   #converge(): void {
     let wanted = 0;
-    for (let tick = 0; tick < patienceTicks; tick++) {
+    for (let tick = 0; tick < minElectionTicks; tick++) {
       this.#settle();
       for (const station of this.#cluster.stations.values()) {
         this.#cluster.step(station, (one) => {
@@ -358,26 +358,26 @@ export class RaftRun {
     }
   }
 
-  #onDuty({ id, state, node }: RaftStation, duty: Duty): void {
-    if (duty.kind === "copy") {
+  #onAction({ id, state, node }: RaftStation, action: Action): void {
+    if (action.kind === "copy") {
       const to = this.#cluster.stations.get(id);
-      this.#copies.push(...(to === undefined ? [] : [{ to, from: duty.from }]));
-    } else if (duty.kind === "halt") {
-      throw new Error(`${id}: ${duty.reason}`);
-    } else if (duty.kind === "lead") {
-      this.#note(`${id} leads in term ${duty.term}`);
+      this.#copies.push(...(to === undefined ? [] : [{ to, from: action.from }]));
+    } else if (action.kind === "halt") {
+      throw new Error(`${id}: ${action.reason}`);
+    } else if (action.kind === "lead") {
+      this.#note(`${id} leads in term ${action.term}`);
     }
-    for (const ticket of duty.kind === "read" ? duty.tickets : []) {
-      const least = this.#reads.get(`${id} ${node?.term} ${ticket}`) ?? 0;
-      if (state.index < least) {
-        throw new Error(`${id} reads the state at ${state.index}, and ${least} was committed`);
+    for (const ticket of action.kind === "read" ? action.tickets : []) {
+      const min = this.#reads.get(`${id} ${node?.term} ${ticket}`) ?? 0;
+      if (state.index < min) {
+        throw new Error(`${id} reads the state at ${state.index}, and ${min} was committed`);
       }
     }
   }
 
   #note(what: string): void {
     this.history.push(what);
-    this.history.splice(0, this.history.length - historyMost);
+    this.history.splice(0, this.history.length - maxHistory);
   }
 }
 

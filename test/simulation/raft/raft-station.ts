@@ -2,7 +2,7 @@
 // and the end of the log can be lost. The state is a digest of all that was applied.
 
 import type { IntegerSource } from "../../../src/base/ids.ts";
-import { type Entry, entryKind, type Marker, noBytes } from "../../../src/raft/entry.ts";
+import { type Entry, entryKind, noBytes, type SnapshotPoint } from "../../../src/raft/entry.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import {
   type Changes,
@@ -130,7 +130,7 @@ export class RaftStation {
   }
 
   /** As another member takes it over; it may be ahead of what the log says of it. Null: it is behind that. */
-  copyState(): { readonly marker: Marker; readonly state: PlayedState } | null {
+  copyState(): { readonly marker: SnapshotPoint; readonly state: PlayedState } | null {
     const { node, state } = this;
     const index = node?.applied ?? 0;
     return node === null || node.lacksState || state.index < index

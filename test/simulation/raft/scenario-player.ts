@@ -16,16 +16,16 @@
 //   break 1                  the disk fails              compact 1        the log gives away what the state has
 
 import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
-import type { Duty } from "../../../src/raft/duty.ts";
+import type { Action } from "../../../src/raft/duty.ts";
 import { decodeMembers, type Entry, entryKind } from "../../../src/raft/entry.ts";
-import { type MemberId, type Members, nobody } from "../../../src/raft/members.ts";
+import { type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import { readMessage } from "../../../src/raft/message-layout.ts";
 import { type Letter, RaftCluster } from "./raft-cluster.ts";
 import type { RaftStation } from "./raft-station.ts";
 
-const roundsMost = 200;
+const maxRounds = 200;
 const longEntry: Uint8Array = new Uint8Array(1024 * 1024);
-const longEntriesMost = 100;
+const maxLongEntries = 100;
 
 export class ScenarioPlayer {
   readonly #cluster: RaftCluster;
@@ -41,17 +41,17 @@ export class ScenarioPlayer {
   constructor() {
     // Who has the lower number has less patience.
     this.#cluster = new RaftCluster((id) => ({ below: (bound) => Number(id) % bound }));
-    this.#cluster.onDuty = (station, duty) => this.#onDuty(station, duty);
+    this.#cluster.onAction = (station, action) => this.#onAction(station, action);
   }
 
   play(scenario: string): string {
-    const told = scenario.split("\n").flatMap((line) => {
+    const sent = scenario.split("\n").flatMap((line) => {
       if (!line.startsWith("> ")) {
         return line === "" || line.startsWith("#") ? [line] : [];
       }
       return [line, ...this.#playLine(line.slice(2).split(" "))];
     });
-    return told.join("\n");
+    return sent.join("\n");
   }
 
   #playLine([verb = "", ...words]: readonly string[]): readonly string[] {
@@ -67,7 +67,7 @@ export class ScenarioPlayer {
 
   #do(verb: string, words: readonly string[]): void {
     const ids = words as readonly MemberId[];
-    const [first = nobody, second = nobody] = ids;
+    const [first = noMember, second = noMember] = ids;
     const way = words.join(" ");
     const verbs: Readonly<Record<string, () => void>> = {
       members: () => this.#cluster.found(ids),
@@ -77,7 +77,8 @@ export class ScenarioPlayer {
       propose: () => this.#propose(first, words.slice(1).join(" ")),
       fill: () => this.#fill(first),
       read: () => this.#read(first),
-      hand: () => this.#cluster.step(this.#station(first), (node) => node.handOver(second)),
+      hand: () =>
+        this.#cluster.step(this.#station(first), (node) => node.transferLeadership(second)),
       change: () => this.#change(first, words.slice(1)),
       show: () => this.#show(),
       apart: () => this.#apart(words),
@@ -138,7 +139,7 @@ export class ScenarioPlayer {
   #fill(id: MemberId): void {
     this.#cluster.step(this.#station(id), (node) => {
       let answer: number | string = 0;
-      for (let left = longEntriesMost; left > 0 && typeof answer === "number"; left--) {
+      for (let left = maxLongEntries; left > 0 && typeof answer === "number"; left--) {
         answer = node.propose(longEntry);
       }
       this.#lines.push(typeof answer === "number" ? "nothing is refused" : `refused: ${answer}`);
@@ -214,7 +215,7 @@ export class ScenarioPlayer {
   #hears(one: MemberId, other: MemberId, isHeard: boolean): void {
     if (one !== other) {
       this.#cluster.step(this.#station(one), (node) =>
-        isHeard ? node.heard(other) : node.silent(other),
+        isHeard ? node.onPeerActive(other) : node.silent(other),
       );
     }
   }
@@ -236,7 +237,7 @@ export class ScenarioPlayer {
   // --- what comes of them
 
   #settle(): void {
-    for (let round = 0; round < roundsMost; round++) {
+    for (let round = 0; round < maxRounds; round++) {
       const { letters } = this.#cluster;
       this.#cluster.letters = [];
       for (const letter of letters) {
@@ -266,10 +267,10 @@ export class ScenarioPlayer {
     }
   }
 
-  #onDuty({ id }: RaftStation, duty: Duty): void {
-    switch (duty.kind) {
+  #onAction({ id }: RaftStation, action: Action): void {
+    switch (action.kind) {
       case "apply":
-        for (const entry of duty.entries.filter(({ kind }) => kind !== entryKind.first)) {
+        for (const entry of action.entries.filter(({ kind }) => kind !== entryKind.first)) {
           const isLong = entry.bytes.length === longEntry.length;
           const what = isLong ? "all long ones" : `${entry.index}${textOf(entry)}`;
           const known = this.#applied.get(what) ?? [];
@@ -277,7 +278,7 @@ export class ScenarioPlayer {
         }
         break;
       case "lead":
-        this.#lines.push(`${id} leads in term ${duty.term}`);
+        this.#lines.push(`${id} leads in term ${action.term}`);
         break;
       case "stopLeading":
         this.#lines.push(`${id} leads no more`);
@@ -286,11 +287,11 @@ export class ScenarioPlayer {
         this.#lines.push(`${id} answers the read`);
         break;
       case "copy":
-        this.#lines.push(`${id} takes a copy of the state from ${duty.from}`);
-        this.#copies.push([this.#station(id), duty.from]);
+        this.#lines.push(`${id} takes a copy of the state from ${action.from}`);
+        this.#copies.push([this.#station(id), action.from]);
         break;
       case "halt":
-        this.#lines.push(`${id} takes no part any more: ${duty.reason}`);
+        this.#lines.push(`${id} takes no part any more: ${action.reason}`);
         break;
       default:
     }

@@ -6,18 +6,18 @@ import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { ScenarioPlayer } from "./scenario-player.ts";
 
-const folder: string = join(import.meta.dir, "scenarios");
+const directory: string = join(import.meta.dir, "scenarios");
 const isWriting: boolean = process.env["MIDGE_TRANSCRIPTS"] === "write";
 
-for (const file of readdirSync(folder).sort()) {
-  const path = join(folder, file);
+for (const file of readdirSync(directory).sort()) {
+  const path = join(directory, file);
   const text = readFileSync(path, "utf8");
   const [title = ""] = text.split("\n");
   test(title.replace(/^# /, ""), () => {
-    const told = new ScenarioPlayer().play(text);
+    const sent = new ScenarioPlayer().play(text);
     if (isWriting) {
-      writeFileSync(path, told);
+      writeFileSync(path, sent);
     }
-    expect(told).toBe(isWriting ? told : text);
+    expect(sent).toBe(isWriting ? sent : text);
   });
 }

@@ -16,7 +16,7 @@ import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
 import { ToySealer } from "../storage/toy-sealer.ts";
 
-export const journalFolder = "/data/raft";
+export const journalDirectory = "/data/raft";
 
 const segmentBytes = 20_000;
 
@@ -82,10 +82,10 @@ export class JournalStage {
       store.cut(log.marker.index + 1 + this.random.below(log.lastIndex - log.marker.index));
     } else if (kind < 19) {
       const index = log.marker.index + this.random.below(log.lastIndex - log.marker.index + 1);
-      store.mark({ index, term: log.termAt(index), members: log.membersAt(index) });
+      store.compactTo({ index, term: log.termAt(index), members: log.membersAt(index) });
     } else {
       const index = log.lastIndex + this.random.below(5);
-      store.mark({ index, term: state.term, members: log.members });
+      store.compactTo({ index, term: state.term, members: log.members });
     }
     this.#write(name, store);
   }
@@ -130,7 +130,7 @@ export class JournalStage {
 
   #open(): Journal {
     return new Journal(
-      { deps: this.#deps(), folder: journalFolder, sealer: this.#sealer, segmentBytes },
+      { deps: this.#deps(), directory: journalDirectory, sealer: this.#sealer, segmentBytes },
       {
         onDurable: (ticket) => {
           this.durable = ticket;

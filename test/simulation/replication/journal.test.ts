@@ -5,7 +5,7 @@ import { expect, test } from "bun:test";
 import { entryKind } from "../../../src/raft/entry.ts";
 import { batchKind } from "../../../src/replication/journal/batch-layout.ts";
 import { segmentHeadBytes } from "../../../src/replication/journal/journal-segment.ts";
-import { JournalStage, journalFolder, pictureOf, pictureOfEntry } from "./journal-stage.ts";
+import { JournalStage, journalDirectory, pictureOf, pictureOfEntry } from "./journal-stage.ts";
 
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 40);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
@@ -109,7 +109,9 @@ test("what several sectors had is missed, and no vote is given twice", () => {
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
+    const files = [...stage.disk.files()].filter(([name]) =>
+      name.startsWith(`${journalDirectory}/`),
+    );
     // The last batch stays: what nothing is left of there was never written, as far as anybody can tell.
     const [path, bytes] = stage.random.pick(files);
     const place = segmentHeadBytes + stage.random.below((bytes.length - segmentHeadBytes) / 2);
@@ -127,7 +129,9 @@ test("a flipped bit is never taken for something that was written, nor for nothi
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
+    const files = [...stage.disk.files()].filter(([name]) =>
+      name.startsWith(`${journalDirectory}/`),
+    );
     const [path, bytes] = stage.random.pick(files);
     const place = stage.random.below(bytes.length);
     const file = stage.disk.openFile(path, "update");
@@ -168,7 +172,7 @@ const losses: Record<string, Loss> = {
   },
   emptied: (stage, path) => truncate(stage, path, 0),
   deleted: ({ disk }, path) => disk.remove(path),
-  "deleted with its directory": ({ disk }) => disk.removeDirectory(journalFolder),
+  "deleted with its directory": ({ disk }) => disk.removeDirectory(journalDirectory),
 };
 
 test.each(Object.entries(losses))(
@@ -180,7 +184,7 @@ test.each(Object.entries(losses))(
       stage.time.advance(1000);
       const { owner } = stage.journal;
       const files = [...stage.disk.files()].filter(([name]) =>
-        name.startsWith(`${journalFolder}/`),
+        name.startsWith(`${journalDirectory}/`),
       );
       lose(stage, ...stage.random.pick(files));
       // The loss is still known if the process ends again before, or just after, it has written anything.
@@ -203,7 +207,9 @@ test("entries stay with their group when one batch loses its tail and the next i
   runAll((stage) => {
     live(stage);
     stage.time.advance(1000);
-    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
+    const files = [...stage.disk.files()].filter(([name]) =>
+      name.startsWith(`${journalDirectory}/`),
+    );
     const [path, bytes] = stage.random.pick(files);
     const heads = recordBoundaries(bytes).filter((at) => bytes[at + 4] === batchKind.head);
     const boundary = stage.random.pick([segmentHeadBytes, ...heads.slice(0, -1)]);
@@ -218,7 +224,9 @@ test("a truncation is detected although a power failure rolled the watermark bac
     live(stage);
     stage.time.advance(1000);
     stage.disk = stage.disk.losePower(stage.time);
-    const files = [...stage.disk.files()].filter(([name]) => name.startsWith(`${journalFolder}/`));
+    const files = [...stage.disk.files()].filter(([name]) =>
+      name.startsWith(`${journalDirectory}/`),
+    );
     const [path, bytes] = files.sort(([one], [other]) => (one < other ? 1 : -1))[0] ?? [
       "",
       new Uint8Array(),

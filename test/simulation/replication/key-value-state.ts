@@ -3,9 +3,9 @@
 import { concatBytes, utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
 import type {
   CommittedEntry,
-  CopySource,
-  CopyTarget,
   ReplicatedState,
+  SnapshotSource,
+  SnapshotTarget,
 } from "../../../src/replication/replicated-state.ts";
 import { ReplacedFile } from "../../../src/storage/file/replaced-file.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
@@ -38,8 +38,8 @@ export class KeyValueState implements ReplicatedState {
   readonly #file: ReplacedFile;
   #isSaving = false;
 
-  constructor(deps: LogDeps, folder: string, name: string) {
-    this.#file = new ReplacedFile(deps, folder, name, () => this.#bytes());
+  constructor(deps: LogDeps, directory: string, name: string) {
+    this.#file = new ReplacedFile(deps, directory, name, () => this.#bytes());
     const bytes = this.#file.read();
     if (bytes !== null) {
       this.#become(bytes);
@@ -81,7 +81,7 @@ export class KeyValueState implements ReplicatedState {
     this.fault = reason;
   }
 
-  openCopy(): CopySource {
+  openSnapshot(): SnapshotSource {
     const bytes = this.#bytes();
     let at = 0;
     return {
@@ -94,7 +94,7 @@ export class KeyValueState implements ReplicatedState {
     };
   }
 
-  receiveCopy(): CopyTarget {
+  receiveSnapshot(): SnapshotTarget {
     const pieces: Uint8Array[] = [];
     return {
       add: (piece) => {

@@ -15,7 +15,7 @@ export class PlayedGroup {
   /** Where there ever was one. */
   readonly #places: Set<ReplicatedServer> = new Set();
   readonly #history: Map<number, string> = new Map();
-  #founders: readonly MemberId[] = [];
+  #initialMembers: readonly MemberId[] = [];
   /** The highest index of which somebody was told that it is committed. */
   acknowledged = 0;
 
@@ -25,7 +25,7 @@ export class PlayedGroup {
 
   found(servers: readonly ReplicatedServer[]): void {
     const ids = servers.map((server) => this.#newReplica(server));
-    this.#founders = ids;
+    this.#initialMembers = ids;
     servers.forEach((server, at) => {
       server.place(this.name, ids[at] as MemberId, ids);
     });
@@ -74,9 +74,9 @@ export class PlayedGroup {
   beginAgain(server: ReplicatedServer): boolean {
     const [id] = [...this.replicas].find(([, other]) => other === server) ?? [];
     const replicator = server.running?.replicator;
-    const isSame = id !== undefined && replicator?.isSure && peerOf(id) === replicator.peer;
+    const isSame = id !== undefined && replicator?.isComplete && peerOf(id) === replicator.peer;
     if (isSame) {
-      server.place(this.name, id, this.#founders.includes(id) ? this.#founders : []);
+      server.place(this.name, id, this.#initialMembers.includes(id) ? this.#initialMembers : []);
     }
     return isSame === true;
   }
@@ -171,7 +171,7 @@ export class PlayedGroup {
       servers.every(([id, server]) => {
         const group = server.group(this.name);
         const isAll = leader.matchOf(id) === leader.log.lastIndex;
-        return group?.isWhole && group.fault === null && isAll;
+        return group?.isWhole && group.error === null && isAll;
       })
     );
   }
@@ -180,7 +180,7 @@ export class PlayedGroup {
   get told(): string {
     const replicas = [...this.replicas].map(([id, server]) => {
       const group = server.group(this.name);
-      const facts = [group?.term, group?.leader, group?.isWhole, group?.applied, group?.fault];
+      const facts = [group?.term, group?.leader, group?.isWhole, group?.applied, group?.error];
       return `${id} ${server.address}: ${facts.join(" ")} ${JSON.stringify(group?.members)}`;
     });
     return [this.difference(), ...replicas].join("\n  ");

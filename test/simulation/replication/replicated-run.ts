@@ -8,10 +8,10 @@ import { PlayedGroup } from "./played-group.ts";
 import { ReplicatedServer } from "./replicated-server.ts";
 
 const keys = 12;
-const stepsMost = 150;
+const maxSteps = 150;
 const healedSeconds = 90;
-const historyMost = 80;
-const journalFolder = "/data/raft";
+const maxHistory = 80;
+const journalDirectory = "/data/raft";
 
 export class ReplicatedRun {
   readonly history: string[] = [];
@@ -58,7 +58,7 @@ export class ReplicatedRun {
 
   play(): void {
     this.#advance(this.#random.below(4000));
-    for (let left = 30 + this.#random.below(stepsMost); left > 0; left--) {
+    for (let left = 30 + this.#random.below(maxSteps); left > 0; left--) {
       if (this.#random.isOne(4)) {
         this.#fail();
       }
@@ -85,7 +85,7 @@ export class ReplicatedRun {
       group.reconcile();
     }
     if (this.#random.isOne(40)) {
-      group.leader?.handOver();
+      group.leader?.transferLeadership();
     }
     if (this.#random.isOne(30)) {
       this.#move(group);
@@ -209,7 +209,9 @@ export class ReplicatedRun {
       this.#note(`${address}: the disk fails now and then`);
       const from = this.#random.pick(["write", "sync"]);
       disk.fault = (action, path) =>
-        action === from && path.startsWith(journalFolder) && this.#random.isOne(5) ? "EIO" : null;
+        action === from && path.startsWith(journalDirectory) && this.#random.isOne(5)
+          ? "EIO"
+          : null;
       this.#simulation.time.after(this.#random.below(9000), () => {
         disk.fault = () => null;
       });
@@ -292,6 +294,6 @@ export class ReplicatedRun {
 
   #note(what: string): void {
     this.history.push(`${Math.round(this.#simulation.time.monotonicMillis())} ${what}`);
-    this.history.splice(0, this.history.length - historyMost);
+    this.history.splice(0, this.history.length - maxHistory);
   }
 }

@@ -15,8 +15,8 @@ import type { SimulatedMachine, Simulation } from "../host/simulation.ts";
 import { KeyValueState } from "./key-value-state.ts";
 import { SocketTransport } from "./socket-transport.ts";
 
-const folder = "/data/raft";
-const stateFolder = "/data/state";
+const directory = "/data/raft";
+const stateDirectory = "/data/state";
 const segmentBytes = 30_000;
 
 /** What comes while a process is stopped waits until it goes on. */
@@ -145,7 +145,7 @@ export class ReplicatedServer {
     });
     const sockets = new SocketTransport(host.network, host.timers, this.#addresses);
     const transport = new PausingTransport(sockets, pause);
-    const options = { storage, folder, sealer: null, transport, segmentBytes };
+    const options = { storage, directory, sealer: null, transport, segmentBytes };
     const replicator = new Replicator(options);
     this.running = { replicator, storage, states: new Map(), pause };
     replicator.start();
@@ -157,13 +157,13 @@ export class ReplicatedServer {
   }
 
   /** A replica that is new here; founders know each other. */
-  place(group: string, id: MemberId, founders: readonly MemberId[]): void {
+  place(group: string, id: MemberId, initialMembers: readonly MemberId[]): void {
     const { disk } = this.machine;
-    const path = `${stateFolder}/${group}`;
+    const path = `${stateDirectory}/${group}`;
     if (disk.exists(path)) {
       disk.remove(path);
     }
-    this.running?.replicator.begin(group, id, founders, this.#stateOf(group));
+    this.running?.replicator.begin(group, id, initialMembers, this.#stateOf(group));
   }
 
   group(name: string): ReplicaGroup | undefined {
@@ -182,7 +182,7 @@ export class ReplicatedServer {
   /** By order alone. */
   erase(group: string, onGone: () => void): void {
     const { disk } = this.machine;
-    const path = `${stateFolder}/${group}`;
+    const path = `${stateDirectory}/${group}`;
     this.running?.replicator.remove(group, onGone);
     this.running?.states.delete(group);
     if (disk.exists(path)) {
@@ -206,7 +206,7 @@ export class ReplicatedServer {
     if (other !== null) {
       return other;
     }
-    const state = new KeyValueState(running.storage, stateFolder, group);
+    const state = new KeyValueState(running.storage, stateDirectory, group);
     running.states.set(group, state);
     this.onState(group, state);
     return state;

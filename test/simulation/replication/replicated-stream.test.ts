@@ -11,8 +11,8 @@ import type { MemberId } from "../../../src/raft/members.ts";
 import type { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import type {
   CommittedEntry,
-  CopyTarget,
   ReplicatedState,
+  SnapshotTarget,
 } from "../../../src/replication/replicated-state.ts";
 import { type Answer, plainConfig, StreamRig } from "../../unit/jetstream/stream/stream-rig.ts";
 import { Simulation } from "../host/simulation.ts";
@@ -85,11 +85,11 @@ class StreamState implements ReplicatedState {
     this.stopLeading();
   }
 
-  openCopy(): null {
+  openSnapshot(): null {
     return null;
   }
 
-  receiveCopy(): CopyTarget {
+  receiveSnapshot(): SnapshotTarget {
     throw new Error("nobody gives copies here");
   }
 
@@ -174,7 +174,7 @@ test("another leader goes on where the old one stood", () => {
   trio.publish("one");
   trio.advance(200);
   const old = trio.leader;
-  old.group?.handOver();
+  old.group?.transferLeadership();
   trio.advance(500);
   expect(trio.leader).not.toBe(old);
   const answer = trio.publish("two");

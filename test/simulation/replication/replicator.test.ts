@@ -124,7 +124,7 @@ test("a leader that hands over is missed for less than a quarter of a second", (
   const trio = new Trio(5);
   trio.advance(3000);
   const old = trio.leader();
-  old.group("numbers")?.handOver();
+  old.group("numbers")?.transferLeadership();
   trio.advance(250);
   expect(trio.leader()).not.toBe(old);
   trio.put("one", "1");

@@ -13,7 +13,7 @@ const dialMillis = 1000;
 /** As routes are pinged: a connection to a machine that lost its power is found dead only by writing to it. */
 const pingMillis = 20_000;
 /** What a connection does not take is lost beyond so much. */
-const waitingMost = 8 * 1024 * 1024;
+const maxWaiting = 8 * 1024 * 1024;
 
 /** Puts the bytes of a stream together again. */
 class FrameReader {
@@ -49,7 +49,7 @@ class Sender {
   }
 
   send(frame: Uint8Array): void {
-    if (this.#waitingBytes > waitingMost) {
+    if (this.#waitingBytes > maxWaiting) {
       return;
     }
     const head = new Uint8Array(4);

@@ -3,7 +3,7 @@
 
 import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
-import type { Stores, StreamPlace } from "../../../src/jetstream/store/stores.ts";
+import type { Stores, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import { KeyedSealers } from "../../../src/storage/crypto/keyed-sealers.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
@@ -103,7 +103,7 @@ class AssetStage {
     this.#busy.clear();
   }
 
-  #describe(place: StreamPlace, consumer: string | null): void {
+  #describe(place: StreamLocation, consumer: string | null): void {
     const key = keyOf(place, consumer);
     // A consumer is made in a stream that is there.
     if (this.#isBusy(place, key) || (consumer !== null && !this.#isThere(keyOf(place, null)))) {
@@ -119,7 +119,7 @@ class AssetStage {
     }
   }
 
-  #remove(place: StreamPlace, consumer: string | null): void {
+  #remove(place: StreamLocation, consumer: string | null): void {
     const key = keyOf(place, consumer);
     const isBusy = [...this.#busy].some((other) => other.startsWith(keyOf(place, null)));
     if (isBusy || !this.#isThere(key)) {
@@ -139,7 +139,7 @@ class AssetStage {
     }
   }
 
-  #isBusy(place: StreamPlace, key: string): boolean {
+  #isBusy(place: StreamLocation, key: string): boolean {
     return this.#busy.has(key) || this.#busy.has(keyOf(place, null));
   }
 
@@ -182,7 +182,7 @@ class AssetStage {
   }
 }
 
-function keyOf(place: StreamPlace, consumer: string | null): string {
+function keyOf(place: StreamLocation, consumer: string | null): string {
   return `${place.account}:${place.stream}${consumer === null ? "" : `/${consumer}`}`;
 }
 

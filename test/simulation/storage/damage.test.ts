@@ -8,12 +8,12 @@ import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
-const logPath: string = `${messagesFolder}/0000000001.log`;
-const indexPath: string = `${messagesFolder}/index`;
+const logPath: string = `${messagesDirectory}/0000000001.log`;
+const indexPath: string = `${messagesDirectory}/index`;
 
 /** What is in the store at the end: sequence and text. */
 const stored: ReadonlyMap<number, string> = new Map([
@@ -166,7 +166,7 @@ function without(
 function eachByte(
   path: string,
   files: ReadonlyMap<string, Uint8Array>,
-  most: number,
+  max: number,
   variety: StoreVariety = {},
 ): void {
   const { length } = files.get(path) ?? new Uint8Array(0);
@@ -175,7 +175,7 @@ function eachByte(
     try {
       const found = read(changed(files, path, at, by), variety);
       checkContents(found);
-      checkLosses(found, most);
+      checkLosses(found, max);
     } catch (failure) {
       throw new Error(`byte ${at} of ${path} changed by ${by}`, { cause: failure });
     }
@@ -184,10 +184,10 @@ function eachByte(
 }
 
 /** What is missing is what is told to be lost, and no more than that; no sequence is given again. */
-function checkLosses(found: Found, most: number): void {
+function checkLosses(found: Found, max: number): void {
   const missing = missingIn(found);
   const told = [...(found.lost?.sequences ?? [])].sort((one, other) => one - other);
-  if (missing.length > most || told.join() !== missing.join() || found.lastSequence !== 11) {
+  if (missing.length > max || told.join() !== missing.join() || found.lastSequence !== 11) {
     throw new Error(`missing ${missing.join()}, told ${told.join()}, last ${found.lastSequence}`);
   }
 }

@@ -82,7 +82,7 @@ describe("a failing disk", () => {
   test("never takes what was durable", async () => {
     let failures = 0;
     for (let seed = 1; seed <= seeds; seed++) {
-      const variety = { segmentLimits: { leastBytes: 4000, mostBytes: 10_000, leastMillis: 0 } };
+      const variety = { segmentLimits: { minBytes: 4000, maxBytes: 10_000, minMillis: 0 } };
       const stage = stageOf(seed, { ...variety, blockCacheBytes: 20_000 });
       const { random } = stage;
       let left = random.below(25);
@@ -111,7 +111,7 @@ describe("a failing disk", () => {
       let failures = 0;
       for (let seed = 1; seed <= seeds; seed++) {
         const isSealed = seed % 3 === 0;
-        const segmentLimits = { leastBytes: 2000, mostBytes: 6000, leastMillis: 0 };
+        const segmentLimits = { minBytes: 2000, maxBytes: 6000, minMillis: 0 };
         const stage = stageOf(seed, { syncIntervalMillis, isSealed, segmentLimits });
         const { random } = stage;
         await work(stage, random.below(60));

@@ -7,13 +7,13 @@ import type { Stores } from "../../../src/jetstream/store/stores.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { openStores, place, type StoreVariety, storeFolder } from "./store-stage.ts";
+import { openStores, place, type StoreVariety, storeDirectory } from "./store-stage.ts";
 
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 400);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
-const consumerFolder: string = `${storeFolder}/A/streams/S/consumers/C`;
+const consumerDirectory: string = `${storeDirectory}/A/streams/S/consumers/C`;
 
 /** What stands in the journal: the snapshot and the changes behind it. */
 type State = readonly string[];
@@ -88,10 +88,10 @@ class JournalStage {
     this.stores = this.#open();
     this.journal = this.stores.openConsumer(place, "C", "file");
     const found = stateOf(this.journal);
-    const least = this.isRelaxed ? 0 : durable;
-    const isKnown = history.some((state, ticket) => ticket >= least && areSame(state, found));
+    const min = this.isRelaxed ? 0 : durable;
+    const isKnown = history.some((state, ticket) => ticket >= min && areSame(state, found));
     if (!isKnown) {
-      const wanted = JSON.stringify(history.slice(least));
+      const wanted = JSON.stringify(history.slice(min));
       throw new Error(`found ${JSON.stringify(found)}, wanted one of ${wanted}`);
     }
     this.#history = [found];
@@ -212,18 +212,18 @@ function read(files: ReadonlyMap<string, Uint8Array>): { state: State; isDamaged
 }
 
 /** One of them may be missing. */
-function isWithout(state: State, most: number): boolean {
+function isWithout(state: State, max: number): boolean {
   let at = 0;
   for (const text of wanted) {
     at += state[at] === text ? 1 : 0;
   }
-  return at === state.length && state.length >= wanted.length - most;
+  return at === state.length && state.length >= wanted.length - max;
 }
 
 describe("a journal's file", async () => {
   const files = await journalFiles();
   const [path = ""] = [...files.keys()].filter((name) =>
-    name.startsWith(`${consumerFolder}/state.`),
+    name.startsWith(`${consumerDirectory}/state.`),
   );
   const bytes = files.get(path) ?? new Uint8Array(0);
 

@@ -5,12 +5,12 @@ import { messageTag } from "../../../src/jetstream/store/message-store.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, StoreStage, type StoreVariety } from "./store-stage.ts";
+import { messagesDirectory, StoreStage, type StoreVariety } from "./store-stage.ts";
 
 const seeds = 20;
 const relaxed: StoreVariety = { syncIntervalMillis: 2 };
 const longEnoughMillis = 500;
-const firstSegment = `${messagesFolder}/0000000001.log`;
+const firstSegment = `${messagesDirectory}/0000000001.log`;
 
 function stageOf(seed: number, variety: StoreVariety): StoreStage {
   const random = new SimulatedRandom(seed);
@@ -95,7 +95,7 @@ test("a segment whose beginning was never written can be read ever after", async
   const { messages } = stage.store.state;
   expect(messages).toBeGreaterThan(20);
   // Its salt was known from there.
-  stage.disk.remove(`${messagesFolder}/index`);
+  stage.disk.remove(`${messagesDirectory}/index`);
   stage.killProcess();
   expect(stage.store.state.messages).toBe(messages);
   await stage.end();
@@ -109,7 +109,7 @@ function appendMany(stage: StoreStage, count: number): void {
 
 test("a segment that has yet to get its footer is not written anew", async () => {
   for (let seed = 1; seed <= seeds; seed++) {
-    const segmentLimits = { leastBytes: 4000, mostBytes: 4000, leastMillis: 0 };
+    const segmentLimits = { minBytes: 4000, maxBytes: 4000, minMillis: 0 };
     const stage = stageOf(seed, { ...relaxed, segmentLimits, blockCacheBytes: 0 });
     appendMany(stage, 60);
     await stage.settle();

@@ -12,7 +12,7 @@ import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, place, storeFolder } from "./store-stage.ts";
+import { messagesDirectory, place, storeDirectory } from "./store-stage.ts";
 
 const checksumModule = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../wasm/checksum.wasm")),
@@ -31,7 +31,7 @@ function open(disk: SimulatedDisk, time: SimulatedTime, log: KeepingLog): Opened
     random: new SimulatedRandom(1),
     log,
     checksumModule,
-    folder: storeFolder,
+    directory: storeDirectory,
     syncIntervalMillis: 0,
     sealers: null,
     wake: () => undefined,
@@ -93,7 +93,7 @@ test("long messages are right on disk, also those erased before they were writte
   checkBodies(store, [1, 3, 4]);
   const later = new SimulatedTime();
   const found = disk.losePower(later);
-  expect(found.exists(`${messagesFolder}/index`)).toBe(false);
+  expect(found.exists(`${messagesDirectory}/index`)).toBe(false);
   const again = open(found, later, log);
   checkBodies(again.store, [1, 3, 4]);
   expect(log.complaints).toEqual([]);

@@ -8,7 +8,7 @@ import { KeepingLog } from "../host/keeping-log.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, openStores, place } from "./store-stage.ts";
+import { messagesDirectory, openStores, place } from "./store-stage.ts";
 
 const description: Uint8Array = new TextEncoder().encode("{}");
 const long = 100;
@@ -45,7 +45,7 @@ test.each([0, 30])(
   async (interval) => {
     const { disk, time, stores, store } = begin(1, interval);
     await time.run(long);
-    expect([store.durable, disk.exists(messagesFolder)]).toEqual([0, false]);
+    expect([store.durable, disk.exists(messagesDirectory)]).toEqual([0, false]);
     const failures: (string | null)[] = [];
     stores.describeStream(place, description, (failure) => failures.push(failure));
     await time.until(() => failures.length > 0);
@@ -68,7 +68,7 @@ test("what they took is gone when they cannot be described, and nobody is told t
   stores.commitTurn();
   await time.run(long);
   await store.close();
-  expect([told, disk.exists(messagesFolder), failures[0] === null]).toEqual([[], false, false]);
+  expect([told, disk.exists(messagesDirectory), failures[0] === null]).toEqual([[], false, false]);
 });
 
 test("what they took is not acknowledged when they are closed before they are described", async () => {
@@ -82,7 +82,7 @@ test("what they took is not acknowledged when they are closed before they are de
   stores.commitTurn();
   await time.run(long);
   await closed;
-  expect([failures, told, disk.exists(messagesFolder)]).toEqual([[null], [], false]);
+  expect([failures, told, disk.exists(messagesDirectory)]).toEqual([[null], [], false]);
   const later = new SimulatedTime();
   const found = openStores(disk.losePower(later), later, random, {}).find();
   expect(found.map((stream) => stream.description)).toEqual([description]);
@@ -116,8 +116,8 @@ test.each([
   const random = new SimulatedRandom(1);
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random, timers: time });
-  disk.makeDirectory(messagesFolder);
-  const file = disk.openFile(`${messagesFolder}/0000000001.log`, "create");
+  disk.makeDirectory(messagesDirectory);
+  const file = disk.openFile(`${messagesDirectory}/0000000001.log`, "create");
   file.write(new Uint8Array(size), 0, size, 0);
   file[Symbol.dispose]();
   const log = new KeepingLog();

@@ -7,7 +7,7 @@ import { collectWhenGrown } from "../../support/collector.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, StoreStage, type StoreVariety } from "./store-stage.ts";
+import { messagesDirectory, StoreStage, type StoreVariety } from "./store-stage.ts";
 
 const strictSeeds = Number(process.env["MIDGE_SEEDS"] ?? 500);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
@@ -51,14 +51,14 @@ async function restart(stage: StoreStage): Promise<void> {
   } else {
     await stage.closeAndOpen();
   }
-  if (stage.random.isOne(6) && stage.disk.exists(`${messagesFolder}/index`)) {
+  if (stage.random.isOne(6) && stage.disk.exists(`${messagesDirectory}/index`)) {
     // Shortcuts can be taken away at any time.
-    stage.disk.remove(`${messagesFolder}/index`);
+    stage.disk.remove(`${messagesDirectory}/index`);
   }
 }
 
 /** So small that segments come and go all the time. */
-const tiny: SegmentLimits = { leastBytes: 6000, mostBytes: 20_000, leastMillis: 0 };
+const tiny: SegmentLimits = { minBytes: 6000, maxBytes: 20_000, minMillis: 0 };
 
 function varietyOf(random: SimulatedRandom, syncIntervalMillis: number): StoreVariety {
   return {

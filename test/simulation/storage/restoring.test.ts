@@ -8,11 +8,11 @@ import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
 
 const count = 60;
 const damages = 60;
-const segmentLimits = { leastBytes: 1500, mostBytes: 1500, leastMillis: 0 };
+const segmentLimits = { minBytes: 1500, maxBytes: 1500, minMillis: 0 };
 const options = { storage: "file", compression: "none", firstSequence: 1, isAsync: false } as const;
 const decoder = new TextDecoder();
 
@@ -61,7 +61,9 @@ async function storedFiles(variety: StoreVariety): Promise<ReadonlyMap<string, U
 test.each([false, true])("what was lost is there again, sealed: %p", async (isSealed) => {
   const variety = { segmentLimits, isSealed, blockCacheBytes: 1000 };
   const files = await storedFiles(variety);
-  const logs = [...files.keys()].filter((path) => path.startsWith(`${messagesFolder}/00`)).sort();
+  const logs = [...files.keys()]
+    .filter((path) => path.startsWith(`${messagesDirectory}/00`))
+    .sort();
   expect(logs.length).toBeGreaterThan(3);
   const random = new SimulatedRandom(7);
   let restored = 0;
@@ -95,7 +97,7 @@ test.each([false, true])("what was lost is there again, sealed: %p", async (isSe
 
 test("what was removed meanwhile does not come back", async () => {
   const files = await storedFiles({});
-  const path = `${messagesFolder}/0000000001.log`;
+  const path = `${messagesDirectory}/0000000001.log`;
   const bytes = (files.get(path) ?? new Uint8Array(0)).slice();
   bytes.fill(0xff, 1000, 1010);
   const time = new SimulatedTime();

@@ -10,7 +10,7 @@ import { SimulatedTime } from "../host/simulated-time.ts";
 import { openStores, place } from "./store-stage.ts";
 
 const seeds = 40;
-const segmentLimits = { leastBytes: 4000, mostBytes: 4000, leastMillis: 0 };
+const segmentLimits = { minBytes: 4000, maxBytes: 4000, minMillis: 0 };
 
 function append(store: MessageStore, bytes: number): void {
   const draft = new MessageDraft();
@@ -32,7 +32,7 @@ test("a replica's messages end where the power took the first one, and nothing c
     const open = (): { commitTurn: () => void; store: MessageStore } => {
       const stores = openStores(disk, time, random, { syncIntervalMillis: 1000, segmentLimits });
       const options = { storage: "file", compression: "none", firstSequence: 1 } as const;
-      const store = stores.openMessages(place, { ...options, isAsync: true, isRetold: true });
+      const store = stores.openMessages(place, { ...options, isAsync: true, isReplayable: true });
       return { store, commitTurn: () => stores.commitTurn() };
     };
     let durable = 0;

@@ -8,11 +8,11 @@ import { newMessage } from "../../contract/message-store/message-store-contract.
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
 
 const options = { storage: "file", compression: "none", firstSequence: 1, isAsync: false } as const;
 const count = 40;
-const segmentLimits = { leastBytes: 1500, mostBytes: 1500, leastMillis: 0 };
+const segmentLimits = { minBytes: 1500, maxBytes: 1500, minMillis: 0 };
 
 const messageOf = (sequence: number, bodyLength = 100): ReturnType<typeof newMessage> => {
   const bodyBytes = new Uint8Array(bodyLength).fill(sequence);
@@ -79,7 +79,7 @@ class Stage {
 
   #open(): [Stores, MessageStore] {
     const stores = openStores(this.disk, this.time, new SimulatedRandom(1), this.#variety);
-    return [stores, stores.openMessages(place, { ...options, isRetold: this.#isReplicated })];
+    return [stores, stores.openMessages(place, { ...options, isReplayable: this.#isReplicated })];
   }
 }
 
@@ -109,7 +109,7 @@ test("an unreplicated store repairs its files from the cache", async () => {
   stage.damageMessage(15);
   stage.disk.remove(stage.segments.at(-1) ?? "");
   await stage.time.run(15_000);
-  await stage.restart(() => stage.disk.remove(`${messagesFolder}/index`));
+  await stage.restart(() => stage.disk.remove(`${messagesDirectory}/index`));
   await stage.time.run(15_000);
   expect([stage.readable, stage.store.lost]).toEqual([count, null]);
   expect(stage.stores.status.scrub?.damagedSegments).toBe(0);
@@ -137,12 +137,12 @@ test("a lost message outlasts the removal of its neighbours, and can be restored
   for (let sequence = 1; sequence <= 30; sequence += sequence === 1 ? 2 : 1) {
     stage.store.remove(sequence, false);
   }
-  await stage.restart(() => stage.disk.remove(`${messagesFolder}/index`));
+  await stage.restart(() => stage.disk.remove(`${messagesDirectory}/index`));
   expect(stage.store.lost?.sequences).toEqual([2]);
   expect(stage.store.restore?.(messageOf(2))).toBeTrue();
   await stage.time.run(5000);
   for (const hasIndex of [true, false]) {
-    await stage.restart(() => hasIndex || stage.disk.remove(`${messagesFolder}/index`));
+    await stage.restart(() => hasIndex || stage.disk.remove(`${messagesDirectory}/index`));
     expect([stage.readable, stage.store.state.firstSequence, stage.store.lost]).toEqual([
       11,
       2,

@@ -8,10 +8,10 @@ import { newMessage } from "../../contract/message-store/message-store-contract.
 import { SimulatedDisk } from "../host/simulated-disk.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";
 import { SimulatedTime } from "../host/simulated-time.ts";
-import { messagesFolder, openStores, place, type StoreVariety } from "./store-stage.ts";
+import { messagesDirectory, openStores, place, type StoreVariety } from "./store-stage.ts";
 
 const variety: StoreVariety = {
-  segmentLimits: { leastBytes: 900, mostBytes: 900, leastMillis: 0 },
+  segmentLimits: { minBytes: 900, maxBytes: 900, minMillis: 0 },
 };
 const options = {
   storage: "file",
@@ -82,7 +82,7 @@ function check(files: ReadonlyMap<string, Uint8Array>): number {
 
 describe("a log of several segments", async () => {
   const files = await filesOf();
-  const index = `${messagesFolder}/index`;
+  const index = `${messagesDirectory}/index`;
   const segments = [...files.keys()].filter((path) => path.endsWith(".log"));
   const without = (path: string): Map<string, Uint8Array> =>
     new Map([...files].filter(([name]) => name !== path));

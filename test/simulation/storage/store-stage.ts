@@ -29,8 +29,8 @@ const checksumModule = new WebAssembly.Module(
 );
 
 export const place = { account: "A", stream: "S" } as const;
-export const storeFolder = "/data/jetstream";
-export const messagesFolder: string = `${storeFolder}/A/streams/S/messages`;
+export const storeDirectory = "/data/jetstream";
+export const messagesDirectory: string = `${storeDirectory}/A/streams/S/messages`;
 
 /** What differs from a server. */
 export interface StoreVariety {
@@ -62,7 +62,7 @@ export function openStores(
     random,
     log: new SilentLog(),
     checksumModule,
-    folder: storeFolder,
+    directory: storeDirectory,
     syncIntervalMillis: 0,
     sealers: isSealed === true ? { sealerFor: () => new ToySealer() } : null,
     wake: () => undefined,

@@ -113,8 +113,8 @@ test("what is no backup leaves nothing, and the name is free again", async () =>
     expect(JSON.parse(names).streams).toBeNull();
     for (const at of [0, 1, 2]) {
       const { disk } = cluster.simulation.machine(`10.0.0.${at + 1}`);
-      const folder = "/data/jetstream/$G/streams";
-      expect(disk.exists(folder) ? disk.list(folder) : []).toEqual([]);
+      const directory = "/data/jetstream/$G/streams";
+      expect(disk.exists(directory) ? disk.list(directory) : []).toEqual([]);
     }
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
   });

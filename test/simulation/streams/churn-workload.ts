@@ -7,7 +7,7 @@ import { type Load, Publisher, sequenceOf, success, type Workload } from "./work
 const config = { name: "HOST", subjects: ["host"], num_replicas: 3 };
 /** Longer than a server keeps a request that it could replay. */
 const lateRequestMillis = 11_000;
-const patienceMillis = 30_000;
+const timeoutMillis = 30_000;
 
 export class ChurnWorkload implements Workload {
   readonly config: Workload["config"] = config;
@@ -56,7 +56,7 @@ export class ChurnWorkload implements Workload {
       }
     }
     for (let waited = 0; this.#leftovers().length > 0; waited += 1000) {
-      if (waited > patienceMillis) {
+      if (waited > timeoutMillis) {
         throw new Error(`deleted streams left something behind: ${this.#leftovers().join(", ")}`);
       }
       await cluster.pause(1000);

@@ -31,10 +31,10 @@ test("a consumer with one replica says where it is, and one with several who has
       const config = { name, subjects: [name], num_replicas: 3, retention };
       await cluster.ask(0, `$JS.API.STREAM.CREATE.${name}`, config, success);
     }
-    const sole = ["leader", "name"];
-    expect(Object.keys(await blockOf("L", {})).sort()).toEqual(sole);
+    const unreplicated = ["leader", "name"];
+    expect(Object.keys(await blockOf("L", {})).sort()).toEqual(unreplicated);
     const one = { durable_name: "C", num_replicas: 1 };
-    expect(Object.keys(await blockOf("L", one)).sort()).toEqual(sole);
+    expect(Object.keys(await blockOf("L", one)).sort()).toEqual(unreplicated);
     expect(await blockOf("L", { durable_name: "C" })).toHaveProperty("replicas");
     expect(await blockOf("I", {})).toHaveProperty("replicas");
   });

@@ -7,10 +7,10 @@ import type { StreamCluster } from "./stream-cluster.ts";
 import type { Load, Workload } from "./workload.ts";
 
 const names = ["one", "two", "three", "four", "five"] as const;
-const founders: readonly number[] = [0, 1, 2];
+const initialMembers: readonly number[] = [0, 1, 2];
 /** After this long without new entries, a follower trims its log. */
 const trimMillis = 12_000;
-const healthPatienceMillis = 60_000;
+const healthTimeoutMillis = 60_000;
 const healthPollMillis = 400;
 
 export type FaultName = Exclude<keyof ClusterFaults, "history" | "untilHealthy" | "note">;
@@ -27,7 +27,7 @@ export class ClusterFaults {
     this.#load = load;
     this.#cluster = load.cluster;
     this.#workload = workload;
-    this.#badDisk = this.#below(founders.length);
+    this.#badDisk = this.#below(initialMembers.length);
   }
 
   note(event: string): void {
@@ -38,7 +38,7 @@ export class ClusterFaults {
   async untilHealthy(servers: readonly number[] = this.#cluster.alive): Promise<void> {
     let problem = "";
     const { time } = this.#cluster.simulation;
-    const deadline = time.monotonicMillis() + healthPatienceMillis;
+    const deadline = time.monotonicMillis() + healthTimeoutMillis;
     for (const at of servers) {
       do {
         if (time.monotonicMillis() > deadline) {
@@ -77,7 +77,7 @@ export class ClusterFaults {
 
   /** One direction between two servers fails or becomes slow. */
   async badLink(): Promise<void> {
-    const [from = 0, to = 0] = this.#shuffled(founders);
+    const [from = 0, to = 0] = this.#shuffled(initialMembers);
     const { network, random } = this.#cluster.simulation;
     const link = network.link(
       this.#cluster.machine(from).address,
@@ -139,7 +139,7 @@ export class ClusterFaults {
 
   /** One replica lags, another is damaged, and the only complete one may be down for a while. */
   async damageWhileLagging(): Promise<void> {
-    const others = this.#shuffled(founders.filter((at) => at !== this.#badDisk));
+    const others = this.#shuffled(initialMembers.filter((at) => at !== this.#badDisk));
     const [lagging = 0, intact = 0] = others;
     await this.#fallBehind(lagging);
     await this.#end(this.#badDisk);
@@ -189,7 +189,7 @@ export class ClusterFaults {
 
   /** Replaces every disk in turn, and waits only for the health check of the server that was replaced last. */
   async rollingWipe(): Promise<void> {
-    for (const at of this.#shuffled(founders)) {
+    for (const at of this.#shuffled(initialMembers)) {
       this.#wipe(at);
       this.#load.burst(200);
       await this.untilHealthy([at]);
@@ -237,7 +237,7 @@ export class ClusterFaults {
 
   async splitClusters(): Promise<void> {
     this.note("cut off cluster west");
-    this.#cluster.cutOffRegion("west");
+    this.#cluster.cutOffCluster("west");
     await this.#heal();
   }
 

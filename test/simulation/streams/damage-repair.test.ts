@@ -6,10 +6,10 @@ import { VarintWriter } from "../../../src/base/varint-writer.ts";
 import { readEntry } from "../../../src/jetstream/cluster/entry-reader.ts";
 import { EntryWriter } from "../../../src/jetstream/cluster/entry-writer.ts";
 import {
-  copyMark,
   eachEntry,
   recordKind,
-  StreamCopy,
+  StreamSnapshot,
+  snapshotTag,
 } from "../../../src/jetstream/cluster/stream-copy.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import type { Received } from "../host/simulated-client.ts";
@@ -284,8 +284,8 @@ test("damage in an unreplicated stream is reported, and the server stays healthy
 
 /** Rewrites snapshots as the previous release sends them when it has lost message 17 and all messages below 13. */
 function sendLegacySnapshots(): void {
-  const { next } = StreamCopy.prototype;
-  spyOn(StreamCopy.prototype, "next").mockImplementation(function (this: StreamCopy) {
+  const { next } = StreamSnapshot.prototype;
+  spyOn(StreamSnapshot.prototype, "next").mockImplementation(function (this: StreamSnapshot) {
     const piece = next.call(this);
     const legacy = new VarintWriter();
     const add = (bytes: Uint8Array): void => legacy.range(bytes, 0, bytes.length);
@@ -293,7 +293,7 @@ function sendLegacySnapshots(): void {
       const entry = readEntry(bytes);
       const isLost = entry?.kind === "append" && (entry.sequence < 13 || entry.sequence === 17);
       const isGapOfHead = bytes[1] === recordKind.gap && (bytes[2] ?? 0) < 13;
-      const isOmitted = bytes[0] === copyMark && (bytes[1] === recordKind.lost || isGapOfHead);
+      const isOmitted = bytes[0] === snapshotTag && (bytes[1] === recordKind.lost || isGapOfHead);
       if (entry?.kind === "purge") {
         add(new EntryWriter(0n).write({ ...entry, below: 13 }));
       } else if (!isLost && !isOmitted) {
@@ -318,7 +318,7 @@ test("messages that a snapshot of the previous release omits are kept or fetched
     await remove(cluster);
     cluster.start(2);
     await expectRepaired(cluster);
-    expect(StreamCopy.prototype.next).toHaveBeenCalled();
+    expect(StreamSnapshot.prototype.next).toHaveBeenCalled();
   });
 });
 

@@ -50,7 +50,7 @@ class Questions {
     return [...this.answers].flatMap(([reply, all]) => (reply.endsWith(request) ? all : []));
   }
 
-  get most(): number {
+  get max(): number {
     return Math.max(...[...this.answers.values()].map((all) => all.length));
   }
 }
@@ -65,7 +65,7 @@ test("who asks before a cluster has a leader gets one answer, of that leader", a
     const requests = ["STREAM.DELETE.X", "STREAM.INFO.X", "STREAM.NAMES", "CONSUMER.NAMES.X"];
     await questions.askFor(3000, 30, requests);
     await cluster.pause(5000);
-    expect(questions.most).toBe(1);
+    expect(questions.max).toBe(1);
     const unanswered = [...questions.answers.values()].filter((all) => all.length === 0);
     expect(unanswered).toHaveLength(0);
   });
@@ -77,7 +77,7 @@ test("who asks while most of a new cluster is missing is refused once, within th
     const questions = new Questions(cluster);
     await questions.askFor(6000, 100, ["STREAM.DELETE.X", "STREAM.NAMES", "INFO", "STREAM.INFO.X"]);
     await cluster.pause(5000);
-    expect(questions.most).toBe(1);
+    expect(questions.max).toBe(1);
     expect(new Set([...questions.answers.values()].flat().map(codeOf))).toEqual(
       new Set([unavailable]),
     );
@@ -106,7 +106,7 @@ test("each request has one answer at most while leaders change", async () => {
     }
     await asking;
     await cluster.pause(5000);
-    expect(questions.most).toBe(1);
+    expect(questions.max).toBe(1);
     expect(questions.of("STREAM.INFO.S").map(codeOf)).not.toContain(10_059);
     const named = questions.of("STREAM.NAMES").filter((answer) => codeOf(answer) === 0);
     expect(named.every(({ streams }) => streams?.includes("S"))).toBe(true);

@@ -114,7 +114,7 @@ test.each(seeds)(
       await servers.ask(1, "$JS.API.STREAM.INFO.M", "", (answer) =>
         success(answer)?.state.messages === 20 ? true : null,
       );
-      servers.cutOffRegion("west");
+      servers.cutOffCluster("west");
       const info = await servers.ask(3, "$JS.API.STREAM.INFO.M", "", success);
       // All of its replicas do, so that nobody misses the one that led it.
       servers.kill(servers.at(info.cluster.leader));
@@ -139,7 +139,7 @@ test.each(seeds)(
     };
     await servers.play(async () => {
       expect((await create(5, "S", 2)).cluster.name).toBe("south");
-      servers.cutOffRegion("south");
+      servers.cutOffCluster("south");
       await publish(servers, 4, "S.a", "while cut off");
       expect((await create(2, "W", 2)).cluster.name).toBe("west");
       await publish(servers, 0, "W.a", "meanwhile");

@@ -4,7 +4,7 @@ import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 import type { StreamCluster } from "./stream-cluster.ts";
 
-const patienceMillis = 40_000;
+const timeoutMillis = 40_000;
 const pauseMillis = 500;
 
 interface ConsumerDetail {
@@ -177,7 +177,7 @@ async function untilAll(
   areRight: (replicas: readonly string[]) => boolean,
 ): Promise<readonly string[]> {
   let last: ReadonlyMap<string, string> | null = null;
-  for (let left = patienceMillis; left > 0; left -= pauseMillis) {
+  for (let left = timeoutMillis; left > 0; left -= pauseMillis) {
     await cluster.pause(pauseMillis);
     last = (await replicasOf(cluster, stream)) ?? last;
     const replicas = [...(last?.values() ?? [])];

@@ -7,13 +7,13 @@ import { join } from "node:path";
 import { ScenarioPlayer } from "./scenario-player.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
-const folder: string = join(import.meta.dir, "scenarios");
+const directory: string = join(import.meta.dir, "scenarios");
 const isWriting: boolean = process.env["MIDGE_TRANSCRIPTS"] === "write";
 /** All on one: starting servers costs more than what happens to them. */
 const cluster: StreamCluster = new StreamCluster(1);
 
-for (const [at, file] of readdirSync(folder).sort().entries()) {
-  const path = join(folder, file);
+for (const [at, file] of readdirSync(directory).sort().entries()) {
+  const path = join(directory, file);
   const text = readFileSync(path, "utf8");
   const [title = ""] = text.split("\n");
   test(title.replace(/^# /, ""), async () => {

@@ -3,7 +3,7 @@
 import type { StreamCluster } from "./stream-cluster.ts";
 
 const pollMillis = 20;
-const patienceMillis = 40_000;
+const timeoutMillis = 40_000;
 
 /** Returns "ok", or the error that /healthz reports with these query options. */
 export async function healthOf(
@@ -27,7 +27,7 @@ export async function untilHealthy(
   servers: readonly number[] = cluster.alive,
 ): Promise<void> {
   const { time } = cluster.simulation;
-  const end = time.monotonicMillis() + patienceMillis;
+  const end = time.monotonicMillis() + timeoutMillis;
   for (const at of servers) {
     for (
       let health = await healthOf(cluster, at);

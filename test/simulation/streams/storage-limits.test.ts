@@ -60,12 +60,12 @@ test.each([
   [3, 10, 9],
 ])(
   "with %d replicas an atomic batch of %d is refused whole, and one of %d fits",
-  async (replicas, tooMany, most) => {
+  async (replicas, tooMany, max) => {
     await play({ num_replicas: replicas }, async ({ client, messages }) => {
       expect(await atomicBatch(client, tooMany)).toBe(10002);
       expect(await messages()).toBe(0);
-      expect(await atomicBatch(client, most)).toBe(0);
-      expect(await messages()).toBe(most);
+      expect(await atomicBatch(client, max)).toBe(0);
+      expect(await messages()).toBe(max);
     });
   },
 );
@@ -88,14 +88,14 @@ test("a batch is not refused for what max_bytes pushes out again", async () => {
 test.each([
   [1, 29],
   [3, 9],
-])("with %d replicas a fast batch ends behind %d messages", async (replicas, most) => {
+])("with %d replicas a fast batch ends behind %d messages", async (replicas, max) => {
   await play({ num_replicas: replicas }, async ({ client, messages }) => {
     const answers: string[] = [];
     client.subscribe("inbox.>", (answer) => answers.push(answer.body));
     for (let at = 1; at <= 50; at++) {
       client.publish("s", body, `inbox.b.100.fail.${at}.${at === 1 ? 0 : 1}.$FI`);
     }
-    expect(await messages()).toBe(most);
+    expect(await messages()).toBe(max);
     expect(answers.join()).toContain('"err_code":10002');
   });
 });

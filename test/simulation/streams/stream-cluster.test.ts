@@ -276,8 +276,8 @@ test("an encrypted cluster with a domain keeps nothing in clear, and each reques
     }
     for (const at of [0, 1, 2]) {
       const { disk } = cluster.simulation.machine(`10.0.0.${at + 1}`);
-      const folder = "/data/jetstream-cluster/journal";
-      const texts = disk.list(folder).map((name) => disk.readText(`${folder}/${name}`));
+      const directory = "/data/jetstream-cluster/journal";
+      const texts = disk.list(directory).map((name) => disk.readText(`${directory}/${name}`));
       expect(texts.join()).toContain("S-R3F");
       expect(texts.join()).not.toContain("s.a");
       start(at);

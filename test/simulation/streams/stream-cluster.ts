@@ -19,9 +19,9 @@ const routePort = 6222;
 const gatewayPort = 7222;
 const leafnodePort = 7422;
 const names = ["one", "two", "three", "four", "five", "six"] as const;
-const founders = 3;
+const initialMembers = 3;
 const administrator = "sys";
-const mostMillis = 300_000;
+const maxMillis = 300_000;
 
 /** Of each server the cluster that it is in. */
 type Regions = readonly string[];
@@ -58,7 +58,7 @@ export class StreamCluster {
     for (const at of begun) {
       this.start(at);
     }
-    for (let at = 0; at < founders; at++) {
+    for (let at = 0; at < initialMembers; at++) {
       this.client(at);
     }
   }
@@ -138,7 +138,7 @@ export class StreamCluster {
     }
   }
 
-  cutOffRegion(region: string): void {
+  cutOffCluster(region: string): void {
     for (const [from, to] of this.#crossings) {
       if (this.#regions[from] === region) {
         this.simulation.network.cut(addressOf(from), addressOf(to));
@@ -259,7 +259,7 @@ export class StreamCluster {
   /** Lets time go on while the story is told. */
   async play(story: () => Promise<void>): Promise<void> {
     const { time } = this.simulation;
-    const end = time.monotonicMillis() + mostMillis;
+    const end = time.monotonicMillis() + maxMillis;
     const outcome: { isOver: boolean; failure: unknown } = { isOver: false, failure: null };
     story().then(
       () => {
@@ -294,7 +294,7 @@ function addressOf(at: number): string {
 function optionsOf(at: number, regions: Regions): Options {
   const own = regions[at] ?? "";
   const members = [...regions.keys()].filter((other) => regions[other] === own);
-  const others = members.slice(0, founders).filter((other) => other !== at);
+  const others = members.slice(0, initialMembers).filter((other) => other !== at);
   const sys = { name: administrator, password: administrator, nkey: null, permissions: null };
   return {
     ...defaultOptions,

@@ -278,8 +278,8 @@ export class EngineFollower {
     this.#deps = deps;
     atEndOfTest(() => {
       for (const account of engine().accounts) {
-        for (const hosted of account.streams()) {
-          checkHosted(hosted);
+        for (const local of account.streams()) {
+          checkHosted(local);
         }
       }
     });
@@ -310,11 +310,11 @@ export class EngineFollower {
   };
 }
 
-function checkHosted({ stream, hosted }: AccountStream): void {
+function checkHosted({ stream, local }: AccountStream): void {
   const follower = stream === null ? undefined : followers.get(stream.store);
   if (follower !== undefined) {
     follower.stream = stream;
-    for (const consumer of hosted.all) {
+    for (const consumer of local.all) {
       if (consumer instanceof Consumer) {
         follower.consumers.set(consumer.name, consumer);
       }

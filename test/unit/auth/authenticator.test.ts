@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { AuthResult } from "../../../src/auth/auth-result.ts";
 import { Authenticator, makeNonce } from "../../../src/auth/authenticator.ts";
 import { encodePublicNkey } from "../../../src/auth/nkey.ts";
-import type { TransportFacts } from "../../../src/auth/transport-facts.ts";
+import type { TransportInfo } from "../../../src/auth/transport-facts.ts";
 import {
   type AccountOptions,
   type AuthorizationOptions,
@@ -26,7 +26,7 @@ const otherKey = encodePublicNkey("user", crypto.ed25519PublicKey(new Uint8Array
 const nonce = "h_AOdqgCs-U9t7k";
 const signature = crypto.signEd25519(seed, encoder.encode(nonce));
 const unpadded = signature.toBase64({ alphabet: "base64url", omitPadding: true });
-const standard: TransportFacts = {
+const standard: TransportInfo = {
   nonce,
   connectionType: "STANDARD",
   id: 1,

@@ -1,9 +1,15 @@
 import { expect, test } from "bun:test";
-import { type Claim, claimLabel, claimOf, claimText, shownUser } from "../../../src/auth/claim.ts";
+import {
+  type Claim,
+  claimLabel,
+  claimOf,
+  claimText,
+  displayUser,
+} from "../../../src/auth/claim.ts";
 import { connectDefaults } from "../../../src/protocol/connect-options.ts";
 
 function shown(claim: Claim): readonly string[] {
-  return [shownUser(claim), claimText(claim), claimLabel(claim)];
+  return [displayUser(claim), claimText(claim), claimLabel(claim)];
 }
 
 test("a key goes before a name, a name before a token", () => {

@@ -9,7 +9,7 @@ import {
   encodePublicNkey,
   isPublicNkey,
   type NkeyRole,
-  signatureFault,
+  signatureError,
 } from "../../../src/auth/nkey.ts";
 import { TestCrypto } from "./test-crypto.ts";
 
@@ -91,7 +91,7 @@ describe("an nkey", () => {
       fc.property(fc.string({ unit: fc.constantFrom(..."ABCDUSXN234567=a") }), (text) => {
         decodePublicNkey(text);
         decodeNkeySeed(text);
-        signatureFault(crypto, text, "nonce", text);
+        signatureError(crypto, text, "nonce", text);
       }),
     );
   });
@@ -105,20 +105,20 @@ describe("a signature over the nonce", () => {
 
   test("is taken as base64url and as plain base64", () => {
     const unpadded = signature.toBase64({ alphabet: "base64url", omitPadding: true });
-    expect(signatureFault(crypto, key, nonce, unpadded)).toBeNull();
-    expect(signatureFault(crypto, key, nonce, signature.toBase64())).toBeNull();
+    expect(signatureError(crypto, key, nonce, unpadded)).toBeNull();
+    expect(signatureError(crypto, key, nonce, signature.toBase64())).toBeNull();
   });
 
   test("must be there, whole, of this key and of this nonce", () => {
     const given = signature.toBase64();
-    expect(signatureFault(crypto, key, nonce, "")).toBe("Signature missing");
-    expect(signatureFault(crypto, key, "", given)).toBe("Nonce missing");
-    expect(signatureFault(crypto, key, nonce, "*")).toBe("Signature not valid base64");
-    expect(signatureFault(crypto, key, nonce, "AAAA")).toBe("Signature not verified");
-    expect(signatureFault(crypto, key, "other", given)).toBe("Signature not verified");
-    expect(signatureFault(crypto, createUser().getPublicKey(), nonce, given)).toBe(
+    expect(signatureError(crypto, key, nonce, "")).toBe("Signature missing");
+    expect(signatureError(crypto, key, "", given)).toBe("Nonce missing");
+    expect(signatureError(crypto, key, nonce, "*")).toBe("Signature not valid base64");
+    expect(signatureError(crypto, key, nonce, "AAAA")).toBe("Signature not verified");
+    expect(signatureError(crypto, key, "other", given)).toBe("Signature not verified");
+    expect(signatureError(crypto, createUser().getPublicKey(), nonce, given)).toBe(
       "Signature not verified",
     );
-    expect(signatureFault(crypto, "U", nonce, given)).toBe("User nkey not valid");
+    expect(signatureError(crypto, "U", nonce, given)).toBe("User nkey not valid");
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { parseOrigin, splitPlace } from "../../../src/base/http-origin.ts";
+import { parseOrigin, splitHostPort } from "../../../src/base/http-origin.ts";
 
 describe("origins", () => {
   const right: readonly (readonly [string, string, string, string])[] = [
@@ -27,8 +27,8 @@ describe("origins", () => {
 });
 
 test("a Host header is host and port, the port by default the scheme's", () => {
-  expect(splitPlace("A.example", false)).toEqual({ host: "a.example", port: "80" });
-  expect(splitPlace("a.example", true)).toEqual({ host: "a.example", port: "443" });
-  expect(splitPlace("[::1]:99", true)).toEqual({ host: "::1", port: "99" });
-  expect(splitPlace("::1", false)).toBeNull();
+  expect(splitHostPort("A.example", false)).toEqual({ host: "a.example", port: "80" });
+  expect(splitHostPort("a.example", true)).toEqual({ host: "a.example", port: "443" });
+  expect(splitHostPort("[::1]:99", true)).toEqual({ host: "::1", port: "99" });
+  expect(splitHostPort("::1", false)).toBeNull();
 });

@@ -8,7 +8,7 @@ import type { Fabric } from "../../../src/wasm/fabric.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 import { bytesOf, CountingRandom, fabrics } from "./broker-rig.ts";
 
-class Keeper implements Subscriber {
+class RemovalGuard implements Subscriber {
   readonly kept: KeptMessage[] = [];
   readonly #then: (message: PassingMessage) => void;
 
@@ -50,7 +50,7 @@ function openClient(makeFabric: () => Fabric): {
 describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
   test("a subscriber is given whole messages, and may keep them", () => {
     const { client } = openClient(makeFabric);
-    const stateWriter = new Keeper();
+    const stateWriter = new RemovalGuard();
     client.subscribe("a.*", stateWriter);
     const headers = bytesOf("NATS/1.0\r\nA: b\r\n\r\n");
     expect(client.publish("a.b", "hello", { reply: "r", headers })).toBe(1);
@@ -89,7 +89,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
 
   test("a disposed subscription is given nothing more", () => {
     const { client, fabric } = openClient(makeFabric);
-    const stateWriter = new Keeper();
+    const stateWriter = new RemovalGuard();
     const subscription = client.subscribe("a", stateWriter);
     client.publish("a", "1");
     subscription[Symbol.dispose]();
@@ -101,9 +101,9 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
 
   test("a subscription disposed while rows wait is given none of them", () => {
     const { client } = openClient(makeFabric);
-    const late = new Keeper();
-    const other = new Keeper();
-    client.subscribe("a", new Keeper(() => subscription[Symbol.dispose]()));
+    const late = new RemovalGuard();
+    const other = new RemovalGuard();
+    client.subscribe("a", new RemovalGuard(() => subscription[Symbol.dispose]()));
     const subscription = client.subscribe("a", late);
     client.subscribe("b", other);
     client.publish("a", "x");
@@ -114,7 +114,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
 
   test("of a queue one member is given each message", () => {
     const { client } = openClient(makeFabric);
-    const members = [new Keeper(), new Keeper()];
+    const members = [new RemovalGuard(), new RemovalGuard()];
     for (const member of members) {
       client.subscribe("a", member, "q");
     }
@@ -150,7 +150,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
     };
     client.request("nobody", "", 1000, onReply);
     expect(answers).toEqual([null]);
-    client.subscribe("silent", new Keeper());
+    client.subscribe("silent", new RemovalGuard());
     client.request("silent", "", 1000, onReply);
     time.advance(999);
     expect(answers).toHaveLength(1);
@@ -160,7 +160,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
 
   test("a disposed request is not answered", () => {
     const { client, time } = openClient(makeFabric);
-    client.subscribe("silent", new Keeper());
+    client.subscribe("silent", new RemovalGuard());
     let answers = 0;
     client
       .request("silent", "", 1000, () => {
@@ -174,7 +174,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
   test("accounts do not hear each other", () => {
     const { client, fabric, forwarder } = openClient(makeFabric);
     const other = new InternalClient(forwarder, fabric.openAccount());
-    const stateWriter = new Keeper();
+    const stateWriter = new RemovalGuard();
     client.subscribe(">", stateWriter);
     other.publish("a", "x");
     expect(stateWriter.kept).toHaveLength(0);

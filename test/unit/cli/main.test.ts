@@ -4,10 +4,10 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 
 const main = resolve(import.meta.dir, "../../../src/cli/main.ts");
-let folder = "";
+let directory = "";
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-cli-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-cli-"));
   const files: Record<string, string> = {
     "good.conf": "port: -1\n",
     "unknown.conf": "port: -1\nfoo: 1\n",
@@ -17,16 +17,16 @@ beforeAll(() => {
       'accounts {\n A { imports: [{ stream: { account: "Z", subject: "x" } }] }\n}\n',
   };
   for (const [name, text] of Object.entries(files)) {
-    writeFileSync(join(folder, name), text);
+    writeFileSync(join(directory, name), text);
   }
 });
 
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function run(...args: string[]): { code: number; out: string; err: string } {
-  const done = Bun.spawnSync([process.execPath, main, ...args], { cwd: folder });
+  const done = Bun.spawnSync([process.execPath, main, ...args], { cwd: directory });
   return { code: done.exitCode, out: done.stdout.toString(), err: done.stderr.toString() };
 }
 
@@ -134,7 +134,7 @@ describe("the program", () => {
   });
 
   test("stops on a fault of its own, and says what was thrown", () => {
-    const preloaded = join(folder, "fault.ts");
+    const preloaded = join(directory, "fault.ts");
     const rows = ["throw fault;", "void Promise.reject(fault);"];
     for (const row of rows) {
       const fault = 'new Error("broken invariant", { cause: new TypeError("inner") })';
@@ -145,7 +145,7 @@ describe("the program", () => {
         };`;
       writeFileSync(preloaded, whenListening);
       const command = [process.execPath, "--preload", preloaded, main, "-a", "127.0.0.1", "-p"];
-      const done = Bun.spawnSync([...command, "-1"], { cwd: folder, timeout: 15_000 });
+      const done = Bun.spawnSync([...command, "-1"], { cwd: directory, timeout: 15_000 });
       expect(done.exitCode).toBe(2);
       const text = done.stderr.toString();
       expect(text).toContain(

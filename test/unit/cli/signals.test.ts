@@ -3,13 +3,13 @@ import { ServerError } from "../../../src/base/server-error.ts";
 import {
   handleSignals,
   type ProcessTable,
-  type Steered,
+  type SignalTarget,
   sendSignal,
 } from "../../../src/cli/signals.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import { waitUntil } from "../../support/wait-until.ts";
 
-class RecordingServer implements Steered {
+class RecordingServer implements SignalTarget {
   isLameDuck = false;
   refusal: string | null = null;
   readonly calls: string[] = [];

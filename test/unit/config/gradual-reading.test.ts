@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import type { Gradual } from "../../../src/base/gradual.ts";
 import { digestOf } from "../../../src/config/digest.ts";
-import { Findings } from "../../../src/config/findings.ts";
+import { Diagnostics } from "../../../src/config/findings.ts";
 import { ConfigSources } from "../../../src/config/include.ts";
 import { configure, configureGradually } from "../../../src/config/load.ts";
 import { parseFile } from "../../../src/config/parser.ts";
@@ -27,13 +27,13 @@ function partsOf(text: string): Readonly<Record<(typeof stages)[number], number>
     "all.conf": text,
   });
   const parsed = counted(parseFile(fileName, new ConfigSources(disk, environment)));
-  const findings = new Findings();
-  const decoded = counted(decodeTopLevel(parsed.value, findings));
-  expect(findings.hasErrors).toBe(false);
+  const diagnostics = new Diagnostics();
+  const decoded = counted(decodeTopLevel(parsed.value, diagnostics));
+  expect(diagnostics.hasErrors).toBe(false);
   return {
     parse: parsed.parts,
     decode: decoded.parts,
-    check: counted(checkImportsAndExports(decoded.value, findings)).parts,
+    check: counted(checkImportsAndExports(decoded.value, diagnostics)).parts,
     digest: counted(digestOf(parsed.value, crypto)).parts,
   };
 }

@@ -29,8 +29,8 @@ export function memoryDisk(files: Readonly<Record<string, string>>): ConfigDisk 
     exists: (path) => textOf(path) !== undefined,
     absolute: (path) => (path.startsWith("/") ? path : `/${path}`),
     beside(first, second) {
-      const folder = first.includes("/") ? first.slice(0, first.lastIndexOf("/") + 1) : "";
-      return folder + second;
+      const directory = first.includes("/") ? first.slice(0, first.lastIndexOf("/") + 1) : "";
+      return directory + second;
     },
   };
 }

@@ -3,13 +3,13 @@ import { defaultOptions, type Options } from "../../../src/config/options.ts";
 import { validateOptions } from "../../../src/config/validate.ts";
 import { configured, messageOf } from "./loading.ts";
 
-function faultOf(change: Partial<Options>): string {
+function errorOf(change: Partial<Options>): string {
   return messageOf(() => validateOptions({ ...defaultOptions, ...change }));
 }
 
 describe("options as a whole", () => {
   test("are valid by default", () => {
-    expect(faultOf({})).toBe("");
+    expect(errorOf({})).toBe("");
   });
 
   const faults: readonly (readonly [Partial<Options>, string])[] = [
@@ -25,12 +25,12 @@ describe("options as a whole", () => {
     [{ noAuthUser: "x" }, 'no_auth_user: "x" present, but users/nkeys are not defined'],
   ];
   test.each(faults)("%j is refused", (change, reason) => {
-    expect(faultOf(change)).toBe(reason);
+    expect(errorOf(change)).toBe(reason);
   });
 
   test("may advertise a host, with or without a port", () => {
     for (const clientAdvertise of ["h", "h:1", "[::1]:1", "127.0.0.1"]) {
-      expect(faultOf({ clientAdvertise })).toBe("");
+      expect(errorOf({ clientAdvertise })).toBe("");
     }
   });
 
@@ -55,7 +55,7 @@ describe("options as a whole", () => {
       },
       allowedConnectionTypes: [],
     };
-    expect(faultOf({ authorization: { ...defaultOptions.authorization, users: [user] } })).toBe(
+    expect(errorOf({ authorization: { ...defaultOptions.authorization, users: [user] } })).toBe(
       'invalid permissions for user "u": publish allow: subject "a..b" is not a valid subject',
     );
   });

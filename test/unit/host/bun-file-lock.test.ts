@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { BunDisk } from "../../../src/host/bun-disk.ts";
 import { BunFileLock } from "../../../src/host/bun-file-lock.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "midge-lock-"));
-const path = join(folder, ".lock");
+const directory = mkdtempSync(join(tmpdir(), "midge-lock-"));
+const path = join(directory, ".lock");
 const { errno } = constants;
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 test("what another one holds is said to be held", () => {
   using first = new BunFileLock(path);

@@ -27,7 +27,7 @@ const known: TlsSettings = {
 
 function get(tls: TlsSettings | null, host = "localhost"): Promise<string> {
   return new BunHttpClient()
-    .get(`https://${host}:${stub.port}/`, { timeoutMillis: 10_000, bytesMax: 100, tls })
+    .get(`https://${host}:${stub.port}/`, { timeoutMillis: 10_000, maxBytes: 100, tls })
     .then(
       ({ body }) => body,
       ({ message }) => `failed: ${message}`,

@@ -3,8 +3,8 @@ import { constants, deflateRawSync, inflateRawSync } from "node:zlib";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import { BunWebsockets } from "../../../src/host/bun-websocket.ts";
 import type {
-  UpgradeAnswer,
   UpgradeRequest,
+  UpgradeResponse,
   WebsocketListener,
   WebsocketServing,
   Wire,
@@ -66,11 +66,11 @@ afterEach(() => {
 
 function serve(
   more: Partial<WebsocketServing> = {},
-  judge: ((request: UpgradeRequest) => UpgradeAnswer) | null = null,
+  judge: ((request: UpgradeRequest) => UpgradeResponse) | null = null,
 ): Served {
   const kept = new Kept();
   const seen: UpgradeRequest[] = [];
-  const accept = (): UpgradeAnswer => ({
+  const accept = (): UpgradeResponse => ({
     kind: "accepted",
     headers: { "x-served-by": "midge", "Set-Cookie": "a=b" },
     open: (wire) => {

@@ -6,7 +6,7 @@ import { BunMemory } from "../../../src/host/bun-memory.ts";
 const memory = new BunMemory();
 
 /** Says so when objects that outlived two collections are freed while the program goes on. */
-async function collectBeside(): Promise<void> {
+async function collectInBackground(): Promise<void> {
   // A server has such a memory, too.
   const fabric = new WebAssembly.Memory({ initial: 1, maximum: 1 });
   const { promise, resolve } = Promise.withResolvers<string>();
@@ -20,7 +20,7 @@ async function collectBeside(): Promise<void> {
   memory.collect();
   memory.collect();
   old.fill(null);
-  memory.collectBeside();
+  memory.collectInBackground();
   // Bun does not wake up to tell of it.
   const awake = setInterval(() => undefined, 10);
   process.stdout.write(`${await promise}, ${fabric.buffer.byteLength}\n`);
@@ -39,9 +39,9 @@ function collectWithoutAddresses(): void {
       process.stdout.write(`${fault instanceof RangeError ? "full" : fault}\n`);
     }
   }
-  new BunMemory().collectBeside();
+  new BunMemory().collectInBackground();
   process.stdout.write(`collected beside ${all.length > 0 ? "many" : "none"}\n`);
 }
 
-await collectBeside();
+await collectInBackground();
 collectWithoutAddresses();

@@ -34,14 +34,14 @@ class SteppedClock {
 }
 
 const disk = new BunDisk();
-let folder = "";
+let directory = "";
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-log-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-log-"));
 });
 
 afterEach(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function logTo(out: string[], isColored = false): { log: ConsoleLog; clock: SteppedClock } {
@@ -61,7 +61,7 @@ describe("a log file that the disk does not take", () => {
 
   test("is written on when it cannot be set aside or opened anew", () => {
     const { log } = logTo([]);
-    const within = join(folder, "logs");
+    const within = join(directory, "logs");
     const path = join(within, "log");
     disk.makeDirectory(within);
     log.configure({ ...settings, file: path, sizeLimit: 100 });
@@ -177,7 +177,7 @@ describe("the log", () => {
   test("goes to a file and nowhere else, without colors", () => {
     const out: string[] = [];
     const { log } = logTo(out, true);
-    const file = join(folder, "a.log");
+    const file = join(directory, "a.log");
     log.configure({ ...settings, logTime: false, file });
     log.notice("one");
     expect(disk.readText(file)).toBe("[42] [INF] one\n");
@@ -186,7 +186,7 @@ describe("the log", () => {
 
   test("opens its file anew after it was moved", () => {
     const { log } = logTo([]);
-    const file = join(folder, "a.log");
+    const file = join(directory, "a.log");
     expect(log.reopen()).toBe(false);
     log.configure({ ...settings, logTime: false, file });
     log.notice("before");
@@ -202,7 +202,7 @@ describe("the log", () => {
     const out: string[] = [];
     const { log } = logTo(out);
     log.configure({ ...settings, logTime: false });
-    const file = join(folder, "no", "such", "a.log");
+    const file = join(directory, "no", "such", "a.log");
     expect(() => log.configure({ ...settings, file })).toThrow(
       `open ${file}: no such file or directory`,
     );
@@ -212,40 +212,40 @@ describe("the log", () => {
 
   test("sets a file aside that grew too large and tells so in the new one", () => {
     const { log } = logTo([]);
-    const file = join(folder, "a.log");
+    const file = join(directory, "a.log");
     log.configure({ ...settings, logTime: false, file, sizeLimit: 40 });
     log.notice("short");
-    expect(disk.list(folder)).toEqual(["a.log"]);
+    expect(disk.list(directory)).toEqual(["a.log"]);
     log.notice("a line that is longer than what is left");
-    const [current, backup = ""] = disk.list(folder);
+    const [current, backup = ""] = disk.list(directory);
     expect(current).toBe("a.log");
     expect(backup).toMatch(/^a\.log\.2026\.11\.2[123]\.\d\d\.\d\d\.52\.349810123$/);
-    expect(disk.readText(join(folder, backup))).toContain("longer than what is left");
+    expect(disk.readText(join(directory, backup))).toContain("longer than what is left");
     expect(disk.readText(file)).toBe(
-      `[42] [INF] Rotated log, backup saved as "${join(folder, backup)}"\n`,
+      `[42] [INF] Rotated log, backup saved as "${join(directory, backup)}"\n`,
     );
   });
 
   test("keeps as many files as it was told, the current one counted", () => {
     const { log, clock } = logTo([]);
-    const file = join(folder, "a.log");
-    disk.writeText(join(folder, "a.log.other"), "not a backup");
+    const file = join(directory, "a.log");
+    disk.writeText(join(directory, "a.log.other"), "not a backup");
     log.configure({ ...settings, logTime: false, file, sizeLimit: 200, maxFiles: 3 });
     for (let round = 0; round < 5; round++) {
       clock.nanos += 1_000_000_000n;
       log.notice("x".repeat(200));
     }
-    const backups = disk.list(folder).filter((name) => /\d$/.test(name));
+    const backups = disk.list(directory).filter((name) => /\d$/.test(name));
     expect(backups.length).toBe(2);
-    expect(disk.exists(join(folder, "a.log.other"))).toBe(true);
+    expect(disk.exists(join(directory, "a.log.other"))).toBe(true);
     expect(disk.readText(file)).toContain("Purged log file");
   });
 
   test("sets a file aside at once that is too large from the start", () => {
     const { log } = logTo([]);
-    const file = join(folder, "a.log");
+    const file = join(directory, "a.log");
     disk.writeText(file, "x".repeat(100));
     log.configure({ ...settings, logTime: false, file, sizeLimit: 50 });
-    expect(disk.list(folder).length).toBe(2);
+    expect(disk.list(directory).length).toBe(2);
   });
 });

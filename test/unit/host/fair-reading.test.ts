@@ -238,7 +238,7 @@ describe("sockets that give very much", () => {
   test("are read no faster than it is handed over, also when resumed while they stand in line", () => {
     const loop = new Loop();
     const peer = peerOf(loop, 500, 1_000_000);
-    let mostAhead = 0;
+    let maxAhead = 0;
     for (let turn = 0; peer.taken < 500 * chunkBytes; turn++) {
       expect(turn).toBeLessThan(5000);
       peer.beRead();
@@ -248,10 +248,10 @@ describe("sockets that give very much", () => {
         peer.resumeReading();
       }
       loop.turn([peer]);
-      mostAhead = Math.max(mostAhead, (500 - peer.left) * chunkBytes - peer.taken);
+      maxAhead = Math.max(maxAhead, (500 - peer.left) * chunkBytes - peer.taken);
     }
     expect(peer.inOrder).toBe(true);
-    expect(mostAhead).toBeLessThanOrEqual(chunkBytes);
+    expect(maxAhead).toBeLessThanOrEqual(chunkBytes);
   });
 
   test("are heard to their end before the end itself, unless nobody wants the rest", () => {

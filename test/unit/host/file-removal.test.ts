@@ -4,11 +4,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FileRemoval } from "../../../src/host/file-removal.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "midge-removal-"));
-afterAll(() => rmSync(folder, { recursive: true }));
+const directory = mkdtempSync(join(tmpdir(), "midge-removal-"));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 function fileOf(name: string, bytes: number): string {
-  const path = join(folder, name);
+  const path = join(directory, name);
   writeFileSync(path, "");
   truncateSync(path, bytes);
   return path;
@@ -65,7 +65,7 @@ test("of so many that wait for their turn, the next is removed on the spot", () 
 
 test("what is not there, and a folder, are refused in the words of the system", () => {
   const { removal } = rig();
-  expect(() => removal.remove(join(folder, "missing"))).toThrow("ENOENT");
-  expect(() => removal.remove(folder)).toThrow();
-  expect(existsSync(folder)).toBe(true);
+  expect(() => removal.remove(join(directory, "missing"))).toThrow("ENOENT");
+  expect(() => removal.remove(directory)).toThrow();
+  expect(existsSync(directory)).toBe(true);
 });

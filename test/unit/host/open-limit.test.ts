@@ -21,8 +21,8 @@ function full(): { open: () => string; close: () => void; tries: () => number } 
 }
 
 test("the limit of the process is known", () => {
-  const { most } = new OpenLimit();
-  expect(most).toBeGreaterThanOrEqual(64);
+  const { max } = new OpenLimit();
+  expect(max).toBeGreaterThanOrEqual(64);
   const child = Bun.spawnSync(
     ["sh", "-c", 'ulimit -n 77 && exec "$0" -e "$1"', process.execPath, printLimit],
     { cwd: import.meta.dir },

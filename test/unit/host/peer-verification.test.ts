@@ -261,7 +261,7 @@ test("HTTPS requests accept an intermediate CA and an empty subject, but no comm
     const { certificate: cert, key } = peer({ issuer: issuing, ...request });
     const fetch = (): Response => new Response("here");
     await using stub = Bun.serve({ hostname: "127.0.0.1", port: 0, tls: { cert, key }, fetch });
-    const options = { timeoutMillis: 15_000, bytesMax: 100, tls: trusting(issuing) };
+    const options = { timeoutMillis: 15_000, maxBytes: 100, tls: trusting(issuing) };
     return await new BunHttpClient().get(`https://localhost:${stub.port}/`, options).then(
       ({ body }) => body,
       ({ message }) => message,
@@ -274,10 +274,10 @@ test("HTTPS requests accept an intermediate CA and an empty subject, but no comm
 test("without a CA file, the system's CAs are trusted", async () => {
   const source = new URL("../../../src/host/bun-tls-context.ts", import.meta.url).pathname;
   const script = `console.log((await import(${JSON.stringify(source)})).trustedPem({ authorities: null }))`;
-  const folder = mkdtempSync(join(tmpdir(), "midge-ca-"));
-  cleanups.push(() => rmSync(folder, { recursive: true }));
-  await Bun.write(`${folder}/ca.pem`, root.alone);
-  const env = { SSL_CERT_FILE: `${folder}/ca.pem`, SSL_CERT_DIR: folder };
+  const directory = mkdtempSync(join(tmpdir(), "midge-ca-"));
+  cleanups.push(() => rmSync(directory, { recursive: true }));
+  await Bun.write(`${directory}/ca.pem`, root.alone);
+  const env = { SSL_CERT_FILE: `${directory}/ca.pem`, SSL_CERT_DIR: directory };
   const { stdout } = Bun.spawn([process.execPath, "-e", script], { env });
   expect(await stdout.text()).toContain(root.alone.trim());
 });

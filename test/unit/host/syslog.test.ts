@@ -12,21 +12,21 @@ import { DatagramReceiver } from "../../support/datagram-receiver.ts";
 const names = { program: "midge", pid: 42, machine: "here" };
 /** 2026-12-03 07:08:09 UTC */
 const wallMillis = Date.UTC(2026, 11, 3, 7, 8, 9);
-let folder = "";
+let directory = "";
 
 beforeAll(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-syslog-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-syslog-"));
 });
 
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 describe("the log of this machine", () => {
   test("gets lines with priority, time and program, also after it was started anew", () => {
-    const path = join(folder, "log");
+    const path = join(directory, "log");
     const first = new DatagramReceiver(path);
-    using syslog = new Syslog(null, names, [join(folder, "none"), path]);
+    using syslog = new Syslog(null, names, [join(directory, "none"), path]);
     syslog.write(5, "Server is ready", wallMillis);
     expect(first.next()).toMatch(/^<29>Dec {2}\d \d\d:\d\d:09 midge\[42\]: Server is ready\n$/);
     first[Symbol.dispose]();
@@ -38,7 +38,7 @@ describe("the log of this machine", () => {
   });
 
   test("keeps nobody waiting when nobody reads", () => {
-    const path = join(folder, "full");
+    const path = join(directory, "full");
     using receiver = new DatagramReceiver(path);
     using syslog = new Syslog(null, names, [path]);
     for (let line = 0; line < 5000; line++) {
@@ -48,7 +48,7 @@ describe("the log of this machine", () => {
   });
 
   test("must be there", () => {
-    expect(() => new Syslog(null, names, [join(folder, "none")])).toThrow(DiskError);
+    expect(() => new Syslog(null, names, [join(directory, "none")])).toThrow(DiskError);
   });
 });
 
@@ -70,7 +70,7 @@ describe("the log of another machine", () => {
   });
 
   test("gets a stream", async () => {
-    const path = join(folder, "stream");
+    const path = join(directory, "stream");
     const { promise, resolve } = Promise.withResolvers<string>();
     const server = createServer((socket) => {
       socket.once("data", (bytes) => resolve(bytes.toString()));
@@ -85,7 +85,7 @@ describe("the log of another machine", () => {
   });
 
   test("gets datagrams at a Unix socket that takes only those", () => {
-    const path = join(folder, "datagrams");
+    const path = join(directory, "datagrams");
     using receiver = new DatagramReceiver(path);
     using syslog = new Syslog(`unix://${path}`, names);
     syslog.write(3, "it failed", wallMillis);
@@ -93,7 +93,7 @@ describe("the log of another machine", () => {
   });
 
   test("is an error if its Unix socket does not exist", () => {
-    expect(() => new Syslog(`unix://${join(folder, "none")}`, names)).toThrow(DiskError);
+    expect(() => new Syslog(`unix://${join(directory, "none")}`, names)).toThrow(DiskError);
   });
 
   test("has an address with a port, or a path", () => {

@@ -18,7 +18,7 @@ class Gathered implements FrameHandlers {
     this.told.push(`leave ${Buffer.from(body).toString("hex")}`);
   }
 
-  fault(code: number, reason: string): void {
+  error(code: number, reason: string): void {
     this.told.push(`${code} ${reason}`);
   }
 }

@@ -18,7 +18,7 @@ import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/cons
 import { Engine } from "../../../src/jetstream/engine.ts";
 import type { EngineSettings } from "../../../src/jetstream/engine-settings.ts";
 import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
-import type { OnDone, StreamPlace } from "../../../src/jetstream/store/stores.ts";
+import type { OnDone, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
 import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-parts.ts";
 import { noAccountLimits } from "../../../src/jetstream/tenancy.ts";
@@ -53,7 +53,7 @@ class HeldStores extends MemoryStores {
   refusal: string | null = null;
   readonly #held: (() => void)[] = [];
 
-  override describeStream(place: StreamPlace, description: Uint8Array, onDone: OnDone): void {
+  override describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void {
     if (this.refusal === null) {
       super.describeStream(place, description, (failure) => this.#later(() => onDone(failure)));
     } else {
@@ -61,7 +61,7 @@ class HeldStores extends MemoryStores {
     }
   }
 
-  override removeStream(place: StreamPlace, onDone: OnDone): void {
+  override removeStream(place: StreamLocation, onDone: OnDone): void {
     super.removeStream(place, (failure) => this.#later(() => onDone(failure)));
   }
 
@@ -173,8 +173,8 @@ export class EngineRig {
     const outcome = pending<AccountStream>();
     const whole = { ...plainConfig, ...config };
     this.account(account).createStream(whole, false, (failure, stream) => {
-      const hosted = stream && this.account(account).stream(stream.access.name);
-      settle(outcome, failure, hosted);
+      const local = stream && this.account(account).stream(stream.access.name);
+      settle(outcome, failure, local);
     });
     this.turn();
     return outcome;
@@ -204,8 +204,8 @@ export class EngineRig {
   ): Outcome<ApiConsumer> {
     const outcome = pending<ApiConsumer>();
     const whole = { ...askedConfig, ...config };
-    const hosted = this.stream(stream);
-    this.account().createConsumer(hosted, whole, action, false, (failure, consumer) =>
+    const local = this.stream(stream);
+    this.account().createConsumer(local, whole, action, false, (failure, consumer) =>
       settle(outcome, failure, consumer),
     );
     this.turn();

@@ -6,8 +6,8 @@ import {
   parseJsonTexts,
 } from "../../../src/jetstream/exact-json.ts";
 
-function faultOf(text: string): string {
-  const { fault } = parseJsonTexts(text);
+function errorOf(text: string): string {
+  const { error: fault } = parseJsonTexts(text);
   return fault === null
     ? ""
     : fault.isCutShort
@@ -56,34 +56,34 @@ test("half of a surrogate pair becomes the replacement character", () => {
 });
 
 test("faults are told as Go's decoder tells them", () => {
-  expect(faultOf("x")).toBe("invalid character 'x' looking for beginning of value at 1");
-  expect(faultOf('{"a" 1}')).toBe("invalid character '1' after object key at 6");
-  expect(faultOf('{"a":1 "b"}')).toBe("invalid character '\"' after object key:value pair at 8");
-  expect(faultOf("{a}")).toBe(
+  expect(errorOf("x")).toBe("invalid character 'x' looking for beginning of value at 1");
+  expect(errorOf('{"a" 1}')).toBe("invalid character '1' after object key at 6");
+  expect(errorOf('{"a":1 "b"}')).toBe("invalid character '\"' after object key:value pair at 8");
+  expect(errorOf("{a}")).toBe(
     "invalid character 'a' looking for beginning of object key string at 2",
   );
-  expect(faultOf("[1 2]")).toBe("invalid character '2' after array element at 4");
-  expect(faultOf('"\n"')).toBe("invalid character '\\n' in string literal at 2");
-  expect(faultOf('"\\x"')).toBe("invalid character 'x' in string escape code at 3");
-  expect(faultOf('"\\u12x4"')).toBe(
+  expect(errorOf("[1 2]")).toBe("invalid character '2' after array element at 4");
+  expect(errorOf('"\n"')).toBe("invalid character '\\n' in string literal at 2");
+  expect(errorOf('"\\x"')).toBe("invalid character 'x' in string escape code at 3");
+  expect(errorOf('"\\u12x4"')).toBe(
     "invalid character 'x' in \\u hexadecimal character escape at 6",
   );
-  expect(faultOf("tru3")).toBe("invalid character '3' in literal true (expecting 'e') at 4");
-  expect(faultOf("-x")).toBe("invalid character 'x' in numeric literal at 2");
-  expect(faultOf("1.x")).toBe("invalid character 'x' after decimal point in numeric literal at 3");
-  expect(faultOf("1ex")).toBe("invalid character 'x' in exponent of numeric literal at 3");
-  expect(faultOf('{"a":')).toBe("cut short");
-  expect(faultOf("[1,")).toBe("cut short");
+  expect(errorOf("tru3")).toBe("invalid character '3' in literal true (expecting 'e') at 4");
+  expect(errorOf("-x")).toBe("invalid character 'x' in numeric literal at 2");
+  expect(errorOf("1.x")).toBe("invalid character 'x' after decimal point in numeric literal at 3");
+  expect(errorOf("1ex")).toBe("invalid character 'x' in exponent of numeric literal at 3");
+  expect(errorOf('{"a":')).toBe("cut short");
+  expect(errorOf("[1,")).toBe("cut short");
 });
 
 test("values may stand one behind the other, or must not", () => {
   expect(parseJsonTexts("1 [2]\n").values).toEqual([1, [2]]);
-  expect(parseJsonText("1 2").fault?.message).toBe("invalid character '2' after top-level value");
-  expect(parseJsonTexts(" ")).toEqual({ values: [], fault: null });
+  expect(parseJsonText("1 2").error?.message).toBe("invalid character '2' after top-level value");
+  expect(parseJsonTexts(" ")).toEqual({ values: [], error: null });
 });
 
 test("depth has an end", () => {
-  expect(faultOf("[".repeat(100_000))).toBe("exceeded max depth at 502");
+  expect(errorOf("[".repeat(100_000))).toBe("exceeded max depth at 502");
 });
 
 test("a text that JSON.parse may read is read as the others are", () => {

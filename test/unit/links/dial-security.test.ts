@@ -3,7 +3,11 @@ import { createPublicKey } from "node:crypto";
 import type { NetworkError } from "../../../src/base/server-error.ts";
 import { BunNetwork } from "../../../src/host/bun-network.ts";
 import { BunTls } from "../../../src/host/bun-tls.ts";
-import { DialSecurity, type DialTerms, securedDialling } from "../../../src/links/dial-security.ts";
+import {
+  DialSecurity,
+  type DialTlsSettings,
+  securedDialling,
+} from "../../../src/links/dial-security.ts";
 import type { Listener, SocketHandlers } from "../../../src/ports/network.ts";
 import type { TlsSettings } from "../../../src/ports/tls.ts";
 import { meshFiles } from "../../support/mesh-certificates.ts";
@@ -21,7 +25,11 @@ function settingsOf(name: string): TlsSettings {
   };
 }
 
-const terms: DialTerms = { settings: settingsOf("member"), pinnedKeys: [], timeoutMillis: 5000 };
+const terms: DialTlsSettings = {
+  settings: settingsOf("member"),
+  pinnedKeys: [],
+  timeoutMillis: 5000,
+};
 const listeners: Listener[] = [];
 
 afterEach(() => {

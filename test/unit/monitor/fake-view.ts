@@ -7,25 +7,25 @@ import type {
 } from "../../../src/broker/connection/connection-record.ts";
 import type { LeafnodeRemote } from "../../../src/config/leafnode-options.ts";
 import { defaultOptions, type Options } from "../../../src/config/options.ts";
-import { noFigures } from "../../../src/monitor/pages/subsz.ts";
+import { noStats } from "../../../src/monitor/pages/subsz.ts";
 import type {
   AccountDetail,
+  BuildInfo,
   GatewaysView,
-  InterestFigures,
   JetStreamView,
   LeafnodeRecord,
   RouteRecord,
   ServerView,
-  SoftwareFacts,
+  SublistStats,
 } from "../../../src/monitor/server-view.ts";
-import type { JetStreamFigures } from "../../../src/system/jetstream-figures.ts";
+import type { JetStreamStats } from "../../../src/system/jetstream-figures.ts";
 import type {
   AccountTraffic,
-  InterestFacts,
-  ProcessFacts,
-  RequesterFacts,
+  InterestStats,
+  ProcessStats,
+  RequesterDetails,
   ServerIdentity,
-  TrafficFacts,
+  TrafficStats,
 } from "../../../src/system/server-facts.ts";
 
 export const second: bigint = 1_000_000_000n;
@@ -47,7 +47,7 @@ export class FakeView implements ServerView {
     metadata: {},
     featureFlags: {},
   };
-  numbers: TrafficFacts = {
+  numbers: TrafficStats = {
     connections: 2,
     totalConnections: 9,
     activeAccounts: 1,
@@ -64,9 +64,9 @@ export class FakeView implements ServerView {
   readonly subscriptions: Map<number, readonly SubscriptionRecord[]> = new Map();
   readonly accounts: Map<string, AccountDetail> = new Map();
   /** By account. */
-  readonly interests: Map<string, readonly InterestFacts[]> = new Map();
-  figures: InterestFigures = noFigures;
-  trouble: string | null = null;
+  readonly interests: Map<string, readonly InterestStats[]> = new Map();
+  figures: SublistStats = noStats;
+  problem: string | null = null;
   gatewaysShown: GatewaysView | null = null;
   missed: readonly LeafnodeRemote[] = [];
   urls: readonly string[] = [];
@@ -75,22 +75,22 @@ export class FakeView implements ServerView {
   percent = 1.5;
 
   readonly startNanos: bigint = started;
-  readonly software: SoftwareFacts = {
+  readonly software: BuildInfo = {
     gitCommit: "midge",
     runtime: "bun1.4.5",
     protocol: 1,
     executableName: "midge",
   };
 
-  jetStreamFacts: JetStreamFigures | null = null;
+  jetStreamStatus: JetStreamStats | null = null;
   streams: JetStreamView | null = null;
 
   jetStream(): JetStreamView | null {
     return this.streams;
   }
 
-  jetStreamFigures(): JetStreamFigures | null {
-    return this.jetStreamFacts;
+  jetStreamStats(): JetStreamStats | null {
+    return this.jetStreamStatus;
   }
 
   identity(): ServerIdentity {
@@ -101,7 +101,7 @@ export class FakeView implements ServerView {
     return this.settings;
   }
 
-  process(): ProcessFacts {
+  process(): ProcessStats {
     return { residentBytes: 1_000_000, cores: 2, cpuPercent: this.percent, cpuSeconds: 12.5 };
   }
 
@@ -129,7 +129,7 @@ export class FakeView implements ServerView {
     return [];
   }
 
-  traffic(): TrafficFacts {
+  traffic(): TrafficStats {
     return this.numbers;
   }
 
@@ -174,7 +174,7 @@ export class FakeView implements ServerView {
   }
 
   notReady(): string | null {
-    return this.trouble;
+    return this.problem;
   }
 
   systemAccount(): string | null {
@@ -193,19 +193,19 @@ export class FakeView implements ServerView {
     return this.accounts.get(name)?.traffic;
   }
 
-  requester(): RequesterFacts | undefined {
+  requester(): RequesterDetails | undefined {
     return undefined;
   }
 
-  requesterOf(): RequesterFacts | undefined {
+  requesterOf(): RequesterDetails | undefined {
     return undefined;
   }
 
-  matching(account: string, subject: string): readonly InterestFacts[] {
+  matching(account: string, subject: string): readonly InterestStats[] {
     return (this.interests.get(account) ?? []).filter((one) => one.subject === subject);
   }
 
-  interestIn(account: string, limit: number): readonly InterestFacts[] {
+  interestIn(account: string, limit: number): readonly InterestStats[] {
     return (this.interests.get(account) ?? []).slice(0, limit);
   }
 
@@ -236,7 +236,7 @@ export class FakeView implements ServerView {
       : (this.subscriptions.get(connection.id) ?? []);
   }
 
-  interest(): InterestFigures {
+  interest(): SublistStats {
     return this.figures;
   }
 

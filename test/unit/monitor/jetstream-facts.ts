@@ -1,11 +1,11 @@
 // What a server with JetStream tells of it, for pages that show it.
 
-import type { JetStreamFigures } from "../../../src/system/jetstream-figures.ts";
+import type { JetStreamStats } from "../../../src/system/jetstream-figures.ts";
 
-export const jetStreamFigures: JetStreamFigures = {
+export const jetStreamStats: JetStreamStats = {
   maxMemory: 1000,
   maxStore: 2000,
-  storeFolder: "/var/js",
+  storeDirectory: "/var/js",
   diskWaits: { waiters: 0, waits: 0, waitMillis: 0, maxWaitMillis: 0 },
   syncIntervalMillis: 0,
   domain: "hub",

@@ -5,7 +5,7 @@ import { type JszOptions, jsz, jszOfAccount } from "../../../src/monitor/pages/j
 import { varz } from "../../../src/monitor/pages/varz.ts";
 import { EngineRig } from "../jetstream/engine-rig.ts";
 import { FakeView } from "./fake-view.ts";
-import { jetStreamFigures as figures } from "./jetstream-facts.ts";
+import { jetStreamStats as figures } from "./jetstream-facts.ts";
 
 const plain: JszOptions = {
   account: "",
@@ -45,7 +45,7 @@ function running(): { readonly view: FakeView; readonly rig: EngineRig } {
     jetStream: { ...view.settings.jetStream, isEnabled: true },
   };
   view.streams = rig.engine;
-  view.jetStreamFacts = figures;
+  view.jetStreamStatus = figures;
   return { view, rig };
 }
 
@@ -234,10 +234,10 @@ describe("/healthz with streams", () => {
       account: (name) => engine.account(name),
       directConsumersOf: (stream) => engine.directConsumersOf(stream),
     };
-    view.trouble = "not accepting client connections";
+    view.problem = "not accepting client connections";
     expect(ask(view)).toEqual([503, "JetStream is still recovering streams"]);
     expect(ask(view, { isServerOnly: true })).toEqual([500, "not accepting client connections"]);
-    view.trouble = null;
+    view.problem = null;
     view.streams = null;
     expect(ask(view)).toEqual([503, "JetStream not enabled (10076)"]);
     expect(ask(view, { isServerOnly: true })).toEqual([200, "ok"]);

@@ -4,7 +4,7 @@ import { type FamilyRead, readMetrics, type Sample } from "../../support/metrics
 import { KeptLog } from "../broker/broker-rig.ts";
 import { EngineRig } from "../jetstream/engine-rig.ts";
 import { connectionOf, FakeView, second } from "./fake-view.ts";
-import { jetStreamFigures } from "./jetstream-facts.ts";
+import { jetStreamStats } from "./jetstream-facts.ts";
 
 const openMetrics =
   "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,*/*;q=0.2";
@@ -18,7 +18,7 @@ beforeEach(() => {
   view.addAccount("idle");
   rig = new EngineRig({ A: { maxMemory: 100 }, OFF: null }).start();
   view.streams = rig.engine;
-  view.jetStreamFacts = jetStreamFigures;
+  view.jetStreamStatus = jetStreamStats;
 });
 
 function get(query = "", accept = ""): { status: number; contentType: string; body: string } {
@@ -199,7 +199,7 @@ describe("/metrics", () => {
 
   test("works without JetStream", () => {
     view.streams = null;
-    view.jetStreamFacts = null;
+    view.jetStreamStatus = null;
     expect(value(read(), "jetstream_server_jetstream_disabled")).toBe(1);
   });
 });

@@ -262,7 +262,7 @@ describe("health", () => {
   });
 
   test("a server that does not serve says why", () => {
-    view.trouble = "startup did not complete";
+    view.problem = "startup did not complete";
     expect(get("/healthz")).toMatchObject({
       status: 500,
       body: '{"status":"error","error":"startup did not complete"}',

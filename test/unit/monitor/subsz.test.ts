@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { byteTextOf } from "../../../src/base/byte-text.ts";
 import { type SubszOptions, subsz } from "../../../src/monitor/pages/subsz.ts";
-import type { InterestFacts } from "../../../src/system/server-facts.ts";
+import type { InterestStats } from "../../../src/system/server-facts.ts";
 import { FakeView, nowText, subscriptionOf } from "./fake-view.ts";
 
 const plain: SubszOptions = { subscriptions: false, offset: 0, limit: 0, account: "", test: "" };
@@ -21,7 +21,7 @@ beforeEach(() => {
     maxFanout: 3,
     averageFanout: 1.5,
   };
-  const inside: InterestFacts = { ...subscriptionOf("$SYS.X", "9"), account: "A", connectionId: 0 };
+  const inside: InterestStats = { ...subscriptionOf("$SYS.X", "9"), account: "A", connectionId: 0 };
   view.interests.set("$G", [{ ...subscriptionOf("foo", "1"), account: "$G", connectionId: 4 }]);
   view.interests.set("A", [
     inside,

@@ -159,7 +159,7 @@ test("the share of the processor has one decimal", () => {
 
 test("counters stay exact up to 2^53", () => {
   const view = new FakeView();
-  const most = Number.MAX_SAFE_INTEGER;
-  view.numbers = { ...view.numbers, received: { messages: most, bytes: most } };
+  const max = Number.MAX_SAFE_INTEGER;
+  view.numbers = { ...view.numbers, received: { messages: max, bytes: max } };
   expect(JSON.stringify(varz(view, {}))).toContain(`"in_msgs":9007199254740991,`);
 });

@@ -4,7 +4,7 @@ import {
   type ConnectOptions,
   clientLabel,
   connectDefaults,
-  connectFault,
+  connectError,
   decodeConnect,
 } from "../../../src/protocol/connect-options.ts";
 
@@ -140,12 +140,12 @@ describe("an authenticated CONNECT", () => {
     ['{"no_responders":true,"headers":true}', null],
     ['{"protocol":2,"account":"x"}', "Authorization Violation"],
   ])("%s is answered by %p", (json, text) => {
-    expect(connectFault(decoded(json), true)?.text ?? null).toBe(text);
+    expect(connectError(decoded(json), true)?.text ?? null).toBe(text);
   });
 
   test("may not want no-responders where the server has no headers", () => {
     const options = decoded('{"no_responders":true,"headers":true}');
-    expect(connectFault(options, false)?.reason).toBe("No Responders Requires Headers");
+    expect(connectError(options, false)?.reason).toBe("No Responders Requires Headers");
   });
 
   test("is labelled by what it tells of its program", () => {

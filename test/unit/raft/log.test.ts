@@ -23,14 +23,14 @@ function logOf(...terms: readonly number[]): RaftLog {
 
 test("a mark takes away what is before it, and keeps what follows it", () => {
   const log = logOf(1, 1, 2, 2);
-  log.mark({ index: 2, term: 1, members: members(1) });
+  log.compactTo({ index: 2, term: 1, members: members(1) });
   expect([log.lastIndex, log.termAt(1), log.termAt(2), log.termAt(3)]).toEqual([4, -1, 1, 2]);
   expect(log.bytes).toBe(20);
 });
 
 test("a mark that the log does not know leaves nothing of it", () => {
   const log = logOf(1, 1, 2, 2);
-  log.mark({ index: 3, term: 3, members: members(1, 2) });
+  log.compactTo({ index: 3, term: 3, members: members(1, 2) });
   expect([log.lastIndex, log.lastTerm, log.bytes]).toEqual([3, 3, 0]);
   expect(log.members).toEqual(members(1, 2));
 });

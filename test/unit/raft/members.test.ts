@@ -1,15 +1,15 @@
 import { expect, test } from "bun:test";
-import { decodeMembers, encodeMembers, membersMost } from "../../../src/raft/entry.ts";
+import { decodeMembers, encodeMembers, maxMembers } from "../../../src/raft/entry.ts";
 import {
   isQuorum,
   type MemberId,
   type Members,
-  nobody,
+  noMember,
   noMembers,
   quorumIndex,
 } from "../../../src/raft/members.ts";
 import { RaftNode } from "../../../src/raft/raft-node.ts";
-import { savedFounder } from "../../../src/replication/replicator.ts";
+import { bootstrapState } from "../../../src/replication/replicator.ts";
 
 const ids = (...numbers: readonly number[]): readonly MemberId[] =>
   numbers.map(String) as MemberId[];
@@ -46,22 +46,22 @@ test("where most are gone for good, so many decide as somebody said", () => {
 });
 
 test("a group takes no more members than its log can name", () => {
-  const [self = nobody] = ids(0);
+  const [self = noMember] = ids(0);
   const node = new RaftNode(
     self,
-    savedFounder({ founders: [self], index: 0, lostTerm: 0 }),
+    bootstrapState({ initialMembers: [self], index: 0, lostTerm: 0 }),
     { below: () => 0 },
     0,
   );
   node.campaign();
   for (let round = 0; round < 5; round++) {
-    for (const duty of node.takeDuties(Number.POSITIVE_INFINITY)) {
-      if (duty.kind === "store") {
-        node.stored(duty.changes.change);
+    for (const action of node.takeActions(Number.POSITIVE_INFINITY)) {
+      if (action.kind === "store") {
+        node.stored(action.changes.change);
       }
     }
   }
-  const learners = ids(...Array.from({ length: membersMost }, (_, at) => at + 1));
+  const learners = ids(...Array.from({ length: maxMembers }, (_, at) => at + 1));
   expect(node.changeMembers([self], learners)).toBe("tooMany");
   expect(node.changeMembers([self], learners.slice(1))).toBeNull();
   expect(decodeMembers(encodeMembers(node.log.members))).toEqual(node.log.members);

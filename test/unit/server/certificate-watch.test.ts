@@ -10,7 +10,7 @@ const day = 24 * 60 * minute;
 /** Files that a test changes. */
 class Files implements Renewable {
   earliestExpiryMillis: number | null;
-  fault = "";
+  error = "";
   isOther = false;
   looks = 0;
 
@@ -20,8 +20,8 @@ class Files implements Renewable {
 
   renew(): boolean {
     this.looks += 1;
-    if (this.fault !== "") {
-      throw new ServerError("tls", this.fault);
+    if (this.error !== "") {
+      throw new ServerError("tls", this.error);
     }
     return this.isOther;
   }
@@ -46,15 +46,15 @@ test("what was renewed on disk is taken over within a minute", () => {
 
 test("what cannot be used is told once, and not while it may still be being written", () => {
   const { files, time, log } = watch(100);
-  files.fault = "no";
+  files.error = "no";
   time.advance(minute);
   expect(log.lines).toEqual([]);
   time.advance(5 * minute);
   const told = ["ERR TLS certificates were not renewed, the previous ones remain in use: no"];
   expect(log.lines).toEqual(told);
-  files.fault = "";
+  files.error = "";
   time.advance(minute);
-  files.fault = "no";
+  files.error = "no";
   time.advance(2 * minute);
   expect(log.lines).toEqual([...told, ...told]);
 });

@@ -6,20 +6,20 @@ import { defaultJetStreamOptions } from "../../../src/config/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { emptyMessage } from "../../../src/jetstream/store/message-store.ts";
 import { encodeStreamDescription } from "../../../src/jetstream/stream/config/stream-config-json.ts";
-import { type Finding, shownRuns } from "../../../src/server/doctor/finding.ts";
+import { type Diagnostic, formatRanges } from "../../../src/server/doctor/finding.ts";
 import { examineServer } from "../../../src/server/doctor/server-examination.ts";
 import { examineStore } from "../../../src/server/doctor/store-examination.ts";
 import { openStores } from "../../../src/server/jetstream-stores.ts";
 import { plainConfig } from "../jetstream/stream/stream-rig.ts";
 
 const host = new BunHost("midge");
-let folder = "";
+let directory = "";
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), "midge-doctor-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-doctor-"));
   const stores = openStores({
     host,
-    folder,
+    directory,
     options: defaultJetStreamOptions,
     wake: () => host.timers.endOfTurn(() => stores.commitTurn()),
   });
@@ -46,7 +46,7 @@ beforeAll(async () => {
 });
 
 afterAll(() => {
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(directory, { recursive: true, force: true });
 });
 
 function filesIn(path: string): readonly string[] {
@@ -57,11 +57,11 @@ function filesIn(path: string): readonly string[] {
 }
 
 function contents(): ReadonlyMap<string, string> {
-  return new Map(filesIn(folder).map((file) => [file, readFileSync(file, "latin1")]));
+  return new Map(filesIn(directory).map((file) => [file, readFileSync(file, "latin1")]));
 }
 
-function examined(isThorough: boolean): Promise<Finding[]> {
-  const store = { folder, options: defaultJetStreamOptions, isThorough };
+function examined(isThorough: boolean): Promise<Diagnostic[]> {
+  const store = { directory, options: defaultJetStreamOptions, isThorough };
   return Array.fromAsync(examineStore(host, store));
 }
 
@@ -71,7 +71,7 @@ describe("a store", () => {
   });
 
   test("is searched for lost messages, and left as it is", async () => {
-    const log = filesIn(folder).find((file) => file.endsWith(".log")) ?? "";
+    const log = filesIn(directory).find((file) => file.endsWith(".log")) ?? "";
     const bytes = readFileSync(log);
     bytes.writeUInt8(1, Math.floor(bytes.length / 2));
     writeFileSync(log, bytes);
@@ -89,7 +89,7 @@ describe("a store", () => {
   });
 
   test("that a server uses is not looked at", async () => {
-    using _lock = host.disk.lock(join(folder, ".lock"));
+    using _lock = host.disk.lock(join(directory, ".lock"));
     await expect(examined(false)).rejects.toThrow("held by another process");
   });
 });
@@ -141,8 +141,8 @@ describe("a server", () => {
           body: JSON.stringify(answers[new URL(url).pathname] ?? {}),
         }),
     };
-    const findings = await Array.fromAsync(examineServer(client, "http://h:1/", now));
-    return findings.map(({ subject, problem }) => `${subject}: ${problem}`);
+    const diagnostics = await Array.fromAsync(examineServer(client, "http://h:1/", now));
+    return diagnostics.map(({ subject, problem }) => `${subject}: ${problem}`);
   }
 
   test("is told what is wrong with it, its streams and consumers", async () => {
@@ -176,6 +176,6 @@ describe("a server", () => {
 });
 
 test("runs of numbers are shown short", () => {
-  expect(shownRuns([1, 2, 3, 5, 8, 9])).toBe("1-3, 5, 8-9");
-  expect(shownRuns([1, 3, 5], 2)).toBe("1, 3, and 1 more");
+  expect(formatRanges([1, 2, 3, 5, 8, 9])).toBe("1-3, 5, 8-9");
+  expect(formatRanges([1, 3, 5], 2)).toBe("1, 3, and 1 more");
 });

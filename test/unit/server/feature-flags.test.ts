@@ -1,9 +1,9 @@
 import { expect, test } from "bun:test";
-import { shownFeatureFlags } from "../../../src/server/feature-flags.ts";
+import { reportedFeatureFlags } from "../../../src/server/feature-flags.ts";
 
 test("known flags are shown, as configured or by default; others are not", () => {
   expect(
-    shownFeatureFlags({ js_ack_fc_v2: true, js_raft_delete_range: false, mine: true }),
+    reportedFeatureFlags({ js_ack_fc_v2: true, js_raft_delete_range: false, mine: true }),
   ).toEqual({
     js_ack_fc_v2: true,
     js_api_reply_v2: false,

@@ -45,7 +45,7 @@ function openSecurity(
     minVersion: "1.2" as const,
   };
   const facts = { expiresAtMillis: 5, isFor: () => true };
-  const credentials = [{ settings, facts }];
+  const credentials = [{ settings, details: facts }];
   security.apply({ options: { ...defaultTlsOptions, ...options }, credentials }, false);
   return { security, time, log };
 }

@@ -1,7 +1,7 @@
 // What is kept of memory: outbox memory ready under load and given up after it, garbage collected as the process grows.
 
 import { describe, expect, test } from "bun:test";
-import { MemoryManager, readyBytesMax } from "../../../src/server/memory-manager.ts";
+import { MemoryManager, maxReadyBytes } from "../../../src/server/memory-manager.ts";
 import { wasmImplementationsFound } from "../../contract/fabric/fabric-implementations.ts";
 import { type Client, Stage } from "../../contract/fabric/fabric-stage.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
@@ -27,7 +27,7 @@ function openScene(create: (seed: number) => Stage["fabric"]) {
     collect: () => {
       throw new Error("everybody would wait");
     },
-    collectBeside: () => {
+    collectInBackground: () => {
       seen.collected += 1;
     },
     copy: () => undefined,
@@ -82,8 +82,8 @@ for (const { name, create } of wasmImplementationsFound) {
         pass(publisher, receiver, 150);
         await time.run(250);
       }
-      expect(seen.prepared).toBeGreaterThan(readyBytesMax - 2 * mebibyte);
-      expect(seen.prepared).toBeLessThanOrEqual(readyBytesMax);
+      expect(seen.prepared).toBeGreaterThan(maxReadyBytes - 2 * mebibyte);
+      expect(seen.prepared).toBeLessThanOrEqual(maxReadyBytes);
       expect(seen.collected).toBe(0);
       // It stops: no memory is touched that was not ready.
       const { arenaBytes } = stage.fabric.memoryStatistics();
@@ -94,7 +94,7 @@ for (const { name, create } of wasmImplementationsFound) {
       expect(stage.fabric.memoryStatistics().arenaBytes - arenaBytes).toBeLessThan(mebibyte);
       expect(receiver.received().length).toBeGreaterThan(60_000_000);
       await time.run(longIdle);
-      expect(seen.released).toBeGreaterThan(readyBytesMax - 10 * mebibyte);
+      expect(seen.released).toBeGreaterThan(maxReadyBytes - 10 * mebibyte);
       stateWriter[Symbol.dispose]();
     });
 

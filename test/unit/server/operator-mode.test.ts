@@ -71,9 +71,9 @@ test("an operator that has run out lets nobody new in, until a reload renews it"
   await expect(login(server, account.credentials())).rejects.toThrow(/authorization/i);
   const update = `$SYS.REQ.ACCOUNT.${account.id}.CLAIMS.UPDATE`;
   expect((await early.request(update, account.token())).string()).toContain("JWT expired at");
-  const unwell = await health("?operators-valid=true");
-  expect([unwell.status, (await health("")).status]).toEqual([503, 200]);
-  expect(await unwell.text()).toContain("JWT expired at");
+  const unhealthy = await health("?operators-valid=true");
+  expect([unhealthy.status, (await health("")).status]).toEqual([503, 200]);
+  expect(await unhealthy.text()).toContain("JWT expired at");
   await server.reloads.add();
 
   token = lasting(new TestOperator(), 3);

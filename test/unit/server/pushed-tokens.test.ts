@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { BunCrypto } from "../../../src/host/bun-crypto.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
-import { FullTokens } from "../../../src/server/full-tokens.ts";
-import { PushedTokens, type PushTarget } from "../../../src/server/pushed-tokens.ts";
-import { TokenFolder } from "../../../src/server/token-folder.ts";
+import { FullResolver } from "../../../src/server/full-tokens.ts";
+import { JwtUpdates, type PushTarget } from "../../../src/server/pushed-tokens.ts";
+import { JwtDirectory } from "../../../src/server/token-folder.ts";
 import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
@@ -16,35 +16,35 @@ describe("tokens that come from other servers", () => {
   let operator: TestOperator;
   let account: TestAccount;
   let time: SimulatedTime;
-  let folder: TokenFolder;
-  let tokens: PushedTokens;
+  let directory: JwtDirectory;
+  let tokens: JwtUpdates;
   let inForce: string[];
 
   beforeEach(() => {
     operator = new TestOperator();
     account = operator.account("A");
     time = new SimulatedTime(0);
-    folder = openFolder();
-    tokens = new PushedTokens(targetOf(folder), { crypto, log: new SilentLog() });
+    directory = openDirectory();
+    tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
     inForce = [];
   });
 
-  function openFolder(deletion: "removes" | "renames" = "removes"): TokenFolder {
+  function openDirectory(deletion: "removes" | "renames" = "removes"): JwtDirectory {
     const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers: time });
     const waits = { intervalMillis: 60_000, timeoutMillis: 1000 };
     const options = { kind: "full", directory: "/jwt", deletion, limit: 0 } as const;
-    const opened = new TokenFolder({ disk, crypto, clock: time }, { ...options, ...waits });
+    const opened = new JwtDirectory({ disk, crypto, clock: time }, { ...options, ...waits });
     opened.open();
     return opened;
   }
 
-  function targetOf(kept: TokenFolder): PushTarget {
+  function targetOf(kept: JwtDirectory): PushTarget {
     return {
       systemAccount: operator.system.id,
-      folder: kept,
+      directory: kept,
       trusts: (issuer) => issuer === operator.keys.getPublicKey(),
       isKnown: () => true,
-      faultOf: (_, text) => (text.startsWith("eyJ") ? null : "no token"),
+      errorOf: (_, text) => (text.startsWith("eyJ") ? null : "no token"),
       exchange: async (_, text, keep) => {
         await keep();
         inForce.push(text);
@@ -76,15 +76,15 @@ describe("tokens that come from other servers", () => {
     const [older, newer] = [tokenOf(10), tokenOf(0)];
     await merge(older, newer, older, newer, "damaged");
     expect(inForce).toEqual([older, newer]);
-    expect(folder.fetch(account.id)).toBe(newer);
+    expect(directory.fetch(account.id)).toBe(newer);
   });
 
   test("of the same second are the same everywhere, whichever was first", async () => {
     const [one, two] = [tokenOf(0, "one"), tokenOf(0, "two")];
     await merge(one, two);
-    const kept = folder.fetch(account.id);
+    const kept = directory.fetch(account.id);
     await merge(two, one);
-    expect(folder.fetch(account.id)).toBe(kept);
+    expect(directory.fetch(account.id)).toBe(kept);
     expect(kept).toBe([one, two].sort()[1] ?? "");
   });
 
@@ -97,19 +97,19 @@ describe("tokens that come from other servers", () => {
     await settle();
     expect((await removal).isDone).toBe(true);
     const ask = (): Promise<string> => Promise.resolve(text);
-    const full = new FullTokens(folder, 1000, { ask, isGood: () => true });
+    const full = new FullResolver(directory, 1000, { ask, isGood: () => true });
     expect(await full.fetch(account.id)).toBeNull();
     await merge(text);
-    expect(folder.fetch(account.id)).toBeNull();
+    expect(directory.fetch(account.id)).toBeNull();
     time.advance(10_000);
     const found = full.fetch(account.id);
     await settle();
-    expect([await found, folder.fetch(account.id)]).toEqual([text, text]);
+    expect([await found, directory.fetch(account.id)]).toEqual([text, text]);
   });
 
   test("never bring back what was deleted, where deletions are kept", async () => {
-    folder = openFolder("renames");
-    tokens = new PushedTokens(targetOf(folder), { crypto, log: new SilentLog() });
+    directory = openDirectory("renames");
+    tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
     const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
     const more = { iat: issuedAt - 5 };
     const removal = tokens.remove(signToken(operator.keys, { kind: "generic", ...parts, more }));
@@ -117,26 +117,26 @@ describe("tokens that come from other servers", () => {
     expect((await removal).isDone).toBe(true);
     time.advance(10_000);
     const ask = (): Promise<string> => Promise.resolve(tokenOf(10));
-    const found = new FullTokens(folder, 1000, { ask, isGood: () => true }).fetch(account.id);
+    const found = new FullResolver(directory, 1000, { ask, isGood: () => true }).fetch(account.id);
     await merge(tokenOf(10), tokenOf(0));
     expect([await found, inForce]).toEqual([null, [tokenOf(0)]]);
   });
 
   test("are not asked for where all are the same", async () => {
-    const other = openFolder();
-    const empty = folder.digest;
+    const other = openDirectory();
+    const empty = directory.digest;
     const kept = [account, operator.account("B")].map((one) => [one.id, one.token()] as const);
     for (const [id, text] of kept) {
-      folder.saveNow(id, text);
+      directory.saveNow(id, text);
     }
     for (const [id, text] of kept.toReversed()) {
       other.saveNow(id, text);
     }
-    expect(folder.digest).toEqual(other.digest);
-    expect(folder.digest).not.toEqual(empty);
-    const removals = kept.map(([id]) => folder.remove(id));
+    expect(directory.digest).toEqual(other.digest);
+    expect(directory.digest).not.toEqual(empty);
+    const removals = kept.map(([id]) => directory.remove(id));
     await settle();
     await Promise.all(removals);
-    expect(folder.digest).toEqual(empty);
+    expect(directory.digest).toEqual(empty);
   });
 });

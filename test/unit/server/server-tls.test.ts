@@ -10,31 +10,33 @@ import { BunHost } from "../../../src/host/bun-host.ts";
 import { ServerTls } from "../../../src/server/server-tls.ts";
 import { meshFiles } from "../../support/mesh-certificates.ts";
 
-let folder = "";
+let directory = "";
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-tls-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-tls-"));
 });
 
 afterEach(() => {
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function writePair(name: string): void {
   for (const kind of ["pem", "key"]) {
-    writeFileSync(join(folder, `pair.${kind}`), meshFiles[`${name}.${kind}`] ?? "");
+    writeFileSync(join(directory, `pair.${kind}`), meshFiles[`${name}.${kind}`] ?? "");
   }
 }
 
 test("certificates of routes that were renewed on disk are shown to who comes in, and to who is dialled", () => {
   writePair("member");
-  const certificates = [{ certificate: join(folder, "pair.pem"), key: join(folder, "pair.key") }];
+  const certificates = [
+    { certificate: join(directory, "pair.pem"), key: join(directory, "pair.key") },
+  ];
   const tls: DialTlsOptions = { ...defaultTlsOptions, certificates, isInsecure: false };
   const cluster = { ...defaultClusterOptions, tls };
   const serverTls = new ServerTls({ ...defaultOptions, cluster }, new BunHost());
   const shown = (): readonly unknown[] => [
     serverTls.routes.credentials?.credentials[0]?.settings.certificate,
-    serverTls.dialTerms({ ...tls, place: "elsewhere" }).settings.certificate,
+    serverTls.dialTlsSettings({ ...tls, place: "elsewhere" }).settings.certificate,
   ];
   expect(serverTls.renew()).toBe(false);
   expect(shown()).toEqual([meshFiles["member.pem"], meshFiles["member.pem"]]);

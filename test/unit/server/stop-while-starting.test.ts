@@ -33,9 +33,9 @@ function makeServer(storeDir: string, host?: Host): Server {
 }
 
 test("a server that is stopped while it finds its streams again ends its start, too", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "midge-stop-"));
+  const directory = mkdtempSync(join(tmpdir(), "midge-stop-"));
   try {
-    const first = makeServer(folder);
+    const first = makeServer(directory);
     await first.start();
     const client = await connect({ servers: `${loopback}:${first.clientPort}` });
     const manager = await jetstreamManager(client);
@@ -45,7 +45,7 @@ test("a server that is stopped while it finds its streams again ends its start, 
     await client.close();
     await first.stop();
 
-    const second = makeServer(folder);
+    const second = makeServer(directory);
     const started = second.start();
     const stopped = second.stop();
     expect(second.notReady).not.toBeNull();
@@ -53,6 +53,6 @@ test("a server that is stopped while it finds its streams again ends its start, 
     await within("the start", started);
     expect(second.notReady).not.toBeNull();
   } finally {
-    rmSync(folder, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }, 20_000);

@@ -3,11 +3,11 @@ import { readWhole } from "../../../src/storage/file/atomic-file.ts";
 import { SmallFiles } from "../../../src/storage/small-files.ts";
 import { type StorageRig, storageRig } from "./storage-rig.ts";
 
-const folder = "/data";
+const directory = "/data";
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 function filesOf({ deps }: StorageRig): SmallFiles {
-  return new SmallFiles(deps, folder, () => undefined);
+  return new SmallFiles(deps, directory, () => undefined);
 }
 
 async function replaceAll(
@@ -17,7 +17,7 @@ async function replaceAll(
 ): Promise<unknown[]> {
   const told: unknown[] = [];
   for (const path of paths) {
-    files.replace(`${folder}/${path}`, bytes(path), (failure) => told.push(failure));
+    files.replace(`${directory}/${path}`, bytes(path), (failure) => told.push(failure));
   }
   expect(told).toEqual([]);
   await rig.time.until(() => told.length === paths.length);
@@ -40,7 +40,8 @@ test("a start after a loss of power writes those that are missing", async () => 
   await replaceAll(rig, filesOf(rig), many);
   rig.disk.syncDirectoryNow("/");
   const later = storageRig(0, { before: rig });
-  const there = (): number => many.filter((path) => later.disk.exists(`${folder}/${path}`)).length;
+  const there = (): number =>
+    many.filter((path) => later.disk.exists(`${directory}/${path}`)).length;
   expect(there()).toBeLessThan(many.length);
   filesOf(later);
   expect(there()).toBe(many.length);
@@ -51,7 +52,7 @@ test("a long journal is written anew, when its files are synced", async () => {
   const files = filesOf(rig);
   const journalBytes = (): number =>
     [0, 1]
-      .map((turn) => `${folder}/.files.${turn}`)
+      .map((turn) => `${directory}/.files.${turn}`)
       .reduce((sum, path) => sum + (rig.disk.exists(path) ? rig.disk.size(path) : 0), 0);
   await replaceAll(rig, files, many);
   expect(journalBytes()).toBeGreaterThan(4000);
@@ -59,7 +60,7 @@ test("a long journal is written anew, when its files are synced", async () => {
   rig.disk.syncDirectoryNow("/");
   const disk = rig.disk.losePower(rig.time);
   for (const path of many) {
-    expect(readWhole({ ...rig.deps, disk }, `${folder}/${path}`)).toEqual(bytes(path));
+    expect(readWhole({ ...rig.deps, disk }, `${directory}/${path}`)).toEqual(bytes(path));
   }
 });
 
@@ -70,8 +71,8 @@ test("a sync that fails is told to those who wait for it, and to nobody after it
   rig.disk.fault = (action) => (action === "sync" ? "EIO" : null);
   const [failure] = await replaceAll(rig, files, ["a/failed"]);
   expect(failure).toContain("input/output error");
-  expect(rig.disk.exists(`${folder}/a/failed`)).toBe(false);
+  expect(rig.disk.exists(`${directory}/a/failed`)).toBe(false);
   rig.disk.fault = () => null;
   expect(await replaceAll(rig, files, ["a/later"])).toEqual([null]);
-  expect(rig.disk.list(`${folder}/a`)).toEqual(["kept", "later"]);
+  expect(rig.disk.list(`${directory}/a`)).toEqual(["kept", "later"]);
 });

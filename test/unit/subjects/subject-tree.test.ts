@@ -174,18 +174,18 @@ describe("a tree of subjects", () => {
   test("numbers keep their 53 bits, and marks change nothing else", () => {
     const tree = new SubjectTree();
     const handle = tree.insert("a.b");
-    const most = Number.MAX_SAFE_INTEGER;
-    tree.set(handle, 2 ** 40 + 3, most - 1, most);
-    tree.setDoubts(handle, true, false);
+    const max = Number.MAX_SAFE_INTEGER;
+    tree.set(handle, 2 ** 40 + 3, max - 1, max);
+    tree.setStale(handle, true, false);
     expect([tree.messages(handle), tree.first(handle), tree.last(handle)]).toEqual([
       2 ** 40 + 3,
-      most - 1,
-      most,
+      max - 1,
+      max,
     ]);
-    expect([tree.isFirstDoubtful(handle), tree.isLastDoubtful(handle)]).toEqual([true, false]);
+    expect([tree.isFirstStale(handle), tree.isLastStale(handle)]).toEqual([true, false]);
     tree.insert("a.c");
-    expect(tree.isFirstDoubtful(tree.find("a.b"))).toBe(true);
-    expect(tree.last(tree.find("a.b"))).toBe(most);
+    expect(tree.isFirstStale(tree.find("a.b"))).toBe(true);
+    expect(tree.last(tree.find("a.b"))).toBe(max);
   });
 
   test("is found by bytes within others", () => {

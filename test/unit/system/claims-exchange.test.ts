@@ -1,16 +1,16 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { ClaimsExchange } from "../../../src/system/claims-exchange.ts";
-import type { ClaimsKeeper } from "../../../src/system/claims-requests.ts";
+import type { ClaimsStore } from "../../../src/system/claims-requests.ts";
 import { SystemRig } from "./system-rig.ts";
 
 const intervalMillis = 60_000;
 const pack = "$SYS.REQ.CLAIMS.PACK";
 
 /** Tokens are any text; their digest is how many there are. */
-class FakeKeeper implements ClaimsKeeper {
+class FakeStore implements ClaimsStore {
   readonly tokens: Map<string, string> = new Map([["A", "a1"]]);
   readonly merged: string[] = [];
-  readonly keepsTokens: boolean = true;
+  readonly storesJwts: boolean = true;
   readonly knowsAll: boolean;
   readonly catchUpMillis: number = intervalMillis;
 
@@ -45,16 +45,16 @@ class FakeKeeper implements ClaimsKeeper {
 
 describe("tokens that servers tell each other", () => {
   let rig: SystemRig;
-  let keeper: FakeKeeper;
+  let store: FakeStore;
 
   beforeEach(() => {
     rig = new SystemRig();
-    keeper = new FakeKeeper();
+    store = new FakeStore();
   });
 
-  function open(own = keeper): ClaimsExchange {
+  function open(own = store): ClaimsExchange {
     const { channel, time } = rig;
-    return new ClaimsExchange({ channel, keeper: own, timers: time, serverId: "NID" });
+    return new ClaimsExchange({ channel, store: own, timers: time, serverId: "NID" });
   }
 
   /** Another server, which answers each request with these bodies. */
@@ -105,13 +105,13 @@ describe("tokens that servers tell each other", () => {
   test("all tokens of another are asked for in the interval, and never those of one's own", () => {
     using _exchange = open();
     rig.time.advance(intervalMillis);
-    expect(keeper.merged).toEqual([]);
+    expect(store.merged).toEqual([]);
     const heard = answer(pack, ["A|a2\nB|b1", "C|c1", ""], "responder");
     for (let times = 1; times <= 5; times++) {
       rig.time.advance(intervalMillis);
       expect(heard).toHaveLength(times);
     }
-    expect(keeper.merged.slice(0, 3)).toEqual(["A=a2", "B=b1", "C=c1"]);
+    expect(store.merged.slice(0, 3)).toEqual(["A=a2", "B=b1", "C=c1"]);
   });
 
   test("soon after a link stands they are asked for until somebody is there", () => {
@@ -121,7 +121,7 @@ describe("tokens that servers tell each other", () => {
     const heard = answer(pack, ["B|b1", ""], "responder");
     rig.time.advance(200);
     rig.time.advance(5000);
-    expect([heard.length, keeper.merged]).toEqual([1, ["B=b1"]]);
+    expect([heard.length, store.merged]).toEqual([1, ["B=b1"]]);
   });
 
   test("who has other tokens gets them all, who has the same gets none", () => {
@@ -131,12 +131,12 @@ describe("tokens that servers tell each other", () => {
     rig.operator.subscribe("inbox", { deliver });
     rig.operator.publish(pack, Uint8Array.of(9), { reply: "inbox" });
     expect(bodies).toEqual(["A|a1", ""]);
-    rig.operator.publish(pack, keeper.digest(), { reply: "inbox" });
+    rig.operator.publish(pack, store.digest(), { reply: "inbox" });
     expect(bodies).toEqual(["A|a1", "", ""]);
   });
 
   test("who keeps only some answers nobody", async () => {
-    const exchange = open(new FakeKeeper(false));
+    const exchange = open(new FakeStore(false));
     exchange.catchUpSoon();
     rig.time.advance(intervalMillis);
     expect(rig.ask(pack)).toBeNull();

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { headerBlock } from "../../../src/protocol/headers.ts";
 import { Inquiries } from "../../../src/system/inquiries.ts";
-import type { InterestFacts } from "../../../src/system/server-facts.ts";
+import type { InterestStats } from "../../../src/system/server-facts.ts";
 import { SystemRig, stampOf, trafficOf } from "./system-rig.ts";
 
 let rig: SystemRig;
@@ -11,7 +11,7 @@ beforeEach(() => {
   new Inquiries({ ...rig, systemAccount: "$SYS" });
 });
 
-function interest(subject: string, queue: string, connectionId: number): InterestFacts {
+function interest(subject: string, queue: string, connectionId: number): InterestStats {
   return { subject, queue, sid: "1", delivered: 0, max: 0, account: "A", connectionId };
 }
 
@@ -19,7 +19,7 @@ const withoutToken = { userName: "", accountName: "", secondsLeft: 0 };
 
 describe("who am I", () => {
   test("without permissions only the names are told", () => {
-    rig.view.requesterFacts = { ...withoutToken, user: "b", permissions: null };
+    rig.view.requesterDetails = { ...withoutToken, user: "b", permissions: null };
     expect(rig.askJson("$SYS.REQ.USER.B.INFO")).toEqual({
       server: stampOf(1),
       data: { user: "b", account: "B", account_name: "B" },
@@ -27,14 +27,14 @@ describe("who am I", () => {
   });
 
   test("asked without an account, it is the system account", () => {
-    rig.view.requesterFacts = { ...withoutToken, user: "s", permissions: null };
+    rig.view.requesterDetails = { ...withoutToken, user: "s", permissions: null };
     expect(rig.askJson("$SYS.REQ.USER.INFO")).toMatchObject({
       data: { user: "s", account: "$SYS", account_name: "$SYS" },
     });
   });
 
   test("permissions are told as they are configured, times in nanoseconds", () => {
-    rig.view.requesterFacts = {
+    rig.view.requesterDetails = {
       ...withoutToken,
       user: "a",
       permissions: {

@@ -11,10 +11,10 @@ import { EventIds } from "../../../src/system/event-id.ts";
 import { Replies } from "../../../src/system/replies.ts";
 import type {
   AccountTraffic,
-  InterestFacts,
-  RequesterFacts,
+  InterestStats,
+  RequesterDetails,
   ServerIdentity,
-  TrafficFacts,
+  TrafficStats,
 } from "../../../src/system/server-facts.ts";
 import { ServerStatistics } from "../../../src/system/statistics.ts";
 import type { SystemChannel } from "../../../src/system/system-channel.ts";
@@ -52,7 +52,7 @@ export const identity: ServerIdentity = {
   featureFlags: {},
 };
 
-export const idle: TrafficFacts = {
+export const idle: TrafficStats = {
   connections: 3,
   totalConnections: 5,
   activeAccounts: 2,
@@ -77,17 +77,17 @@ export function trafficOf(name: string, connections: number): AccountTraffic {
 }
 
 export class FakeSystemView implements SystemView {
-  jetStreamFigures(): null {
+  jetStreamStats(): null {
     return null;
   }
 
   readonly startNanos: bigint = startNanos;
   current: ServerIdentity = identity;
-  now: TrafficFacts = idle;
+  now: TrafficStats = idle;
   readonly accounts: Map<string, AccountTraffic> = new Map();
-  requesterFacts: RequesterFacts | undefined;
-  readonly byConnection: Map<number, RequesterFacts> = new Map();
-  interest: readonly InterestFacts[] = [];
+  requesterDetails: RequesterDetails | undefined;
+  readonly byConnection: Map<number, RequesterDetails> = new Map();
+  interest: readonly InterestStats[] = [];
   asked: string[] = [];
 
   identity(): ServerIdentity {
@@ -98,7 +98,7 @@ export class FakeSystemView implements SystemView {
     return { residentBytes: 1000, cores: 2, cpuPercent: 1.5, cpuSeconds: 3 };
   }
 
-  traffic(): TrafficFacts {
+  traffic(): TrafficStats {
     return this.now;
   }
 
@@ -114,20 +114,20 @@ export class FakeSystemView implements SystemView {
     return this.accounts.get(name);
   }
 
-  requester(): RequesterFacts | undefined {
-    return this.requesterFacts;
+  requester(): RequesterDetails | undefined {
+    return this.requesterDetails;
   }
 
-  requesterOf(connection: number): RequesterFacts | undefined {
+  requesterOf(connection: number): RequesterDetails | undefined {
     return this.byConnection.get(connection);
   }
 
-  matching(account: string, subject: string): readonly InterestFacts[] {
+  matching(account: string, subject: string): readonly InterestStats[] {
     this.asked.push(`${account} ${subject}`);
     return this.interest;
   }
 
-  interestIn(account: string): readonly InterestFacts[] {
+  interestIn(account: string): readonly InterestStats[] {
     this.asked.push(`all of ${account}`);
     return this.interest;
   }

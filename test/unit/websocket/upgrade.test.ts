@@ -1,7 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import type { TlsSession } from "../../../src/ports/tls.ts";
 import type { UpgradeRequest } from "../../../src/ports/websocket.ts";
-import { cookieValues, judgeUpgrade, type UpgradeRules } from "../../../src/websocket/upgrade.ts";
+import {
+  cookieValues,
+  type UpgradeRules,
+  validateUpgrade,
+} from "../../../src/websocket/upgrade.ts";
 import { plainSession } from "../broker/played-security.ts";
 
 const right: Readonly<Record<string, string>> = {
@@ -42,7 +46,7 @@ function request({ method = "GET", path = "/", tls, headers = {} }: Asked): Upgr
 
 /** "accepted", or status and reason. */
 function verdictOn(asked: Asked, rules: UpgradeRules = open): string {
-  const verdict = judgeUpgrade(request(asked), rules);
+  const verdict = validateUpgrade(request(asked), rules);
   return verdict.kind === "refused" ? `${verdict.status} ${verdict.reason}` : verdict.kind;
 }
 
@@ -149,7 +153,7 @@ describe("cookies", () => {
   };
 
   test("give credentials under the names of the configuration", () => {
-    const verdict = judgeUpgrade(
+    const verdict = validateUpgrade(
       request({ headers: { cookie: 'theme=dark; u=ann; p="secret"; t=tok=en; j=eyJ.x.y' } }),
       rules,
     );
@@ -161,10 +165,10 @@ describe("cookies", () => {
   test("mean nothing where no name is configured, nor where none are sent", () => {
     const nothing = { jwt: "", user: "", password: "", token: "" };
     const cookie = "u=ann; p=secret; null=x";
-    expect(judgeUpgrade(request({ headers: { cookie } }), open)).toMatchObject({
+    expect(validateUpgrade(request({ headers: { cookie } }), open)).toMatchObject({
       credentials: nothing,
     });
-    expect(judgeUpgrade(request({}), rules)).toMatchObject({ credentials: nothing });
+    expect(validateUpgrade(request({}), rules)).toMatchObject({ credentials: nothing });
   });
 
   test("of one name: the last counts", () => {
@@ -181,7 +185,7 @@ describe("cookies", () => {
 
 describe("what else the request says of the client", () => {
   const forwarded = (address: string): unknown => {
-    const verdict = judgeUpgrade(request({ headers: { "x-forwarded-for": address } }), open);
+    const verdict = validateUpgrade(request({ headers: { "x-forwarded-for": address } }), open);
     return verdict.kind === "accepted" ? verdict.forwardedAddress : verdict;
   };
 
@@ -199,7 +203,7 @@ describe("what else the request says of the client", () => {
 
   test("browsers are known by their name", () => {
     const isBrowser = (agent: string): unknown => {
-      const verdict = judgeUpgrade(request({ headers: { "user-agent": agent } }), open);
+      const verdict = validateUpgrade(request({ headers: { "user-agent": agent } }), open);
       return verdict.kind === "accepted" && verdict.isBrowser;
     };
     expect(isBrowser("Mozilla/5.0 (X11; Linux x86_64)")).toBe(true);

@@ -10,10 +10,10 @@ import { fromZigzag, readVarint, toZigzag, writeVarint } from "./wide-varint.ts"
 export const archiveMagic: Uint8Array = new TextEncoder().encode("NATSARC1");
 
 const headFields = 5;
-const mostHeadBytes = headFields * 10;
-const mostNameBytes = 1 << 20;
+const maxHeadBytes = headFields * 10;
+const maxNameBytes = 1 << 20;
 /** More than any message may have. */
-const mostContentBytes = 2 ** 30;
+const maxContentBytes = 2 ** 30;
 
 export interface ArchiveHead {
   readonly timeNanos: bigint;
@@ -79,7 +79,7 @@ export class ArchiveReader {
     if (this.#head !== null) {
       return true;
     }
-    const bytes = this.#queue.peek(mostHeadBytes);
+    const bytes = this.#queue.peek(maxHeadBytes);
     const values: bigint[] = [];
     let at = 0;
     while (values.length < headFields) {
@@ -94,7 +94,7 @@ export class ArchiveReader {
       at = read.end;
     }
     const [nameLength = 0n, time = 0n, sequence = 0n, headers = 0n, body = 0n] = values;
-    if (nameLength > mostNameBytes || headers + body > mostContentBytes) {
+    if (nameLength > maxNameBytes || headers + body > maxContentBytes) {
       throw new BackupError("archive: invalid archive stream");
     }
     if (sequence > Number.MAX_SAFE_INTEGER) {

@@ -2,7 +2,7 @@
 // headers. No rule of the stream is asked.
 
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
-import { subjectLengthMax } from "../../../storage/log/record.ts";
+import { maxSubjectLength } from "../../../storage/log/record.ts";
 import {
   emptyMessage,
   type MessageStore,
@@ -42,7 +42,7 @@ export class RestoredMessages {
 
   /** Sequences must ascend. A message that has expired leaves only its sequence. Throws BackupError if it cannot be stored. */
   add(parts: MessageParts): void {
-    if (parts.subject.length > subjectLengthMax || parts.headerLength > maxHeaderBytes) {
+    if (parts.subject.length > maxSubjectLength || parts.headerLength > maxHeaderBytes) {
       throw new BackupError(
         `the subject or header of message sequence ${parts.sequence} is too long`,
       );

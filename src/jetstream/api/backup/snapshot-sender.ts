@@ -12,7 +12,7 @@ const ackTimeoutMillis = 5000;
 /** So long somebody may take to listen. */
 const interestTimeoutMillis = 2000;
 /** Clients subscribe as soon as they have the answer; so looks are close together first, and then rarer and rarer. */
-const interestCheckMillis = { first: 1, most: 100 };
+const interestCheckMillis = { first: 1, max: 100 };
 /** Bytes made and sent before others get their turn. */
 const turnBytes = 1 << 20;
 
@@ -37,7 +37,7 @@ export interface SnapshotSending {
 
 export class SnapshotSender {
   readonly #parts: SnapshotSending;
-  readonly #mostUnderWay: number;
+  readonly #maxInFlight: number;
   #acks: Disposable | null = null;
   #timer: Disposable | null = null;
   #underWay = 0;
@@ -49,7 +49,7 @@ export class SnapshotSender {
 
   constructor(parts: SnapshotSending) {
     this.#parts = parts;
-    this.#mostUnderWay = Math.max(1, Math.floor(parts.windowBytes / parts.chunkBytes));
+    this.#maxInFlight = Math.max(1, Math.floor(parts.windowBytes / parts.chunkBytes));
   }
 
   start(): void {
@@ -70,7 +70,7 @@ export class SnapshotSender {
       this.#pump();
       return;
     }
-    const next = Math.min(checkMillis * 2, interestCheckMillis.most);
+    const next = Math.min(checkMillis * 2, interestCheckMillis.max);
     this.#timer = this.#parts.timers.after(checkMillis, () =>
       this.#awaitInterest(leftMillis - checkMillis, next),
     );
@@ -92,7 +92,7 @@ export class SnapshotSender {
       return;
     }
     const { timers, accountClient, chunkBytes } = this.#parts;
-    for (let bytes = 0; bytes < turnBytes && this.#underWay < this.#mostUnderWay; ) {
+    for (let bytes = 0; bytes < turnBytes && this.#underWay < this.#maxInFlight; ) {
       bytes += chunkBytes;
       if (!this.#sendChunk()) {
         return;
@@ -102,7 +102,7 @@ export class SnapshotSender {
         return;
       }
     }
-    if (this.#underWay < this.#mostUnderWay) {
+    if (this.#underWay < this.#maxInFlight) {
       this.#isWaiting = true;
       timers.endOfTurn(() => this.#goOn());
     }

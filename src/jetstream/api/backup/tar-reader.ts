@@ -7,19 +7,19 @@ import { ByteQueue } from "./byte-queue.ts";
 
 const blockBytes = 512;
 /** A message block of the reference is 8 MiB; a message larger than that makes it larger. */
-const mostFileBytes = 2 ** 30;
+const maxFileBytes = 2 ** 30;
 const nameField = { start: 0, length: 100 };
 const sizeField = { start: 124, length: 12 };
 const checksumField = { start: 148, length: 8 };
 const kindAt = 156;
 const prefixField = { start: 345, length: 155 };
-const blank = 0x20;
+const space = 0x20;
 
 /** Kinds of entries, as their letters. */
 const plainFile: readonly string[] = ["0", "\0"];
 const extendedHeader = "x";
 const globalHeader = "g";
-const folder = "5";
+const directory = "5";
 
 export class TarReader {
   readonly #queue: ByteQueue = new ByteQueue();
@@ -65,7 +65,7 @@ export class TarReader {
       throw new BackupError("archive/tar: invalid tar header");
     }
     const size = Number(this.#extended.get("size") ?? octal(block, sizeField));
-    if (!Number.isSafeInteger(size) || size < 0 || size > mostFileBytes) {
+    if (!Number.isSafeInteger(size) || size < 0 || size > maxFileBytes) {
       throw new BackupError("archive/tar: invalid tar header");
     }
     const prefix = text(block, prefixField);
@@ -91,7 +91,7 @@ export class TarReader {
       const name = this.#extended.get("path") ?? head.name;
       this.#extended = new Map();
       this.#onFile(name, content);
-    } else if (head.kind !== globalHeader && head.kind !== folder) {
+    } else if (head.kind !== globalHeader && head.kind !== directory) {
       throw new BackupError(`unexpected content ${JSON.stringify(head.name)}`);
     }
     return true;
@@ -103,7 +103,7 @@ function recordsOf(content: Uint8Array): ReadonlyMap<string, string> {
   const records = new Map<string, string>();
   let at = 0;
   while (at < content.length) {
-    const gap = content.indexOf(blank, at);
+    const gap = content.indexOf(space, at);
     const length = gap < 0 ? 0 : Number(utf8Text(content.subarray(at, gap)));
     if (!Number.isSafeInteger(length) || length <= 0 || at + length > content.length) {
       throw new BackupError("archive/tar: invalid tar header");
@@ -136,7 +136,7 @@ function octal(block: Uint8Array, field: Field): number {
 function checksumOf(block: Uint8Array): number {
   const { start, length } = checksumField;
   return block.reduce(
-    (sum, byte, at) => sum + (at >= start && at < start + length ? blank : byte),
+    (sum, byte, at) => sum + (at >= start && at < start + length ? space : byte),
     0,
   );
 }

@@ -1,7 +1,7 @@
 // Varints of 64 bits, as Go writes them: unsigned, and signed in zigzag.
 
 const low7 = 0x7fn;
-const mostBits = 64n;
+const maxBits = 64n;
 
 export interface ReadVarint {
   readonly value: bigint;
@@ -18,9 +18,9 @@ export function readVarint(bytes: Uint8Array, start: number): ReadVarint | "shor
     value |= (BigInt(byte) & low7) << shift;
     shift += 7n;
     if (byte < 0x80) {
-      return value >> mostBits === 0n ? { value, end: at + 1 } : "wrong";
+      return value >> maxBits === 0n ? { value, end: at + 1 } : "wrong";
     }
-    if (shift > mostBits) {
+    if (shift > maxBits) {
       return "wrong";
     }
   }

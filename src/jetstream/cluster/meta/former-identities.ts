@@ -8,7 +8,7 @@ import type { Replicator } from "../../../replication/replicator.ts";
 import type { MetaEntry } from "./meta-entry.ts";
 import type { MetaState, PlacedStream } from "./meta-state.ts";
 
-type Liveness = Pick<Replicator, "isHeard" | "silenceOf">;
+type Liveness = Pick<Replicator, "isActive" | "silenceOf">;
 
 /** A joining server repeats its announcement every second. */
 const maxAnnouncementTicks = 15;
@@ -20,7 +20,7 @@ export function formerIdentities(
 ): ReadonlyMap<PeerId, PeerId> {
   const all = [...servers.values()];
   const live = new Map(
-    all.filter(({ peer }) => liveness.isHeard(peer)).map(({ name, peer }) => [name, peer]),
+    all.filter(({ peer }) => liveness.isActive(peer)).map(({ name, peer }) => [name, peer]),
   );
   const former = new Map<PeerId, PeerId>();
   for (const { name, peer } of all) {
@@ -130,7 +130,7 @@ export class Announcements {
         (one) => one !== peer,
       );
       const hasName = (other: PeerId): boolean =>
-        (this.#names.get(other)?.value ?? (liveness.isHeard(other) && nameOf(other))) === name;
+        (this.#names.get(other)?.value ?? (liveness.isActive(other) && nameOf(other))) === name;
       return name !== undefined && others.some(hasName);
     };
     return [...new Set([...leaving, ...voters])].filter((id) => id !== self && isDead(id));

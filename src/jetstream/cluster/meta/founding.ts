@@ -6,40 +6,40 @@ import { assert } from "../../../base/assert.ts";
 import type { PeerId, ReplicaId } from "../../../replication/replica-id.ts";
 
 /** So many ticks a promise is kept without a word, before it is asked whether the group came to be. */
-const patienceTicks = 20;
+const promiseTimeoutTicks = 20;
 const askTicks = 5;
 
-export interface Founding {
+export interface Bootstrap {
   /** Of the group. */
   readonly id: string;
   /** Exactly these found it. */
   readonly peers: readonly PeerId[];
 }
 
-export interface FoundGroup extends Founding {
+export interface FoundGroup extends Bootstrap {
   readonly replicas: readonly ReplicaId[];
 }
 
 /** What must not be forgotten. */
-export interface SavedFounding {
+export interface SavedBootstrap {
   /** The group that has a leader, and this server a place in it; "" until then. */
   readonly group: string;
   /** It will begin this group, or declare it void. */
-  readonly promised: Founding | null;
+  readonly promised: Bootstrap | null;
   /** It has a replica of this one. */
   readonly begun: FoundGroup | null;
   /** Groups that it never begins. */
   readonly voided: readonly string[];
 }
 
-export const nothingFounded: SavedFounding = {
+export const notBootstrapped: SavedBootstrap = {
   group: "",
   promised: null,
   begun: null,
   voided: [],
 };
 
-export type FoundingMessage =
+export type BootstrapMessage =
   | { readonly kind: "ask" }
   /** `group` is the one that it belongs to; "" is none. */
   | {
@@ -49,16 +49,16 @@ export type FoundingMessage =
       /** It has a group of its own, with nobody else. */
       readonly isAlone: boolean;
     }
-  | { readonly kind: "propose"; readonly founding: Founding }
+  | { readonly kind: "propose"; readonly bootstrap: Bootstrap }
   | { readonly kind: "promise"; readonly id: string; readonly replica: ReplicaId }
   | { readonly kind: "found"; readonly group: FoundGroup }
-  | { readonly kind: "askVoid"; readonly founding: Founding }
+  | { readonly kind: "askVoid"; readonly bootstrap: Bootstrap }
   | { readonly kind: "voided"; readonly id: string };
 
-export type FoundingDuty =
+export type BootstrapAction =
   /** Durable before anything behind it is done. */
-  | { readonly kind: "save"; readonly saved: SavedFounding }
-  | { readonly kind: "send"; readonly to: PeerId; readonly message: FoundingMessage }
+  | { readonly kind: "save"; readonly saved: SavedBootstrap }
+  | { readonly kind: "send"; readonly to: PeerId; readonly message: BootstrapMessage }
   | { readonly kind: "begin"; readonly group: FoundGroup }
   /** The others belong to a group: this server is to become a member of it. */
   | { readonly kind: "join"; readonly group: string; readonly through: PeerId }
@@ -67,9 +67,9 @@ export type FoundingDuty =
   /** There are two groups: they are never merged, and somebody has to decide. */
   | { readonly kind: "conflict"; readonly groups: readonly string[] };
 
-export interface FoundingParts {
+export interface BootstrapDeps {
   readonly self: PeerId;
-  readonly saved: SavedFounding;
+  readonly saved: SavedBootstrap;
   /** The name of the replica that this server would have. */
   readonly replica: ReplicaId;
   /** Names for groups, none of which was ever used. */
@@ -78,23 +78,23 @@ export interface FoundingParts {
   isAlone(): boolean;
 }
 
-type Told = Omit<Extract<FoundingMessage, { kind: "tell" }>, "kind">;
+type Announced = Omit<Extract<BootstrapMessage, { kind: "tell" }>, "kind">;
 
-export class MetaFounding {
+export class MetaBootstrap {
   readonly #self: PeerId;
   readonly #replica: ReplicaId;
   readonly #newId: () => string;
   readonly #isAlone: () => boolean;
-  #saved: SavedFounding;
-  #duties: FoundingDuty[] = [];
-  #told: Map<PeerId, Told> = new Map();
+  #saved: SavedBootstrap;
+  #actions: BootstrapAction[] = [];
+  #announced: Map<PeerId, Announced> = new Map();
   /** Of the group that it proposed. */
   #promises: Map<PeerId, ReplicaId> = new Map();
   #voids: Set<PeerId> = new Set();
   #ticks = 0;
   #quietTicks = 0;
 
-  constructor({ self, saved, replica, newId, isAlone }: FoundingParts) {
+  constructor({ self, saved, replica, newId, isAlone }: BootstrapDeps) {
     this.#self = self;
     this.#saved = saved;
     this.#replica = replica;
@@ -141,13 +141,13 @@ export class MetaFounding {
     const { group, promised, begun } = this.#saved;
     const isFree = group === "" && promised === null && begun === null;
     const isFirst = (peer: PeerId): boolean =>
-      this.#self < peer && this.#told.get(peer)?.isFree === true;
+      this.#self < peer && this.#announced.get(peer)?.isFree === true;
     if (isFree && others !== null && others.length > 0 && others.every(isFirst)) {
       this.#propose([this.#self, ...others]);
     }
   }
 
-  receive(from: PeerId, message: FoundingMessage): void {
+  receive(from: PeerId, message: BootstrapMessage): void {
     const { promised, begun, voided } = this.#saved;
     switch (message.kind) {
       case "ask":
@@ -159,11 +159,11 @@ export class MetaFounding {
         });
         break;
       case "tell":
-        this.#told.set(from, message);
+        this.#announced.set(from, message);
         this.#compare(from, message);
         break;
       case "propose":
-        this.#promise(from, message.founding);
+        this.#promise(from, message.bootstrap);
         break;
       case "promise":
         if (promised?.id === message.id && !voided.includes(message.id)) {
@@ -175,7 +175,7 @@ export class MetaFounding {
         this.#takeGroup(message.group);
         break;
       case "askVoid":
-        this.#judgeVoid(from, message.founding);
+        this.#handleVoidRequest(from, message.bootstrap);
         break;
       case "voided":
         this.#noteVoid(from, message.id);
@@ -184,80 +184,80 @@ export class MetaFounding {
     }
   }
 
-  takeDuties(): readonly FoundingDuty[] {
-    const duties = this.#duties;
-    this.#duties = [];
-    return duties;
+  takeActions(): readonly BootstrapAction[] {
+    const actions = this.#actions;
+    this.#actions = [];
+    return actions;
   }
 
   /** Two groups are never merged, but one that nobody else knows of can be given up. */
-  #compare(from: PeerId, { group, isAlone }: Extract<FoundingMessage, { kind: "tell" }>): void {
+  #compare(from: PeerId, { group, isAlone }: Extract<BootstrapMessage, { kind: "tell" }>): void {
     const own = this.group;
     const isOther = own !== "" && group !== "" && own !== group;
     if (isOther && this.#isAlone() && (!isAlone || group < own)) {
       const voided = [...this.#saved.voided, own];
       this.#save({ group: "", promised: null, begun: null, voided });
-      this.#duties.push({ kind: "join", group, through: from });
+      this.#actions.push({ kind: "join", group, through: from });
     }
   }
 
   // --- nobody has promised anything
 
   #consider(others: readonly PeerId[]): void {
-    const told = others.map((peer) => this.#told.get(peer));
-    this.#told = new Map();
+    const announced = others.map((peer) => this.#announced.get(peer));
+    this.#announced = new Map();
     for (const peer of others) {
       this.#send(peer, { kind: "ask" });
     }
     // A group with one server goes into another one by itself; of several such the first by name stays.
-    const known = told.filter((one) => one !== undefined && one.group !== "");
+    const known = announced.filter((one) => one !== undefined && one.group !== "");
     const firm = new Set(known.filter((one) => !one?.isAlone).map((one) => one?.group ?? ""));
     const [group = known.map((one) => one?.group ?? "").sort()[0]] = firm;
     if (firm.size > 1) {
-      this.#duties.push({ kind: "conflict", groups: [...firm] });
+      this.#actions.push({ kind: "conflict", groups: [...firm] });
     } else if (group !== undefined) {
-      const through = others[told.findIndex((one) => one?.group === group)];
+      const through = others[announced.findIndex((one) => one?.group === group)];
       assert(through !== undefined, "no server reported the group to join");
-      this.#duties.push({ kind: "join", group, through });
-    } else if (told.every((one) => one?.isFree) && others.every((peer) => this.#self < peer)) {
+      this.#actions.push({ kind: "join", group, through });
+    } else if (announced.every((one) => one?.isFree) && others.every((peer) => this.#self < peer)) {
       this.#propose([this.#self, ...others]);
     }
   }
 
   #propose(peers: readonly PeerId[]): void {
-    const founding = { id: this.#newId(), peers };
-    this.#told = new Map();
-    this.#save({ promised: founding });
+    const bootstrap = { id: this.#newId(), peers };
+    this.#announced = new Map();
+    this.#save({ promised: bootstrap });
     this.#promises = new Map([[this.#self, this.#replica]]);
-    this.#tellAll(founding, { kind: "propose", founding });
-    this.#found(founding);
+    this.#broadcast(bootstrap, { kind: "propose", bootstrap });
+    this.#found(bootstrap);
   }
 
   // --- somebody wants to found
 
-  #promise(from: PeerId, founding: Founding): void {
+  #promise(from: PeerId, bootstrap: Bootstrap): void {
     const { promised, begun, voided } = this.#saved;
-    const isKnown = promised?.id === founding.id;
+    const isKnown = promised?.id === bootstrap.id;
     if (
       this.group !== "" ||
       begun !== null ||
-      voided.includes(founding.id) ||
+      voided.includes(bootstrap.id) ||
       (promised !== null && !isKnown)
     ) {
       return;
     }
     if (!isKnown) {
-      this.#save({ promised: founding });
+      this.#save({ promised: bootstrap });
     }
     this.#quietTicks = 0;
-    this.#send(from, { kind: "promise", id: founding.id, replica: this.#replica });
+    this.#send(from, { kind: "promise", id: bootstrap.id, replica: this.#replica });
   }
 
   /** All have promised: it begins, and tells the others. */
-  #found(founding: Founding): void {
-    const replicas = founding.peers.flatMap((peer) => this.#promises.get(peer) ?? []);
-    if (replicas.length === founding.peers.length) {
-      this.#begin({ ...founding, replicas });
+  #found(bootstrap: Bootstrap): void {
+    const replicas = bootstrap.peers.flatMap((peer) => this.#promises.get(peer) ?? []);
+    if (replicas.length === bootstrap.peers.length) {
+      this.#begin({ ...bootstrap, replicas });
     }
   }
 
@@ -276,22 +276,22 @@ export class MetaFounding {
 
   #begin(group: FoundGroup): void {
     this.#save({ promised: null, begun: group });
-    this.#duties.push({ kind: "begin", group });
-    this.#tellAll(group, { kind: "found", group });
+    this.#actions.push({ kind: "begin", group });
+    this.#broadcast(group, { kind: "found", group });
   }
 
   /** Until there is a leader nobody knows whether all heard of it. */
-  #pursue(founding: Founding): void {
+  #pursue(bootstrap: Bootstrap): void {
     const { begun, voided } = this.#saved;
     if (begun !== null) {
-      this.#tellAll(begun, { kind: "found", group: begun });
-    } else if (founding.peers[0] === this.#self && !voided.includes(founding.id)) {
-      this.#tellAll(founding, { kind: "propose", founding });
+      this.#broadcast(begun, { kind: "found", group: begun });
+    } else if (bootstrap.peers[0] === this.#self && !voided.includes(bootstrap.id)) {
+      this.#broadcast(bootstrap, { kind: "propose", bootstrap });
     }
-    if (this.#quietTicks >= patienceTicks) {
-      this.#tellAll(founding, { kind: "askVoid", founding });
+    if (this.#quietTicks >= promiseTimeoutTicks) {
+      this.#broadcast(bootstrap, { kind: "askVoid", bootstrap });
       if (begun === null) {
-        this.#void(founding);
+        this.#void(bootstrap);
       }
     }
   }
@@ -299,23 +299,23 @@ export class MetaFounding {
   // --- it may never have come to be
 
   /** One or the other, for ever: it begins the group, or never will. */
-  #judgeVoid(from: PeerId, founding: Founding): void {
+  #handleVoidRequest(from: PeerId, bootstrap: Bootstrap): void {
     const { begun } = this.#saved;
-    if (begun?.id === founding.id) {
+    if (begun?.id === bootstrap.id) {
       this.#send(from, { kind: "found", group: begun });
       return;
     }
-    this.#void(founding);
+    this.#void(bootstrap);
   }
 
   /** All founders hear of it, so that all know at the same time when the group is dead. */
-  #void(founding: Founding): void {
-    const { id } = founding;
+  #void(bootstrap: Bootstrap): void {
+    const { id } = bootstrap;
     const { voided } = this.#saved;
     if (!voided.includes(id)) {
       this.#save({ voided: [...voided, id] });
     }
-    this.#tellAll(founding, { kind: "voided", id });
+    this.#broadcast(bootstrap, { kind: "voided", id });
     this.#noteVoid(this.#self, id);
   }
 
@@ -335,18 +335,18 @@ export class MetaFounding {
     const voided = [...this.#saved.voided.filter((one) => one !== id), id];
     this.#save({ promised: null, begun: null, voided });
     if (begun !== null) {
-      this.#duties.push({ kind: "abandon", group: begun });
+      this.#actions.push({ kind: "abandon", group: begun });
     }
   }
 
   // --- inside
 
-  #save(change: Partial<SavedFounding>): void {
+  #save(change: Partial<SavedBootstrap>): void {
     this.#saved = { ...this.#saved, ...change };
-    this.#duties.push({ kind: "save", saved: this.#saved });
+    this.#actions.push({ kind: "save", saved: this.#saved });
   }
 
-  #tellAll({ peers }: Founding, message: FoundingMessage): void {
+  #broadcast({ peers }: Bootstrap, message: BootstrapMessage): void {
     for (const peer of peers) {
       if (peer !== this.#self) {
         this.#send(peer, message);
@@ -354,7 +354,7 @@ export class MetaFounding {
     }
   }
 
-  #send(to: PeerId, message: FoundingMessage): void {
-    this.#duties.push({ kind: "send", to, message });
+  #send(to: PeerId, message: BootstrapMessage): void {
+    this.#actions.push({ kind: "send", to, message });
   }
 }

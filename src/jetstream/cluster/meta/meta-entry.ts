@@ -24,7 +24,7 @@ export interface MetaStream {
   readonly account: string;
   readonly name: string;
   /** With these it began. */
-  readonly founders: readonly ReplicaId[];
+  readonly initialMembers: readonly ReplicaId[];
   readonly isInMemory: boolean;
   /** 0 is no limit. */
   readonly maxBytes: number;
@@ -219,7 +219,7 @@ export function writeStream(writer: VarintWriter, stream: MetaStream): void {
   writer.text(stream.group);
   writer.text(stream.account);
   writer.text(stream.name);
-  writeTexts(writer, stream.founders);
+  writeTexts(writer, stream.initialMembers);
   writer.byte(stream.isInMemory ? 1 : 0);
   writer.number(stream.maxBytes);
   writer.range(description, 0, description.length);
@@ -230,7 +230,7 @@ export function readStream(reader: VarintReader): MetaStream {
     group: reader.text(),
     account: reader.text(),
     name: reader.text(),
-    founders: readTexts(reader),
+    initialMembers: readTexts(reader),
     isInMemory: reader.byte() === 1,
     maxBytes: reader.number(),
     description: reader.range().slice(),

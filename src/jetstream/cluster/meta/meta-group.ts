@@ -12,26 +12,34 @@ import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
 import { Announcements, formerIdentities, retire } from "./former-identities.ts";
 import {
+  type BootstrapAction,
   type FoundGroup,
-  type FoundingDuty,
-  MetaFounding,
-  nothingFounded,
-  type SavedFounding,
+  MetaBootstrap,
+  notBootstrapped,
+  type SavedBootstrap,
 } from "./founding.ts";
 import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
 import { type MetaHistory, metaHistory } from "./meta-history.ts";
-import { admit, dropLeft, isDismissal, isMember, isOf, mayTell, promote } from "./meta-members.ts";
 import {
-  encodeFounding,
+  admit,
+  dropLeft,
+  isDismissal,
+  isMember,
+  isOf,
+  mayReport,
+  promote,
+} from "./meta-members.ts";
+import {
+  encodeBootstrap,
   encodeMetaMessage,
   type MetaMessage,
   readMetaMessage,
 } from "./meta-message.ts";
 import { type MembershipListener, MetaReplica } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
-import { OrdersUnderWay } from "./orders-under-way.ts";
+import { PendingChanges } from "./orders-under-way.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
-import { fileName, groupMark, isMetaGroup, savedFounding } from "./saved-founding.ts";
+import { fileName, groupMark, isMetaGroup, savedBootstrap } from "./saved-founding.ts";
 
 const groupNameLength = 12;
 /** What was not heard, or not taken, is said again. */
@@ -43,7 +51,7 @@ const currentTicks = 2;
 
 export interface MetaGroupDeps {
   readonly storage: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   /** Of what the group knows. */
   readonly sealer: Sealer | null;
   readonly replicator: Replicator;
@@ -54,20 +62,20 @@ export interface MetaGroupDeps {
   /** Servers of this cluster have a vote; the others learn what is decided, and have replicas like all. */
   readonly mayDecide: (cluster: string) => boolean;
   /** What others are to know of this server. */
-  readonly facts: () => Omit<MetaServer, "peer">;
+  readonly describeServer: () => Omit<MetaServer, "peer">;
   readonly listener: MembershipListener;
 }
 
 export class MetaGroup {
   readonly #deps: MetaGroupDeps;
   readonly #peer: PeerId;
-  readonly #founding: MetaFounding;
+  readonly #bootstrap: MetaBootstrap;
   readonly #rescue: MetaRescue;
   readonly #file: ReplacedFile;
-  readonly #orders: OrdersUnderWay = new OrdersUnderWay();
+  readonly #pendingChanges: PendingChanges = new PendingChanges();
   readonly #announcements: Announcements = new Announcements();
-  #saved: SavedFounding;
-  readonly #duties: FoundingDuty[] = [];
+  #saved: SavedBootstrap;
+  readonly #actions: BootstrapAction[] = [];
   #isSaving = false;
   #group: ReplicaGroup | null = null;
   #replica: MetaReplica | null = null;
@@ -76,7 +84,7 @@ export class MetaGroup {
   #leaderTicks = 0;
   #openedTick = 0;
   /** This server did not belong to the group before this run, so it has no outdated state to mistake for the current one. */
-  #isNewcomer = false;
+  #isNewMember = false;
   #hasAskedForVote = false;
   /** Of a leader: requests to join that wait for an earlier membership change. */
   readonly #joining: Map<PeerId, ReplicaId> = new Map();
@@ -85,15 +93,15 @@ export class MetaGroup {
 
   /** Throws DiskError. */
   constructor(deps: MetaGroupDeps) {
-    const { storage, folder, replicator, messages } = deps;
+    const { storage, directory, replicator, messages } = deps;
     this.#deps = deps;
     this.#peer = replicator.peer;
     this.#rescue = new MetaRescue((peer) => replicator.silenceOf(peer).isSilent);
-    this.#file = new ReplacedFile(storage, folder, fileName, () =>
-      encodeFounding(this.#peer, this.#saved),
+    this.#file = new ReplacedFile(storage, directory, fileName, () =>
+      encodeBootstrap(this.#peer, this.#saved),
     );
-    this.#saved = this.#unlessUnrecoverable(savedFounding(deps, this.#file));
-    this.#founding = new MetaFounding({
+    this.#saved = this.#unlessUnrecoverable(savedBootstrap(deps, this.#file));
+    this.#bootstrap = new MetaBootstrap({
       self: this.#peer,
       saved: this.#saved,
       replica: replicator.newReplica(),
@@ -102,15 +110,15 @@ export class MetaGroup {
     });
     this.#goOn(this.#saved);
     if (this.#saved.group !== "" && this.#file.read() === null) {
-      this.#duties.push({ kind: "save", saved: this.#saved });
+      this.#actions.push({ kind: "save", saved: this.#saved });
     }
     messages.listen(this.#peer, {
-      frame: (from, bytes) => this.#hear(from, this.#decode(bytes)),
+      frame: (from, bytes) => this.#onMessage(from, this.#decode(bytes)),
       connected: (peer) => {
         this.#peers.add(peer);
         this.#ask(peer);
         // It may not be able to ask yet.
-        this.#founding.receive(peer, { kind: "ask" });
+        this.#bootstrap.receive(peer, { kind: "ask" });
         this.#work();
         if (this.#group !== null && !isMember(this.#group, this.#group.id)) {
           this.#askToJoin();
@@ -131,23 +139,23 @@ export class MetaGroup {
 
   /** "": this server belongs to none yet. */
   get presentGroup(): string {
-    return this.#founding.group;
+    return this.#bootstrap.group;
   }
 
   /** "": this server belongs to none yet, or to one that it gives up when it meets another. */
   get lastingGroup(): string {
     // Gateways connect right after a restart, before the only voter has elected itself.
-    return this.#isOnlyMember ? "" : this.#founding.group;
+    return this.#isOnlyMember ? "" : this.#bootstrap.group;
   }
 
   /** It knows what was decided before it came, and not only what it had written down. */
   get isCurrent(): boolean {
-    return this.#replica?.hasLed === true || this.#leaderTicks >= currentTicks;
+    return this.#replica?.hasBeenLeader === true || this.#leaderTicks >= currentTicks;
   }
 
   /** It belongs to its group for good, and knows who leads. */
   get isSettled(): boolean {
-    return this.isCurrent && this.#founding.group !== "" && this.#group?.leader !== "";
+    return this.isCurrent && this.#bootstrap.group !== "" && this.#group?.leader !== "";
   }
 
   /** It never gets a vote, because it is a leaf node of the meta leader's cluster. */
@@ -212,11 +220,13 @@ export class MetaGroup {
   propose(entry: MetaEntry): boolean {
     const atMillis = this.#deps.storage.clock.wallMillis();
     const dated = entry.kind === "replicas" ? { ...entry, atMillis } : entry;
-    return this.isLeading && this.#group !== null && this.#orders.propose(this.#group, dated);
+    return (
+      this.isLeading && this.#group !== null && this.#pendingChanges.propose(this.#group, dated)
+    );
   }
 
   /** Reaches whoever leads, or nobody: it is said again until it is known. */
-  tell(entry: MetaEntry): void {
+  report(entry: MetaEntry): void {
     const group = this.#group;
     if (this.isLeading) {
       this.propose(entry);
@@ -234,11 +244,11 @@ export class MetaGroup {
       this.#reviewVoters(group);
     }
     if (group !== null && group.leader.length > 0 && isMember(group, group.id)) {
-      this.#founding.settled(group.name, this.isOfOthers);
+      this.#bootstrap.settled(group.name, this.isOfOthers);
       const hasAll = group.applied === group.log.lastIndex;
       this.#leaderTicks += hasAll || this.#leaderTicks >= currentTicks ? 1 : 0;
     }
-    this.#founding.tick(this.#founding.group === "" ? this.#deps.others() : null);
+    this.#bootstrap.tick(this.#bootstrap.group === "" ? this.#deps.others() : null);
     if (this.#ticks % repeatTicks === 0) {
       this.#takeCare();
     }
@@ -255,14 +265,14 @@ export class MetaGroup {
     if (group === null || group.leader.length === 0 || !isMember(group, group.id)) {
       return;
     }
-    if (this.#founding.group === "") {
-      this.#founding.settled(group.name, this.isOfOthers);
+    if (this.#bootstrap.group === "") {
+      this.#bootstrap.settled(group.name, this.isOfOthers);
       // Servers that asked before the group had a leader can join now.
       for (const peer of this.#peers) {
-        this.#founding.receive(peer, { kind: "ask" });
+        this.#bootstrap.receive(peer, { kind: "ask" });
       }
     }
-    if (this.#isNewcomer && isRegistered) {
+    if (this.#isNewMember && isRegistered) {
       // Its own record was committed after it arrived, and it has applied everything up to that.
       this.#leaderTicks = currentTicks;
     }
@@ -282,24 +292,24 @@ export class MetaGroup {
   // --- founding
 
   /** A group of one whose snapshot is damaged has no peer to fetch it from. It is founded again, and learns the streams from the disk. */
-  #unlessUnrecoverable(saved: SavedFounding): SavedFounding {
-    const { replicator, storage, folder, listener, sealer } = this.#deps;
+  #unlessUnrecoverable(saved: SavedBootstrap): SavedBootstrap {
+    const { replicator, storage, directory, listener, sealer } = this.#deps;
     const { group, voided } = saved;
     if (!replicator.isOnlyMember(group) || !replicator.names.every(isMetaGroup)) {
       return saved;
     }
-    const { durableIndex } = new MetaReplica(storage, `${folder}/${group}`, listener, sealer);
+    const { durableIndex } = new MetaReplica(storage, `${directory}/${group}`, listener, sealer);
     if (durableIndex >= replicator.markedIndex(group)) {
       return saved;
     }
     storage.log.error(
-      `JetStream cluster: the meta snapshot in ${folder}/${group} is damaged or missing; it is rebuilt from the streams on disk`,
+      `JetStream cluster: the meta snapshot in ${directory}/${group} is damaged or missing; it is rebuilt from the streams on disk`,
     );
-    return { ...nothingFounded, voided: [...voided, group] };
+    return { ...notBootstrapped, voided: [...voided, group] };
   }
 
   /** As the process before left it. */
-  #goOn({ group, begun, voided }: SavedFounding): void {
+  #goOn({ group, begun, voided }: SavedBootstrap): void {
     const { replicator } = this.#deps;
     const known = replicator.names.filter(isMetaGroup);
     const name = group || begun?.id || known.find((one) => !voided.includes(one));
@@ -313,12 +323,12 @@ export class MetaGroup {
 
   /** `isFirst`: it never had a replica of this group. */
   #open(name: string, begun: FoundGroup | null, isFirst: boolean): void {
-    const { replicator, storage, folder, listener, sealer } = this.#deps;
+    const { replicator, storage, directory, listener, sealer } = this.#deps;
     this.#leaderTicks = 0;
     this.#openedTick = this.#ticks;
-    this.#isNewcomer = this.#founding.group === "" && !replicator.names.includes(name);
+    this.#isNewMember = this.#bootstrap.group === "" && !replicator.names.includes(name);
     this.#hasAskedForVote = false;
-    const replica = new MetaReplica(storage, `${folder}/${name}`, listener, sealer);
+    const replica = new MetaReplica(storage, `${directory}/${name}`, listener, sealer);
     const isIntact = replica.durableIndex >= replicator.markedIndex(name);
     const resumed = isFirst ? "unknown" : replicator.resume(name, replica, isIntact);
     this.#replica = replica;
@@ -328,12 +338,12 @@ export class MetaGroup {
             name,
             replica,
             begun,
-            isFirst || (resumed === "unknown" && replicator.isSure),
+            isFirst || (resumed === "unknown" && replicator.isComplete),
           )
         : resumed;
     this.#group = group;
     if (group.members.voters.length === 1 && group.members.voters[0] === group.id) {
-      group.tell((node) => node.campaign());
+      group.withNode((node) => node.campaign());
     }
   }
 
@@ -345,41 +355,41 @@ export class MetaGroup {
     isNew: boolean,
   ): ReplicaGroup {
     const { replicator } = this.#deps;
-    const founder =
+    const initialMember =
       begun?.id === name ? begun.replicas.find((id) => peerOf(id) === this.#peer) : null;
-    return founder && isNew
-      ? replicator.begin(name, founder, begun?.replicas ?? [], replica)
+    return initialMember && isNew
+      ? replicator.begin(name, initialMember, begun?.replicas ?? [], replica)
       : replicator.begin(name, replicator.newReplica(), [], replica);
   }
 
   /** In order; what is behind something to be saved waits for the disk. */
   #work(): void {
-    this.#duties.push(...this.#founding.takeDuties());
+    this.#actions.push(...this.#bootstrap.takeActions());
     while (!this.#isSaving) {
-      const duty = this.#duties.shift();
-      if (duty === undefined) {
+      const action = this.#actions.shift();
+      if (action === undefined) {
         return;
       }
-      this.#do(duty);
+      this.#do(action);
     }
   }
 
-  #do(duty: FoundingDuty): void {
-    switch (duty.kind) {
+  #do(action: BootstrapAction): void {
+    switch (action.kind) {
       case "save":
-        this.#save(duty);
+        this.#save(action);
         break;
       case "send":
-        this.#send(duty.to, { kind: "founding", message: duty.message });
+        this.#send(action.to, { kind: "founding", message: action.message });
         break;
       case "begin":
         this.#leave();
-        this.#open(duty.group.id, duty.group, true);
+        this.#open(action.group.id, action.group, true);
         break;
       case "join":
-        if (this.#group?.name !== duty.group && this.#mayLeave) {
+        if (this.#group?.name !== action.group && this.#mayLeave) {
           this.#leave();
-          this.#open(duty.group, null, false);
+          this.#open(action.group, null, false);
           this.#askToJoin();
         }
         break;
@@ -387,7 +397,7 @@ export class MetaGroup {
         this.#leave();
         break;
       case "conflict":
-        this.#tellConflict(duty.groups);
+        this.#reportConflict(action.groups);
         break;
       default:
     }
@@ -400,16 +410,16 @@ export class MetaGroup {
     return isGivenUp || this.#ticks - this.#openedTick > joinTicks;
   }
 
-  #save(duty: Extract<FoundingDuty, { kind: "save" }>): void {
+  #save(action: Extract<BootstrapAction, { kind: "save" }>): void {
     this.#isSaving = true;
-    this.#saved = duty.saved;
+    this.#saved = action.saved;
     this.#file.replace((failure) => {
       this.#isSaving = false;
       if (failure === null) {
         this.#work();
       } else {
         // It is tried again with the next tick.
-        this.#duties.unshift(duty);
+        this.#actions.unshift(action);
       }
     });
   }
@@ -423,7 +433,7 @@ export class MetaGroup {
     }
   }
 
-  #tellConflict(groups: readonly string[]): void {
+  #reportConflict(groups: readonly string[]): void {
     const text = [...groups].sort().join(" and ");
     if (text !== this.#conflict) {
       this.#conflict = text;
@@ -448,17 +458,17 @@ export class MetaGroup {
     }
   }
 
-  #hear(from: PeerId, message: MetaMessage | null): void {
+  #onMessage(from: PeerId, message: MetaMessage | null): void {
     if (message === null) {
       return;
     }
     if (message.kind === "founding") {
       if (message.message.kind === "tell" && message.message.group !== "") {
-        this.#hearOfGroup(message.message.group, from, message.message.isAlone);
+        this.#onGroupDiscovered(message.message.group, from, message.message.isAlone);
       }
-      this.#founding.receive(from, message.message);
-      if (message.message.kind === "tell" && this.#founding.group === "") {
-        this.#founding.look(this.#deps.others());
+      this.#bootstrap.receive(from, message.message);
+      if (message.message.kind === "tell" && this.#bootstrap.group === "") {
+        this.#bootstrap.look(this.#deps.others());
       }
       this.#work();
       if (message.message.kind === "found") {
@@ -467,11 +477,11 @@ export class MetaGroup {
       return;
     }
     if (this.#group?.name === message.group) {
-      this.#hearInGroup(this.#group, from, message);
+      this.#onMemberMessage(this.#group, from, message);
     }
   }
 
-  #hearInGroup(
+  #onMemberMessage(
     group: ReplicaGroup,
     from: PeerId,
     message: Exclude<MetaMessage, { kind: "founding" }>,
@@ -499,7 +509,7 @@ export class MetaGroup {
     if (message.kind === "join") {
       this.#joining.set(from, message.replica);
       this.#admitJoining(group);
-    } else if (mayTell(from, message.entry)) {
+    } else if (mayReport(from, message.entry)) {
       this.propose(message.entry);
     }
   }
@@ -508,18 +518,18 @@ export class MetaGroup {
   #lead({ id, peers }: FoundGroup): void {
     const group = this.#group;
     if (peers[0] === this.#peer && group?.name === id && group.leader.length === 0) {
-      group.tell((node) => node.campaign());
+      group.withNode((node) => node.campaign());
     }
   }
 
   /** Where there is a group nobody has to be waited for: who has promised nothing joins it. */
-  #hearOfGroup(group: string, through: PeerId, isAlone: boolean): void {
-    const own = this.#founding.group;
+  #onGroupDiscovered(group: string, through: PeerId, isAlone: boolean): void {
+    const own = this.#bootstrap.group;
     const { promised, begun } = this.#saved;
-    const isIdle = this.#duties.length === 0 && !this.#isSaving;
+    const isIdle = this.#actions.length === 0 && !this.#isSaving;
     if (own !== "" && own !== group) {
       if (!isAlone && !this.#isAlone) {
-        this.#tellConflict([own, group]);
+        this.#reportConflict([own, group]);
       }
     } else if (own === "" && promised === null && begun === null && isIdle) {
       this.#do({ kind: "join", group, through });
@@ -656,7 +666,7 @@ export class MetaGroup {
   }
 
   get #self(): MetaServer {
-    return { peer: this.#peer, ...this.#deps.facts() };
+    return { peer: this.#peer, ...this.#deps.describeServer() };
   }
 
   /** What others are to know of this server, if they do not. */
@@ -664,7 +674,7 @@ export class MetaGroup {
     const known = this.state?.servers.get(this.#peer);
     const server = this.#self;
     if (known === undefined || !isSameServer(known, server)) {
-      this.tell({ kind: "server", server });
+      this.report({ kind: "server", server });
     }
   }
 }

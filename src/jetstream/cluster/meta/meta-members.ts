@@ -52,7 +52,7 @@ export function isMember({ members }: ReplicaGroup, id: ReplicaId): boolean {
 }
 
 /** What a server may say of itself, and of the groups that it leads. All else is decided by who leads. */
-export function mayTell(from: PeerId, entry: MetaEntry): boolean {
+export function mayReport(from: PeerId, entry: MetaEntry): boolean {
   switch (entry.kind) {
     case "server":
       return entry.server.peer === from;
@@ -63,7 +63,7 @@ export function mayTell(from: PeerId, entry: MetaEntry): boolean {
     case "settled":
       return true;
     case "brought":
-      return entry.stream.founders.every((replica) => peerOf(replica) === from);
+      return entry.stream.initialMembers.every((replica) => peerOf(replica) === from);
     default:
       return false;
   }

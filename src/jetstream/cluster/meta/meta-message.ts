@@ -4,7 +4,7 @@
 import { VarintReader } from "../../../base/varint-reader.ts";
 import { VarintWriter } from "../../../base/varint-writer.ts";
 import type { PeerId, ReplicaId } from "../../../replication/replica-id.ts";
-import type { FoundGroup, Founding, FoundingMessage, SavedFounding } from "./founding.ts";
+import type { Bootstrap, BootstrapMessage, FoundGroup, SavedBootstrap } from "./founding.ts";
 import {
   encodeMetaEntry,
   type MetaEntry,
@@ -16,12 +16,12 @@ import {
 const version = 1;
 
 export type MetaMessage =
-  | { readonly kind: "founding"; readonly message: FoundingMessage }
+  | { readonly kind: "founding"; readonly message: BootstrapMessage }
   /** It has a replica of the group, and is no member yet. */
   | { readonly kind: "join"; readonly group: string; readonly replica: ReplicaId }
   | { readonly kind: "report"; readonly group: string; readonly entry: MetaEntry };
 
-const foundingKinds: readonly FoundingMessage["kind"][] = [
+const bootstrapKinds: readonly BootstrapMessage["kind"][] = [
   "ask",
   "tell",
   "propose",
@@ -40,8 +40,8 @@ export function encodeMetaMessage(message: MetaMessage): Uint8Array {
   const writer = new VarintWriter();
   writer.byte(version);
   if (message.kind === "founding") {
-    writer.byte(foundingKinds.indexOf(message.message.kind));
-    writeFoundingMessage(writer, message.message);
+    writer.byte(bootstrapKinds.indexOf(message.message.kind));
+    writeBootstrapMessage(writer, message.message);
     return writer.bytes.slice();
   }
   writer.byte(message.kind === "join" ? joinKind : reportKind);
@@ -63,15 +63,15 @@ export function readMetaMessage(bytes: Uint8Array): MetaMessage | null {
   }
   const kind = reader.numbers.byte();
   const message =
-    kind < joinKind ? readFounding(reader, foundingKinds[kind]) : readOther(reader, kind);
+    kind < joinKind ? readBootstrap(reader, bootstrapKinds[kind]) : readOther(reader, kind);
   return reader.isWhole ? message : null;
 }
 
-function readFounding(
+function readBootstrap(
   reader: CheckedReader,
-  kind: FoundingMessage["kind"] | undefined,
+  kind: BootstrapMessage["kind"] | undefined,
 ): MetaMessage | null {
-  const message = kind === undefined ? null : readFoundingMessage(reader, kind);
+  const message = kind === undefined ? null : readBootstrapMessage(reader, kind);
   return message === null ? null : { kind: "founding", message };
 }
 
@@ -84,7 +84,7 @@ function readOther(reader: CheckedReader, kind: number): MetaMessage | null {
   return entry === null ? null : { kind: "report", group, entry };
 }
 
-function writeFoundingMessage(writer: VarintWriter, message: FoundingMessage): void {
+function writeBootstrapMessage(writer: VarintWriter, message: BootstrapMessage): void {
   switch (message.kind) {
     case "tell":
       writer.text(message.group);
@@ -93,7 +93,7 @@ function writeFoundingMessage(writer: VarintWriter, message: FoundingMessage): v
       break;
     case "propose":
     case "askVoid":
-      writeFounding(writer, message.founding);
+      writeBootstrap(writer, message.bootstrap);
       break;
     case "promise":
       writer.text(message.id);
@@ -109,10 +109,10 @@ function writeFoundingMessage(writer: VarintWriter, message: FoundingMessage): v
   }
 }
 
-function readFoundingMessage(
+function readBootstrapMessage(
   reader: CheckedReader,
-  kind: FoundingMessage["kind"],
-): FoundingMessage {
+  kind: BootstrapMessage["kind"],
+): BootstrapMessage {
   switch (kind) {
     case "ask":
       return { kind };
@@ -125,7 +125,7 @@ function readFoundingMessage(
       };
     case "propose":
     case "askVoid":
-      return { kind, founding: reader.founding() };
+      return { kind, bootstrap: reader.bootstrap() };
     case "promise":
       return { kind, id: reader.name(), replica: reader.name() };
     case "found":
@@ -135,18 +135,18 @@ function readFoundingMessage(
   }
 }
 
-function writeFounding(writer: VarintWriter, { id, peers }: Founding): void {
+function writeBootstrap(writer: VarintWriter, { id, peers }: Bootstrap): void {
   writer.text(id);
   writeTexts(writer, peers);
 }
 
 function writeGroup(writer: VarintWriter, group: FoundGroup): void {
-  writeFounding(writer, group);
+  writeBootstrap(writer, group);
   writeTexts(writer, group.replicas);
 }
 
 /** What a server keeps of it, and whose that is. */
-export function encodeFounding(owner: PeerId, saved: SavedFounding): Uint8Array {
+export function encodeBootstrap(owner: PeerId, saved: SavedBootstrap): Uint8Array {
   const { group, promised, begun, voided } = saved;
   const writer = new VarintWriter();
   writer.byte(version);
@@ -155,7 +155,7 @@ export function encodeFounding(owner: PeerId, saved: SavedFounding): Uint8Array 
   writeTexts(writer, voided);
   writer.byte(promised === null ? 0 : 1);
   if (promised !== null) {
-    writeFounding(writer, promised);
+    writeBootstrap(writer, promised);
   }
   writer.byte(begun === null ? 0 : 1);
   if (begun !== null) {
@@ -164,15 +164,15 @@ export function encodeFounding(owner: PeerId, saved: SavedFounding): Uint8Array 
   return writer.bytes.slice();
 }
 
-export function readSavedFounding(
+export function readSavedBootstrap(
   bytes: Uint8Array,
-): { readonly owner: PeerId; readonly saved: SavedFounding } | null {
+): { readonly owner: PeerId; readonly saved: SavedBootstrap } | null {
   const reader = new CheckedReader(bytes);
   const isKnown = reader.numbers.byte() === version;
   const owner = reader.name<PeerId>();
   const group = reader.nameOrNone();
   const voided = reader.names();
-  const promised = reader.numbers.byte() === 1 ? reader.founding() : null;
+  const promised = reader.numbers.byte() === 1 ? reader.bootstrap() : null;
   const begun = reader.numbers.byte() === 1 ? reader.group() : null;
   return isKnown && reader.isWhole ? { owner, saved: { group, promised, begun, voided } } : null;
 }
@@ -208,11 +208,11 @@ class CheckedReader {
     return texts;
   }
 
-  founding(): Founding {
+  bootstrap(): Bootstrap {
     return { id: this.name(), peers: this.names() };
   }
 
   group(): FoundGroup {
-    return { ...this.founding(), replicas: this.names() };
+    return { ...this.bootstrap(), replicas: this.names() };
   }
 }

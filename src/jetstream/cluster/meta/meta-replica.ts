@@ -6,9 +6,9 @@ import { VarintReader } from "../../../base/varint-reader.ts";
 import { VarintWriter } from "../../../base/varint-writer.ts";
 import type {
   CommittedEntry,
-  CopySource,
-  CopyTarget,
   ReplicatedState,
+  SnapshotSource,
+  SnapshotTarget,
 } from "../../../replication/replicated-state.ts";
 import type { Sealer } from "../../../storage/crypto/sealing.ts";
 import { ReplacedFile } from "../../../storage/file/replaced-file.ts";
@@ -42,7 +42,7 @@ export class MetaReplica implements ReplicatedState {
   durableIndex = 0;
   isLeading = false;
   /** It has led in this process, so it has applied everything that was committed before the process started. */
-  hasLed = false;
+  hasBeenLeader = false;
   readonly #file: ReplacedFile;
   readonly #listener: MetaListener;
   #index = 0;
@@ -53,8 +53,8 @@ export class MetaReplica implements ReplicatedState {
   saved: { readonly atNanos: bigint; readonly tookMillis: number } | null = null;
   readonly #clock: LogDeps["clock"];
 
-  constructor(deps: LogDeps, folder: string, listener: MetaListener, sealer: Sealer | null) {
-    this.#file = new ReplacedFile(deps, folder, fileName, () => this.#encode(), sealer);
+  constructor(deps: LogDeps, directory: string, listener: MetaListener, sealer: Sealer | null) {
+    this.#file = new ReplacedFile(deps, directory, fileName, () => this.#encode(), sealer);
     this.#listener = listener;
     this.#clock = deps.clock;
     const bytes = this.#file.read();
@@ -112,7 +112,7 @@ export class MetaReplica implements ReplicatedState {
       this.makeDurable();
     }
     this.isLeading = true;
-    this.hasLed = true;
+    this.hasBeenLeader = true;
     this.#listener.leads(true);
   }
 
@@ -125,7 +125,7 @@ export class MetaReplica implements ReplicatedState {
     this.#listener.halted(reason);
   }
 
-  openCopy(): CopySource {
+  openSnapshot(): SnapshotSource {
     const bytes = this.#encode();
     let at = 0;
     return {
@@ -138,7 +138,7 @@ export class MetaReplica implements ReplicatedState {
     };
   }
 
-  receiveCopy(): CopyTarget {
+  receiveSnapshot(): SnapshotTarget {
     const pieces: Uint8Array[] = [];
     return {
       add: (piece) => {

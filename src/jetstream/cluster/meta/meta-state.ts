@@ -48,11 +48,11 @@ export interface StreamOrigin {
 type MovedReplicas = Extract<MetaEntry, { readonly kind: "replicas" }>;
 
 /** What is to be on one server, and what is to go. */
-export interface ReplicaOrder {
+export interface ReplicaAssignment {
   readonly group: string;
   readonly replica: ReplicaId;
   /** It began the group with these; none: it joins. */
-  readonly founders: readonly ReplicaId[];
+  readonly initialMembers: readonly ReplicaId[];
 }
 
 export class MetaState {
@@ -127,8 +127,8 @@ export class MetaState {
   }
 
   /** Replicas that are to be on this server. What is missing here is no order to erase anything. */
-  wantedAt(peer: PeerId): readonly ReplicaOrder[] {
-    return [...this.streams.values()].flatMap((placed) => ordersIn(placed, peer));
+  wantedAt(peer: PeerId): readonly ReplicaAssignment[] {
+    return [...this.streams.values()].flatMap((placed) => assignmentsIn(placed, peer));
   }
 
   /** Replicas on this server whose data is to go. */
@@ -231,9 +231,12 @@ export class MetaState {
     const named = nameOf(stream);
     if (known !== undefined) {
       this.#put(stream.group, { ...known, stream });
-    } else if (!this.#named.has(named) && !stream.founders.some((id) => this.erasing.has(id))) {
+    } else if (
+      !this.#named.has(named) &&
+      !stream.initialMembers.some((id) => this.erasing.has(id))
+    ) {
       this.#named.set(named, stream.group);
-      const { founders: replicas } = stream;
+      const { initialMembers: replicas } = stream;
       const settled = { leaving: [], placement: 0, avoided: [], origin: null };
       this.#put(stream.group, { stream, replicas, ...settled });
     }
@@ -340,16 +343,16 @@ function readOrigin(reader: VarintReader): StreamOrigin | null {
 }
 
 /** Of one stream. */
-export function ordersIn(
+export function assignmentsIn(
   { stream, replicas, leaving }: PlacedStream,
   peer: PeerId,
-): readonly ReplicaOrder[] {
-  const { group, founders } = stream;
+): readonly ReplicaAssignment[] {
+  const { group, initialMembers } = stream;
   return [...replicas, ...leaving]
     .filter((replica) => peerOf(replica) === peer)
     .map((replica) => ({
       group,
       replica,
-      founders: founders.includes(replica) ? founders : [],
+      initialMembers: initialMembers.includes(replica) ? initialMembers : [],
     }));
 }

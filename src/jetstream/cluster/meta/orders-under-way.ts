@@ -5,11 +5,11 @@ import type { ReplicaGroup } from "../../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../../replication/replica-id.ts";
 import { encodeMetaEntry, type MetaEntry } from "./meta-entry.ts";
 
-type Order = Extract<MetaEntry, { readonly kind: "replicas" | "replaced" }>;
+type PendingChange = Extract<MetaEntry, { readonly kind: "replicas" | "replaced" }>;
 type Proposing = Pick<ReplicaGroup, "propose" | "applied" | "term">;
 
-export class OrdersUnderWay {
-  #orders: { readonly index: number; readonly term: number; readonly order: Order }[] = [];
+export class PendingChanges {
+  #orders: { readonly index: number; readonly term: number; readonly order: PendingChange }[] = [];
 
   /** False: it was refused. */
   propose(group: Proposing, entry: MetaEntry): boolean {

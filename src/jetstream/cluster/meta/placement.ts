@@ -20,7 +20,7 @@ export interface Candidate {
   readonly replicated: number;
 }
 
-export interface PlacementWish {
+export interface PlacementRequest {
   readonly replicas: number;
   /** All of them are in one: the first where there are enough servers. */
   readonly clusters: readonly string[];
@@ -31,7 +31,7 @@ export interface PlacementWish {
   /** No two servers share a tag that begins so; "" is any. */
   readonly uniqueTag: string;
   /** A server has no more replicated streams than that; 0 is no limit. */
-  readonly replicatedMost: number;
+  readonly maxReplicatedStreams: number;
   /** They keep their replica. */
   readonly staying: readonly PeerId[];
   readonly excluded: readonly PeerId[];
@@ -56,10 +56,10 @@ class Reasons {
   }
 
   get text(): string {
-    const told = reasons.filter((reason) => this.#reasons.has(reason));
+    const reported = reasons.filter((reason) => this.#reasons.has(reason));
     return [
       "no suitable peers for placement",
-      ...told,
+      ...reported,
       ...(this.#missing.size > 0 ? [`tags not matched [${quoted(this.#missing)}]`] : []),
       ...(this.#unwanted.size > 0 ? [`tags excluded [${quoted(this.#unwanted)}]`] : []),
     ].join(", ");
@@ -83,16 +83,16 @@ function quoted(tags: ReadonlySet<string>): string {
 /** Those who stay, then the others. The refusal is the text of the error. */
 export function choosePeers(
   candidates: readonly Candidate[],
-  wish: PlacementWish,
+  request: PlacementRequest,
   draw: IntegerSource,
 ): Result<readonly PeerId[], string> {
-  const { replicas, staying } = wish;
+  const { replicas, staying } = request;
   if (staying.length >= replicas) {
     return accepted(staying.slice(0, replicas));
   }
   const why = new Reasons();
-  for (const cluster of wish.clusters) {
-    const chosen = chooseIn(cluster, candidates, wish, draw, why);
+  for (const cluster of request.clusters) {
+    const chosen = chooseIn(cluster, candidates, request, draw, why);
     if (chosen.length + staying.length >= replicas) {
       return accepted([...staying, ...chosen]);
     }
@@ -106,20 +106,20 @@ export function choosePeers(
 function chooseIn(
   cluster: string,
   candidates: readonly Candidate[],
-  wish: PlacementWish,
+  request: PlacementRequest,
   draw: IntegerSource,
   why: Reasons,
 ): readonly PeerId[] {
-  const { replicas, staying } = wish;
-  const isListed = wish.tags.some((tag) => tag.replace(/^!/, "").startsWith(wish.uniqueTag));
-  const unique = new UniqueTags(isListed ? "" : wish.uniqueTag);
+  const { replicas, staying } = request;
+  const isListed = request.tags.some((tag) => tag.replace(/^!/, "").startsWith(request.uniqueTag));
+  const unique = new UniqueTags(isListed ? "" : request.uniqueTag);
   for (const candidate of candidates.filter(({ peer }) => staying.includes(peer))) {
     unique.take(candidate);
   }
   return shuffled(candidates, draw)
     .filter((candidate) => candidate.cluster === cluster)
-    .filter(({ peer }) => !staying.includes(peer) && !wish.excluded.includes(peer))
-    .filter((candidate) => mayHave(candidate, wish, why))
+    .filter(({ peer }) => !staying.includes(peer) && !request.excluded.includes(peer))
+    .filter((candidate) => mayHave(candidate, request, why))
     .sort((one, other) => compare(one, other, replicas > 1))
     .filter((candidate) => {
       const isUnique = unique.take(candidate);
@@ -137,7 +137,7 @@ export function hasTag(tags: readonly string[], wanted: string): boolean {
   return tags.includes(wanted.trim().toLowerCase());
 }
 
-function mayHave(candidate: Candidate, wish: PlacementWish, why: Reasons): boolean {
+function mayHave(candidate: Candidate, request: PlacementRequest, why: Reasons): boolean {
   const { tags, isOnline, availableBytes, replicated } = candidate;
   if (!isOnline) {
     why.add("peer offline");
@@ -147,7 +147,7 @@ function mayHave(candidate: Candidate, wish: PlacementWish, why: Reasons): boole
     why.add("exclude tag set");
     return false;
   }
-  for (const tag of wish.tags) {
+  for (const tag of request.tags) {
     if (tag.startsWith("!") && hasTag(tags, tag.slice(1))) {
       why.unwanted(tag.slice(1));
       return false;
@@ -157,11 +157,11 @@ function mayHave(candidate: Candidate, wish: PlacementWish, why: Reasons): boole
       return false;
     }
   }
-  if (wish.maxBytes > availableBytes) {
+  if (request.maxBytes > availableBytes) {
     why.add("insufficient storage");
     return false;
   }
-  if (wish.replicatedMost > 0 && replicated >= wish.replicatedMost) {
+  if (request.maxReplicatedStreams > 0 && replicated >= request.maxReplicatedStreams) {
     why.add("miscellaneous issue");
     return false;
   }

@@ -3,8 +3,8 @@
 import type { Replicator } from "../../../replication/replicator.ts";
 import type { ReplacedFile } from "../../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../../storage/log/log-deps.ts";
-import { nothingFounded, type SavedFounding } from "./founding.ts";
-import { readSavedFounding } from "./meta-message.ts";
+import { notBootstrapped, type SavedBootstrap } from "./founding.ts";
+import { readSavedBootstrap } from "./meta-message.ts";
 
 /** Names of meta groups begin so, and those of no other groups. */
 export const groupMark = "M-";
@@ -14,24 +14,24 @@ export function isMetaGroup(name: string): boolean {
   return name.startsWith(groupMark);
 }
 
-export interface FoundingPlace {
+export interface BootstrapFile {
   readonly storage: LogDeps;
-  readonly folder: string;
+  readonly directory: string;
   readonly replicator: Replicator;
 }
 
 /** Throws DiskError. */
-export function savedFounding(
-  { storage, folder, replicator }: FoundingPlace,
+export function savedBootstrap(
+  { storage, directory, replicator }: BootstrapFile,
   file: ReplacedFile,
-): SavedFounding {
-  const path = `${folder}/${fileName}`;
+): SavedBootstrap {
+  const path = `${directory}/${fileName}`;
   const groups = replicator.names.filter(isMetaGroup);
-  const read = readSavedFounding(file.read() ?? new Uint8Array(0));
+  const read = readSavedBootstrap(file.read() ?? new Uint8Array(0));
   if (read !== null) {
     // A server that lost its replica of the meta group looks for a group as a new server does.
     const isLost = read.saved.group !== "" && groups.length === 0;
-    return read.owner === replicator.peer && !isLost ? read.saved : nothingFounded;
+    return read.owner === replicator.peer && !isLost ? read.saved : notBootstrapped;
   }
   if (storage.disk.exists(path)) {
     storage.log.warn(
@@ -42,5 +42,5 @@ export function savedFounding(
   const group = groups.find(
     (name) => replicator.markedIndex(name) > 0 || replicator.entriesOf(name).length > 0,
   );
-  return { ...nothingFounded, group: group ?? "" };
+  return { ...notBootstrapped, group: group ?? "" };
 }

@@ -18,7 +18,7 @@ const numbers: AckNumbers = new AckNumbers();
 export class AckHandler {
   readonly #core: ConsumerCore;
   readonly #requests: NextHandler;
-  #told: ((sequence: number) => void) | undefined;
+  #onAcknowledged: ((sequence: number) => void) | undefined;
   #samplePercent = 0;
   /** The text after -NAK or +TERM in the current acknowledgement, and the delay that it names. */
   #argument = "";
@@ -39,8 +39,8 @@ export class AckHandler {
   }
 
   /** Subjects whose numbers begin behind so many bytes. */
-  hears(prefixLength: number): Subscriber {
-    return { deliver: (message) => this.#hear(message, prefixLength) };
+  subscriberFor(prefixLength: number): Subscriber {
+    return { deliver: (message) => this.#onAck(message, prefixLength) };
   }
 
   /** Decodes the whole acknowledgement into `numbers`, `#argument` and `#delayMillis`. Null means that it is ignored. */
@@ -58,13 +58,13 @@ export class AckHandler {
       }
       return verb;
     } catch (error) {
-      const { parts, where } = this.#core;
-      parts.log.error(`JetStream consumer ${where} acknowledgement: ${containedError(error)}`);
+      const { deps, where } = this.#core;
+      deps.log.error(`JetStream consumer ${where} acknowledgement: ${containedError(error)}`);
       return null;
     }
   }
 
-  #hear(message: PassingMessage, prefixLength: number): void {
+  #onAck(message: PassingMessage, prefixLength: number): void {
     const { bodyStart, bodyLength } = message;
     switch (this.#decode(message, prefixLength)) {
       case null:
@@ -111,11 +111,11 @@ export class AckHandler {
     core.hasAcknowledged = true;
     const wasFull = core.isFull;
     if (core.keepsUntilAcknowledged) {
-      this.#told ??= (other): void => core.parts.stream.acknowledged(core.owner, other);
+      this.#onAcknowledged ??= (other): void => core.deps.stream.acknowledged(core.owner, other);
     }
-    const told = this.#told;
-    if (ledger.acknowledgeAll(sequence, consumerSequence, told)) {
-      told?.(sequence);
+    const onAcknowledged = this.#onAcknowledged;
+    if (ledger.acknowledgeAll(sequence, consumerSequence, onAcknowledged)) {
+      onAcknowledged?.(sequence);
       core.owner.touch();
       if (wasFull) {
         core.owner.wantPump();
@@ -141,20 +141,20 @@ export class AckHandler {
   }
 
   #isUnknown(sequence: number): false {
-    const { parts, where } = this.#core;
-    const { lastSequence } = parts.stream.store.state;
+    const { deps, where } = this.#core;
+    const { lastSequence } = deps.stream.store.state;
     if (sequence > lastSequence) {
       const what = `ACK sequence ${sequence} past last stream sequence of ${lastSequence}`;
-      parts.log.warn(`JetStream consumer ${where} ${what}`);
+      deps.log.warn(`JetStream consumer ${where} ${what}`);
     }
     return false;
   }
 
   #sample(sequence: number, consumerSequence: number): void {
-    const { ledger, parts, advisories, now } = this.#core;
+    const { ledger, deps, advisories, now } = this.#core;
     const index = ledger.pending.find(sequence);
     const isChosen =
-      this.#samplePercent >= certainly || parts.random.below(certainly) < this.#samplePercent;
+      this.#samplePercent >= certainly || deps.random.below(certainly) < this.#samplePercent;
     if (index !== -1 && isChosen) {
       const delayNanos = Math.round((now - ledger.pending.time(index)) * nanosPerMilli);
       advisories.acknowledged(consumerSequence, sequence, numbers.deliveries, delayNanos);
@@ -164,12 +164,12 @@ export class AckHandler {
   /** -NAK: deliver it again, at once or later. */
   #refuse(): void {
     const core = this.#core;
-    const { ledger, advisories, parts } = core;
+    const { ledger, advisories, deps } = core;
     const { streamSequence, consumerSequence, deliveries } = numbers;
-    const isTold =
+    const shouldNotify =
       consumerSequence > ledger.floorConsumer && consumerSequence <= ledger.deliveredConsumer + 1;
     const index = ledger.pending.find(streamSequence);
-    if (!isTold || index === -1) {
+    if (!shouldNotify || index === -1) {
       return;
     }
     const argument = this.#argument;
@@ -177,7 +177,7 @@ export class AckHandler {
     advisories.naked(consumerSequence, streamSequence, deliveries);
     if (argument !== "" && delay === null) {
       const what = `bad NAK delay value: ${JSON.stringify(argument)}`;
-      parts.log.warn(`JetStream consumer ${core.where} ${what}`);
+      deps.log.warn(`JetStream consumer ${core.where} ${what}`);
     }
     if (delay === null) {
       core.redeliver(index);

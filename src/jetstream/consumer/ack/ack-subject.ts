@@ -21,7 +21,7 @@ const nanoDigits = 9;
 
 /** A receiver's subject of this length finds room before it. */
 const receiverRoom = 128;
-const nobody: Uint8Array = new Uint8Array(0);
+const noBytes: Uint8Array = new Uint8Array(0);
 
 export interface AckSubjectParts {
   readonly stream: string;
@@ -45,7 +45,7 @@ export class AckSubject {
   #timeStart = -1;
   #timeEnd = 0;
   #length = 0;
-  #receiver: Uint8Array = nobody;
+  #receiver: Uint8Array = noBytes;
   #receiverStart = receiverRoom;
 
   constructor(parts: AckSubjectParts) {

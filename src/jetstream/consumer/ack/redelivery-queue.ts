@@ -9,8 +9,8 @@ const noDoubles: Float64Array = new Float64Array(0);
 const noWords: Uint32Array = new Uint32Array(0);
 
 /** Entries that count no more may be as many as those that do, and so many more. */
-const staleMax = 1024;
-const turnMax = 2 ** 32 - 1;
+const maxStaleEntries = 1024;
+const maxTurn = 2 ** 32 - 1;
 
 export class RedeliveryQueue {
   readonly #pending: Pending;
@@ -41,13 +41,13 @@ export class RedeliveryQueue {
     if (this.has(index)) {
       return;
     }
-    if (this.#entries > this.#size * 2 + staleMax) {
+    if (this.#entries > this.#size * 2 + maxStaleEntries) {
       this.#dropStale();
     }
     if (this.#entries === this.#sequences.length) {
       this.#resize(Math.max(firstCapacity, this.#entries * 2));
     }
-    this.#turn = this.#turn === turnMax ? 1 : this.#turn + 1;
+    this.#turn = this.#turn === maxTurn ? 1 : this.#turn + 1;
     const at = (this.#head + this.#entries) & (this.#sequences.length - 1);
     this.#sequences[at] = this.#pending.sequence(index);
     this.#turns[at] = this.#turn;

@@ -6,7 +6,7 @@ import type { ConsumerCore } from "../consumer-core.ts";
 
 /** More than this are taken in the next turn. */
 const dueAtATime = 65_536;
-const leastMillis = 1;
+const minMillis = 1;
 
 export class RedeliveryTimer {
   readonly #core: ConsumerCore;
@@ -17,7 +17,7 @@ export class RedeliveryTimer {
 
   constructor(core: ConsumerCore) {
     this.#core = core;
-    this.#timers = core.parts.timers;
+    this.#timers = core.deps.timers;
     this.#onTimer = (): void => this.#fire();
   }
 
@@ -31,7 +31,7 @@ export class RedeliveryTimer {
     }
     this.stop();
     this.#due = due;
-    this.#timer = this.#timers.after(Math.max(leastMillis, due - this.#core.now), this.#onTimer);
+    this.#timer = this.#timers.after(Math.max(minMillis, due - this.#core.now), this.#onTimer);
   }
 
   stop(): void {

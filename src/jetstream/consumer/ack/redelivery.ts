@@ -11,7 +11,7 @@ import { RedeliveryQueue } from "./redelivery-queue.ts";
 /** What a wait is longer than it was asked for: a client that acknowledges in the last moment is not told twice. */
 const graceMillis = 1;
 /** The heap may hold stale entries: as many as there are messages, and so many more. */
-const staleMax = 1024;
+const maxStaleEntries = 1024;
 
 export class Redelivery {
   readonly #pending: Pending;
@@ -125,7 +125,7 @@ export class Redelivery {
   }
 
   #push(sequence: number, due: number): void {
-    if (this.#heap.size > this.#pending.size * 2 + staleMax) {
+    if (this.#heap.size > this.#pending.size * 2 + maxStaleEntries) {
       this.rebuild();
     } else {
       this.#heap.push(sequence, due);

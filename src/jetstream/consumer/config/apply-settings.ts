@@ -9,9 +9,9 @@ import { PinnedClient } from "../receive/priority-group.ts";
 import { deadLetterSubjectOf } from "./dead-letter-config.ts";
 
 export function applySettings(core: ConsumerCore, acks: AckHandler): void {
-  const { config, parts } = core;
-  const { maxMessageSize } = parts.stream.config;
-  const burst = maxMessageSize > 0 ? maxMessageSize : parts.settings.maxPayload;
+  const { config, deps } = core;
+  const { maxMessageSize } = deps.stream.config;
+  const burst = maxMessageSize > 0 ? maxMessageSize : deps.settings.maxPayload;
   if (config.rateLimitBitsPerSecond > 0n || core.pacing !== null) {
     core.pacing ??= new Pacing();
     core.pacing.setRate(Number(config.rateLimitBitsPerSecond), burst, core.now);
@@ -43,7 +43,7 @@ function applyPriority(core: ConsumerCore): void {
     core.pin = null;
     return;
   }
-  const { clock, timers, random, turns } = core.parts;
+  const { clock, timers, random, turns } = core.deps;
   core.pin ??= new PinnedClient({
     clock,
     timers,

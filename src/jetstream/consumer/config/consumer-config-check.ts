@@ -12,7 +12,7 @@ import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { type ConsumerLimits, flowControlHeartbeatNanos } from "./consumer-defaults.ts";
 
-const leastHeartbeatNanos = 100n * bigNanosPerMilli;
+const minHeartbeatNanos = 100n * bigNanosPerMilli;
 const maxNameBytes = 255;
 const maxDescriptionBytes = 4 * 1024;
 const maxMetadataBytes = 128 * 1024;
@@ -151,7 +151,7 @@ function checkPush(config: ConsumerConfig, stream: StreamConfig): ApiError | nul
   if (config.maxAckPending > 0 && config.ackPolicy === "none") {
     return apiErrors.consumerMaxPendingAckPolicyRequired;
   }
-  return config.idleHeartbeatNanos > 0n && config.idleHeartbeatNanos < leastHeartbeatNanos
+  return config.idleHeartbeatNanos > 0n && config.idleHeartbeatNanos < minHeartbeatNanos
     ? apiErrors.consumerSmallHeartbeat
     : null;
 }

@@ -83,45 +83,45 @@ export function withLifetime(
 /** Gives the first thing a pedantic server complains of. */
 function correctNegatives(draft: Draft): string | null {
   let complaint: string | null = null;
-  const complain = (text: string): void => {
+  const warn = (text: string): void => {
     complaint ??= text;
   };
   if (draft.maxDeliver < -1) {
-    complain("max_deliver must be set to -1");
+    warn("max_deliver must be set to -1");
   }
   if (draft.maxDeliver === 0 || draft.maxDeliver < -1) {
     draft.maxDeliver = -1;
   }
   if (draft.maxWaiting < 0) {
-    complain("max_waiting must not be negative");
+    warn("max_waiting must not be negative");
     draft.maxWaiting = 0;
   }
   if (draft.maxAckPending < -1) {
-    complain("max_ack_pending must be set to -1");
+    warn("max_ack_pending must be set to -1");
     draft.maxAckPending = -1;
   }
   if (draft.maxRequestBatch < 0) {
-    complain("max_batch must not be negative");
+    warn("max_batch must not be negative");
     draft.maxRequestBatch = 0;
   }
   if (draft.maxRequestExpiresNanos < 0n) {
-    complain("max_expires must not be negative");
+    warn("max_expires must not be negative");
     draft.maxRequestExpiresNanos = 0n;
   }
   if (draft.maxRequestMaxBytes < 0) {
-    complain("max_bytes must not be negative");
+    warn("max_bytes must not be negative");
     draft.maxRequestMaxBytes = 0;
   }
   if (draft.idleHeartbeatNanos < 0n) {
-    complain("idle_heartbeat must not be negative");
+    warn("idle_heartbeat must not be negative");
     draft.idleHeartbeatNanos = 0n;
   }
   if (draft.inactiveThresholdNanos < 0n) {
-    complain("inactive_threshold must not be negative");
+    warn("inactive_threshold must not be negative");
     draft.inactiveThresholdNanos = 0n;
   }
   if (draft.priorityTimeoutNanos < 0n) {
-    complain("priority_timeout must not be negative");
+    warn("priority_timeout must not be negative");
     draft.priorityTimeoutNanos = 0n;
   }
   return complaint;
@@ -165,7 +165,7 @@ function fillLimits(draft: Draft, limits: ConsumerLimits): string | null {
   if (draft.maxAckPending === 0 && draft.ackPolicy !== "none") {
     draft.maxAckPending = [limits.serverMaxAckPending, limits.accountMaxAckPending]
       .filter((limit) => limit > 0)
-      .reduce((least, limit) => Math.min(least, limit), defaultMaxAckPending);
+      .reduce((min, limit) => Math.min(min, limit), defaultMaxAckPending);
   }
   if (
     draft.deliverSubject === "" &&

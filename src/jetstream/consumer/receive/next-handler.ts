@@ -47,7 +47,7 @@ export class NextHandler implements Subscriber {
     const parsed = reader.read(bytes, bodyStart, bodyLength);
     if (!parsed.ok) {
       if (isContainedError(parsed.refusal)) {
-        this.#core.parts.log.error(`JetStream pull request: ${parsed.refusal}`);
+        this.#core.deps.log.error(`JetStream pull request: ${parsed.refusal}`);
       }
       sender.sendStatus(to, block(`400 Bad Request - ${withoutDetails(parsed.refusal)}`));
     } else if (pull.take(to, message.reply, parsed.value)) {
@@ -61,6 +61,6 @@ export class NextHandler implements Subscriber {
       return true;
     }
     const level = Number(text);
-    return Number.isInteger(level) && text !== "" && level <= this.#core.parts.settings.apiLevel;
+    return Number.isInteger(level) && text !== "" && level <= this.#core.deps.settings.apiLevel;
   }
 }

@@ -77,7 +77,7 @@ export class PinnedClient {
   readonly #events: PinEvents;
   #timeoutMillis: number;
   #group = "";
-  #heardAt = 0;
+  #lastSeenAt = 0;
   #timer: Disposable | null = null;
 
   constructor(parts: {
@@ -109,7 +109,7 @@ export class PinnedClient {
     }
     this.pinnedNanos = this.#clock.wallNanos();
     this.#group = group;
-    this.#hear();
+    this.#markActive();
     this.#events.onPinned(group, this.id);
     return this.id;
   }
@@ -122,7 +122,7 @@ export class PinnedClient {
     if (wanted.id !== this.id) {
       return false;
     }
-    this.#hear();
+    this.#markActive();
     return true;
   }
 
@@ -138,8 +138,8 @@ export class PinnedClient {
     }
   }
 
-  #hear(): void {
-    this.#heardAt = this.#clock.monotonicMillis();
+  #markActive(): void {
+    this.#lastSeenAt = this.#clock.monotonicMillis();
     if (this.#timer === null) {
       this.#arm(this.#timeoutMillis);
     }
@@ -148,7 +148,7 @@ export class PinnedClient {
   #arm(millis: number): void {
     this.#timer = this.#timers.after(Math.max(1, millis), () => {
       this.#timer = null;
-      const left = this.#heardAt + this.#timeoutMillis - this.#clock.monotonicMillis();
+      const left = this.#lastSeenAt + this.#timeoutMillis - this.#clock.monotonicMillis();
       if (left > 0) {
         this.#arm(left);
       } else {

@@ -15,7 +15,7 @@ import { block, endOfRequest, idleHeartbeat, status } from "./status-headers.ts"
 /** How long after a look at who still listens a full queue refuses without looking again. */
 const lookAgainMillis = 1000;
 /** Requests that end one behind the other are looked at together. */
-const leastTimerMillis = 1;
+const minTimerMillis = 1;
 
 /** Verdicts that are no status. */
 const takes = "";
@@ -107,17 +107,17 @@ export class PullReceiver implements Receiver {
     const queue = this.#queue;
     let passed = 0;
     for (let request = queue.head; request !== null && passed < queue.size; request = queue.head) {
-      const verdict = this.#verdictOn(request, size, now);
-      if (verdict === takes) {
+      const result = this.#decide(request, size, now);
+      if (result === takes) {
         this.#charge(request, size);
         this.#chosen = request;
         return request.to;
       }
-      if (verdict === passes) {
+      if (result === passes) {
         passed++;
         queue.cycle(request);
       } else {
-        this.#end(request, verdict);
+        this.#end(request, result);
       }
     }
     return null;
@@ -205,7 +205,7 @@ export class PullReceiver implements Receiver {
   }
 
   /** `takes`, `passes`, or the status it ends with. */
-  #verdictOn(request: PullRequest, size: number, now: number): string {
+  #decide(request: PullRequest, size: number, now: number): string {
     if (request.expiresAt !== 0 && now >= request.expiresAt) {
       return "408 Request Timeout";
     }
@@ -300,7 +300,7 @@ export class PullReceiver implements Receiver {
     }
     this.#timer?.[Symbol.dispose]();
     this.#timerDue = due;
-    const millis = Math.max(leastTimerMillis, due - this.#deps.now);
+    const millis = Math.max(minTimerMillis, due - this.#deps.now);
     this.#timer = this.#deps.timers.after(millis, () => this.#onTimer());
   }
 

@@ -21,7 +21,7 @@ export interface PushEvents {
   onReceived(streamSequence: number, consumerSequence: number): void;
 }
 
-export class PushLife implements Subscriber {
+export class PushLifecycle implements Subscriber {
   readonly receiver: PushReceiver;
   readonly #core: ConsumerCore;
   readonly #events: PushEvents;
@@ -44,11 +44,11 @@ export class PushLife implements Subscriber {
 
   start(): void {
     const core = this.#core;
-    const { config, parts } = core;
+    const { config, deps } = core;
     this.receiver.isActive = this.#hasListener;
     this.#watchInterest();
     if (config.flowControl) {
-      this.#subscription = parts.stream.accountClient.subscribe(`${core.flowControlPrefix}*`, this);
+      this.#subscription = deps.stream.accountClient.subscribe(`${core.flowControlPrefix}*`, this);
     }
     if (config.idleHeartbeatNanos > 0n) {
       this.#lastHeartbeat = core.now;
@@ -74,7 +74,7 @@ export class PushLife implements Subscriber {
   }
 
   /** A message was not heard: nobody is there until somebody is found. */
-  onUnheard(): void {
+  onNoInterest(): void {
     this.#watchInterest();
     this.#events.onActive(false);
     this.#again ??= this.#core.timers.after(tryAgainMillis, () => this.#tryAgain());
@@ -108,19 +108,19 @@ export class PushLife implements Subscriber {
 
   /** Who listens to a pattern, or in another group, hears what is delivered but is nobody to deliver for. */
   get #hasListener(): boolean {
-    const { config, parts } = this.#core;
-    const { accountClient } = parts.stream;
+    const { config, deps } = this.#core;
+    const { accountClient } = deps.stream;
     return !this.isBarred && accountClient.hasListener(config.deliverSubject, config.deliverGroup);
   }
 
   #watchInterest(): void {
     const core = this.#core;
-    const { interests, stream } = core.parts;
+    const { interests, stream } = core.deps;
     const { deliverSubject, deliverGroup } = core.config;
     this.#watch?.[Symbol.dispose]();
     if (this.isBarred) {
       this.#watch = null;
-      core.parts.log.warn(
+      core.deps.log.warn(
         `JetStream consumer ${core.where} cannot deliver messages: ${JSON.stringify(readableText(deliverSubject))} is reserved by the server. ` +
           "Configure a different deliver subject",
       );
@@ -139,7 +139,7 @@ export class PushLife implements Subscriber {
   }
 
   #armHeartbeat(millis: number): void {
-    this.#heartbeat = this.#core.parts.timers.after(Math.max(1, Math.ceil(millis)), () =>
+    this.#heartbeat = this.#core.deps.timers.after(Math.max(1, Math.ceil(millis)), () =>
       this.#onHeartbeat(),
     );
   }

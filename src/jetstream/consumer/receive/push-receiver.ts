@@ -9,8 +9,8 @@ import type { Receiver } from "./receiver.ts";
 import { idleHeartbeat, status } from "./status-headers.ts";
 
 /** Bytes on the way: the window grows to this, twice as large with each answer. */
-const windowBytesMax = 32 * 1024 * 1024;
-const firstWindowBytes: number = windowBytesMax / 16;
+const maxWindowBytes = 32 * 1024 * 1024;
+const firstWindowBytes: number = maxWindowBytes / 16;
 const tokenAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const tokenLength = 4;
 
@@ -24,7 +24,7 @@ export interface PushDeps {
   readonly lastConsumerSequence: number;
   readonly lastStreamSequence: number;
   /** Nobody heard the last message. */
-  onUnheard(): void;
+  onNoInterest(): void;
 }
 
 export class PushReceiver implements Receiver {
@@ -69,7 +69,7 @@ export class PushReceiver implements Receiver {
 
   lost(): void {
     this.isActive = false;
-    this.#deps.onUnheard();
+    this.#deps.onNoInterest();
   }
 
   ranDry(): void {
@@ -96,7 +96,7 @@ export class PushReceiver implements Receiver {
     if (this.#asked === "" || subject !== this.#asked) {
       return false;
     }
-    this.#window = Math.min(this.#window * 2, windowBytesMax);
+    this.#window = Math.min(this.#window * 2, maxWindowBytes);
     this.#onTheWay = Math.max(0, this.#onTheWay - this.#answers);
     this.#asked = "";
     this.#answers = 0;

@@ -7,7 +7,7 @@ const keptCapacity = 4096;
 const noDoubles: Float64Array = new Float64Array(0);
 
 export class DueHeap {
-  #dues: Float64Array = noDoubles;
+  #dueTimes: Float64Array = noDoubles;
   #sequences: Float64Array = noDoubles;
   #size = 0;
 
@@ -16,12 +16,12 @@ export class DueHeap {
   }
 
   get memoryBytes(): number {
-    return this.#dues.length * 16;
+    return this.#dueTimes.length * 16;
   }
 
   /** When the first falls due; Infinity when it is empty. */
   get firstDue(): number {
-    return this.#size === 0 ? Number.POSITIVE_INFINITY : (this.#dues[0] ?? 0);
+    return this.#size === 0 ? Number.POSITIVE_INFINITY : (this.#dueTimes[0] ?? 0);
   }
 
   get firstSequence(): number {
@@ -29,22 +29,22 @@ export class DueHeap {
   }
 
   push(sequence: number, due: number): void {
-    if (this.#size === this.#dues.length) {
+    if (this.#size === this.#dueTimes.length) {
       this.#resize(Math.max(firstCapacity, this.#size * 2));
     }
     let at = this.#size;
     this.#size++;
     while (at > 0) {
       const parent = (at - 1) >> 1;
-      const above = this.#dues[parent] ?? 0;
+      const above = this.#dueTimes[parent] ?? 0;
       if (above <= due) {
         break;
       }
-      this.#dues[at] = above;
+      this.#dueTimes[at] = above;
       this.#sequences[at] = this.#sequences[parent] ?? 0;
       at = parent;
     }
-    this.#dues[at] = due;
+    this.#dueTimes[at] = due;
     this.#sequences[at] = sequence;
   }
 
@@ -53,7 +53,7 @@ export class DueHeap {
       return;
     }
     this.#size--;
-    const due = this.#dues[this.#size] ?? 0;
+    const due = this.#dueTimes[this.#size] ?? 0;
     const sequence = this.#sequences[this.#size] ?? 0;
     let at = 0;
     for (;;) {
@@ -61,33 +61,36 @@ export class DueHeap {
       if (child >= this.#size) {
         break;
       }
-      if (child + 1 < this.#size && (this.#dues[child + 1] ?? 0) < (this.#dues[child] ?? 0)) {
+      if (
+        child + 1 < this.#size &&
+        (this.#dueTimes[child + 1] ?? 0) < (this.#dueTimes[child] ?? 0)
+      ) {
         child++;
       }
-      const below = this.#dues[child] ?? 0;
+      const below = this.#dueTimes[child] ?? 0;
       if (due <= below) {
         break;
       }
-      this.#dues[at] = below;
+      this.#dueTimes[at] = below;
       this.#sequences[at] = this.#sequences[child] ?? 0;
       at = child;
     }
-    this.#dues[at] = due;
+    this.#dueTimes[at] = due;
     this.#sequences[at] = sequence;
   }
 
   clear(): void {
     this.#size = 0;
-    if (this.#dues.length > keptCapacity) {
-      this.#dues = noDoubles;
+    if (this.#dueTimes.length > keptCapacity) {
+      this.#dueTimes = noDoubles;
       this.#sequences = noDoubles;
     }
   }
 
   #resize(capacity: number): void {
-    const dues = new Float64Array(capacity);
-    dues.set(this.#dues);
-    this.#dues = dues;
+    const dueTimes = new Float64Array(capacity);
+    dueTimes.set(this.#dueTimes);
+    this.#dueTimes = dueTimes;
     const sequences = new Float64Array(capacity);
     sequences.set(this.#sequences);
     this.#sequences = sequences;

@@ -6,7 +6,7 @@ import { ChangeWriter, replay, snapshotOf } from "./consumer-state.ts";
 import { type ConsumerStore, recoverSnapshot, type StoredConsumer } from "./consumer-store.ts";
 
 /** So many bytes of changes are cheaper to read again than a snapshot is to write. */
-const leastChangeBytes = 512 * 1024;
+const minChangeBytes = 512 * 1024;
 /** More bytes of changes than this do not wait for others. */
 const turnChangeBytes = 64 * 1024;
 /** How long after a write the next one is put off. */
@@ -110,7 +110,7 @@ export class JournalConsumerStore implements ConsumerStore {
       return;
     }
     this.#writtenAt = this.#deps.now;
-    const isLong = journal.changeBytes > Math.max(leastChangeBytes, this.#snapshotBytes * 2);
+    const isLong = journal.changeBytes > Math.max(minChangeBytes, this.#snapshotBytes * 2);
     // A snapshot leaves out what is gone.
     if (isLong && removedTicket <= streamDurable) {
       this.moved();

@@ -176,7 +176,7 @@ export class AtomicBatches {
         // Whoever reads the stream sees the end of the batch where it is.
         draft.setHeaders(withHeader(draft.headerBlock, "Nats-Batch-Commit", "1"));
       }
-      const refusal = this.#judge(draft, view);
+      const refusal = this.#validate(draft, view);
       if (refusal !== null) {
         return refusal;
       }
@@ -202,7 +202,7 @@ export class AtomicBatches {
   }
 
   /** The rules of every publish, and those that hold within a batch. */
-  #judge(draft: MessageDraft, view: BatchView): ApiError | null {
+  #validate(draft: MessageDraft, view: BatchView): ApiError | null {
     const { headers } = draft;
     if (headers.hasValue(natsHeader.expectedLastMessageId)) {
       return apiErrors.atomicPublishUnsupportedHeaderBatch("Nats-Expected-Last-Msg-Id");

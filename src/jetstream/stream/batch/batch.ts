@@ -5,13 +5,13 @@ import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import type { BatchFeature, FeatureLife, StreamCore } from "../stream-features.ts";
+import type { BatchFeature, FeatureLifecycle, StreamCore } from "../stream-features.ts";
 import { AtomicBatches } from "./atomic-batch.ts";
 import type { BatchTotals } from "./batch-limits.ts";
 import { FastBatches } from "./fast-batch.ts";
 import { isFastBatchReply } from "./fast-batch-reply.ts";
 
-export class Batches implements BatchFeature, FeatureLife {
+export class Batches implements BatchFeature, FeatureLifecycle {
   readonly #core: StreamCore;
   readonly #totals: BatchTotals;
   /** Made for the first batch. */

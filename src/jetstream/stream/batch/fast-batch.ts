@@ -30,7 +30,7 @@ interface FastBatch {
   /** The stream's sequence of the message stored last. */
   storedSequence: number;
   /** Up to where the publisher was told. */
-  told: number;
+  ackedSequence: number;
   /** While the stream is led elsewhere: who is to hear of it when it is led here. */
   publisher: Uint8Array | null;
 }
@@ -106,8 +106,8 @@ export class FastBatches {
         const draft = new MessageDraft();
         draft.setReply(batch.publisher);
         batch.publisher = null;
-        batch.told = batch.last;
-        this.#core.reply(draft, flowAck(batch.told, batch.flow));
+        batch.ackedSequence = batch.last;
+        this.#core.reply(draft, flowAck(batch.ackedSequence, batch.flow));
       }
     }
   }
@@ -163,7 +163,7 @@ export class FastBatches {
       flow: isAlone ? Math.min(flowShared, publish.flow) : 1,
       last: 0,
       storedSequence: 0,
-      told: 0,
+      ackedSequence: 0,
       publisher: null,
     };
     this.#batches.set(batch.id, batch);
@@ -193,11 +193,11 @@ export class FastBatches {
         return;
       }
       batch.last = publish.sequence;
-      if (this.#tellFlow(draft, batch)) {
+      if (this.#sendFlowAck(draft, batch)) {
         return;
       }
     }
-    this.#core.reply(draft, flowAck(batch.told, batch.flow));
+    this.#core.reply(draft, flowAck(batch.ackedSequence, batch.flow));
   }
 
   #append(draft: MessageDraft, publish: FastBatchPublish, batch: FastBatch): void {
@@ -236,7 +236,7 @@ export class FastBatches {
     if (ends) {
       this.#end(draft, batch);
     } else {
-      this.#tellFlow(draft, batch);
+      this.#sendFlowAck(draft, batch);
     }
   }
 
@@ -250,7 +250,7 @@ export class FastBatches {
   ): void {
     if (error === null) {
       // What is known already counts as stored.
-      this.#tellFlow(draft, batch);
+      this.#sendFlowAck(draft, batch);
       if (!ends) {
         return;
       }
@@ -303,19 +303,19 @@ export class FastBatches {
   }
 
   /** When it is time: how far it is stored, and when we speak next. Gives whether it was time. */
-  #tellFlow(draft: MessageDraft, batch: FastBatch): boolean {
-    if (batch.last < batch.told + batch.flow) {
+  #sendFlowAck(draft: MessageDraft, batch: FastBatch): boolean {
+    if (batch.last < batch.ackedSequence + batch.flow) {
       return false;
     }
-    batch.told += Math.floor((batch.last - batch.told) / batch.flow) * batch.flow;
+    batch.ackedSequence += Math.floor((batch.last - batch.ackedSequence) / batch.flow) * batch.flow;
     const share = Math.max(1, Math.floor(flowShared / this.#batches.size));
-    const most = Math.min(share, batch.largestFlow);
-    if (batch.flow < most) {
-      batch.flow = Math.min(batch.flow * 2, most);
-    } else if (batch.flow > most) {
-      batch.flow = Math.max(Math.floor(batch.flow / 2), most);
+    const max = Math.min(share, batch.largestFlow);
+    if (batch.flow < max) {
+      batch.flow = Math.min(batch.flow * 2, max);
+    } else if (batch.flow > max) {
+      batch.flow = Math.max(Math.floor(batch.flow / 2), max);
     }
-    this.#core.reply(draft, flowAck(batch.told, batch.flow));
+    this.#core.reply(draft, flowAck(batch.ackedSequence, batch.flow));
     return true;
   }
 

@@ -12,7 +12,7 @@ import {
   badSubject,
   invalid,
   isValidAssetName,
-  mappingFault,
+  mappingError,
   type OpenConfig,
   type StreamCheckContext,
 } from "./stream-check.ts";
@@ -191,9 +191,9 @@ function transformsRefusal(
     if (src !== "" && !isValidSubject(src)) {
       return errors.filter(badSubject(src));
     }
-    const fault = mappingFault(src, dest);
-    if (fault !== null) {
-      return errors.destination(fault);
+    const error = mappingError(src, dest);
+    if (error !== null) {
+      return errors.destination(error);
     }
   }
   const named = transforms.map(({ src }) => src).filter((src) => src !== "");

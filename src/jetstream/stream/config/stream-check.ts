@@ -40,7 +40,7 @@ export function badSubject(subject: string): string {
 }
 
 /** Null is none. An empty destination changes nothing. */
-export function mappingFault(source: string, destination: string): string | null {
+export function mappingError(source: string, destination: string): string | null {
   const parsed = destination === "" ? null : SubjectTransform.parseMapping(source, destination);
   return parsed === null || parsed.ok ? null : parsed.refusal;
 }

@@ -23,7 +23,7 @@ const maxNameBytes = 255;
 const maxDescriptionBytes = 4096;
 const maxMetadataBytes = 128 * 1024;
 const maxReplicas = 5;
-const leastNanos = 100_000_000n;
+const minNanos = 100_000_000n;
 const defaultWindowNanos: bigint = 120n * bigNanosPerSecond;
 
 /** In order; the first refusal counts. */
@@ -143,7 +143,7 @@ function ageRefusal({ maxAgeNanos }: OpenConfig): ApiError | null {
   if (maxAgeNanos < 0n) {
     return invalid("max age can not be negative");
   }
-  return maxAgeNanos !== 0n && maxAgeNanos < leastNanos
+  return maxAgeNanos !== 0n && maxAgeNanos < minNanos
     ? invalid("max age needs to be >= 100ms")
     : null;
 }
@@ -162,10 +162,10 @@ function windowRefusal(config: OpenConfig, context: StreamCheckContext): ApiErro
     return invalid("duplicates window can not be larger then max age");
   }
   if (limit > 0n && window > limit) {
-    const most = goDuration(Number(limit));
-    return invalid(`duplicates window can not be larger then server limit of ${most}`);
+    const max = goDuration(Number(limit));
+    return invalid(`duplicates window can not be larger then server limit of ${max}`);
   }
-  return window > 0n && window < leastNanos
+  return window > 0n && window < minNanos
     ? invalid("duplicates window needs to be >= 100ms")
     : null;
 }
@@ -286,8 +286,8 @@ function bytesRefusal(config: OpenConfig, context: StreamCheckContext): ApiError
   if (context.maxBytesRequired && config.maxBytes <= 0) {
     return apiErrors.streamMaxBytesRequired;
   }
-  const most = context.maxStreamBytes(config.storage);
-  return most > 0 && config.maxBytes > most ? apiErrors.streamMaxStreamBytesExceeded : null;
+  const max = context.maxStreamBytes(config.storage);
+  return max > 0 && config.maxBytes > max ? apiErrors.streamMaxStreamBytesExceeded : null;
 }
 
 function placementRefusal(config: OpenConfig): ApiError | null {

@@ -10,7 +10,7 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import {
   badSubject,
   invalid,
-  mappingFault,
+  mappingError,
   type OpenConfig,
   type StreamCheckContext,
 } from "./stream-check.ts";
@@ -51,8 +51,8 @@ export function transformRefusal({ subjectTransform }: OpenConfig): ApiError | n
   if (src !== "" && !isValidSubject(src)) {
     return apiErrors.streamTransformInvalidSource(badSubject(src));
   }
-  const fault = mappingFault(src, dest);
-  return fault === null ? null : apiErrors.streamTransformInvalidDestination(fault);
+  const error = mappingError(src, dest);
+  return error === null ? null : apiErrors.streamTransformInvalidDestination(error);
 }
 
 export function republishRefusal(

@@ -1,7 +1,7 @@
 // Decimal digits written as bytes, for what is written per message. It knows no limits: whoever calls counted the digits.
 
 const zero = 0x30;
-const mostWhole = 0x7fffffff;
+const maxInt32 = 0x7fffffff;
 
 /** The digits of 0 to 999, the first one in the highest of three bytes. */
 const threeDigits: Uint32Array = Uint32Array.from({ length: 1000 }, (_, value) => {
@@ -24,7 +24,7 @@ export function writeThreeDigits(bytes: Uint8Array, start: number, value: number
 export function writeDigits(bytes: Uint8Array, start: number, count: number, value: number): void {
   let at = start + count - 1;
   let left = value;
-  for (; left > mostWhole; at--) {
+  for (; left > maxInt32; at--) {
     const rest = left % 10;
     bytes[at] = zero + rest;
     left = (left - rest) / 10;

@@ -19,7 +19,7 @@ export interface PublishRows {
   bodyStart(row: number): number;
   bodyLength(row: number): number;
   contentBytes(row: number, count: number): number;
-  sameSubject(row: number, most: number): number;
+  sameSubject(row: number, max: number): number;
 }
 
 export class DraftRun implements MessageRun {

@@ -22,7 +22,7 @@ const entryBytes = 44;
 const wordsPerEntry = 5;
 const nextAt = 3;
 /** Entered into a new index with every entry that comes. */
-const movedAtOnce = 4;
+const rehashBatchSize = 4;
 /** Of windows that remember nothing. */
 const noInts: Int32Array = new Int32Array(0);
 const noDoubles: Float64Array = new Float64Array(0);
@@ -262,7 +262,7 @@ export class DuplicateWindow {
 
   #move(wider: IdIndex): void {
     this.#moving = Math.max(this.#moving, this.#oldest);
-    const until = Math.min(this.#moving + movedAtOnce, this.#next);
+    const until = Math.min(this.#moving + rehashBatchSize, this.#next);
     for (; this.#moving < until; this.#moving++) {
       wider.add(this.#ids, this.#moving & this.#mask, this.#moving);
     }

@@ -13,8 +13,8 @@ import { type DuplicateWindow, writtenIdBytes } from "./duplicate-window.ts";
 
 const version = 1;
 /** Only the newest are written anew, when others are to be left out. */
-const keptMost = 65_536;
-const changeBytesMost: number = keptMost * writtenIdBytes * 2;
+const maxKeptIds = 65_536;
+const maxChangeBytes: number = maxKeptIds * writtenIdBytes * 2;
 const syncAfterMillis = 1000;
 const firstIds = 16;
 const markerSequence = 0;
@@ -23,7 +23,7 @@ const timeAt = 20;
 /** Null: there is none, and `isWanted` is false. */
 export type OpenIds = (isWanted: boolean) => StateJournal | null;
 
-export interface GoneId {
+export interface RemovedId {
   readonly one: number;
   readonly two: number;
   readonly three: number;
@@ -31,7 +31,7 @@ export interface GoneId {
   readonly timeMicros: number;
 }
 
-export class GoneIds {
+export class RemovedIds {
   /** The Raft index of the last checkpoint in the journal, or 0 if there is none. */
   checkpointIndex = 0;
   readonly #duplicates: DuplicateWindow;
@@ -57,9 +57,9 @@ export class GoneIds {
   }
 
   /** What was written, by sequence; each once. */
-  takeRecovered(): readonly GoneId[] {
+  takeRecovered(): readonly RemovedId[] {
     const recovered = this.#journal?.takeRecovered() ?? null;
-    const found: Map<number, GoneId> = new Map();
+    const found: Map<number, RemovedId> = new Map();
     for (const bytes of recovered === null ? [] : [recovered.snapshot, ...recovered.changes]) {
       for (const id of readIds(bytes)) {
         found.set(id.sequence, id);
@@ -137,13 +137,13 @@ export class GoneIds {
     }
     this.#append(new Uint8Array(this.#gone.buffer, 0, 1 + this.#count * writtenIdBytes));
     this.#count = 0;
-    this.#gone = this.#gone.byteLength > changeBytesMost ? idsView(0) : this.#gone;
+    this.#gone = this.#gone.byteLength > maxChangeBytes ? idsView(0) : this.#gone;
     this.#settleSoon();
   }
 
   #append(change: Uint8Array): void {
     this.#journal ??= this.#open(true);
-    if ((this.#journal?.changeBytes ?? 0) > changeBytesMost) {
+    if ((this.#journal?.changeBytes ?? 0) > maxChangeBytes) {
       this.#isStale = true;
     }
     if (!this.#isStale) {
@@ -191,7 +191,7 @@ export class GoneIds {
 /** Of messages with these sequences; the newest, if there are very many. */
 export function idsBetween(duplicates: DuplicateWindow, from: number, below: number): Uint8Array {
   const [first, last] = [duplicates.entryFrom(from), duplicates.entryFrom(below) - 1];
-  const count = Math.min(Math.max(last - first + 1, 0), keptMost);
+  const count = Math.min(Math.max(last - first + 1, 0), maxKeptIds);
   const view = idsView(count);
   for (let index = 0; index < count; index++) {
     duplicates.write(last - count + 1 + index, view, 1 + index * writtenIdBytes);
@@ -206,8 +206,8 @@ function idsView(count: number): DataView<ArrayBuffer> {
   return view;
 }
 
-export function readIds(bytes: Uint8Array): readonly GoneId[] {
-  const ids: GoneId[] = [];
+export function readIds(bytes: Uint8Array): readonly RemovedId[] {
+  const ids: RemovedId[] = [];
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const end = bytes[0] === version ? bytes.length : 0;
   for (let at = 1; at + writtenIdBytes <= end; at += writtenIdBytes) {

@@ -50,10 +50,10 @@ export function ttlRefusal(draft: MessageDraft, config: StreamConfig): ApiError 
     return apiErrors.messageTtlInvalid;
   }
   draft.ttlSeconds = seconds;
-  const least = Number(config.subjectDeleteMarkerTtlNanos / bigNanosPerSecond);
-  if (seconds > 0 && seconds < least && config.maxMessagesPerSubject !== 1) {
-    draft.ttlSeconds = least;
-    draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-TTL", String(least)));
+  const min = Number(config.subjectDeleteMarkerTtlNanos / bigNanosPerSecond);
+  if (seconds > 0 && seconds < min && config.maxMessagesPerSubject !== 1) {
+    draft.ttlSeconds = min;
+    draft.setHeaders(withOnlyHeader(draft.headerBlock, "Nats-TTL", String(min)));
   }
   return null;
 }

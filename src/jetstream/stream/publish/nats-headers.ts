@@ -75,7 +75,7 @@ interface KnownKey {
 const carriageReturn = 0x0d;
 const lineFeed = 0x0a;
 const colon = 0x3a;
-const blank = 0x20;
+const space = 0x20;
 const absent = -1;
 const maxSafeDigits = 15;
 
@@ -161,7 +161,7 @@ export class NatsHeaders {
       return;
     }
     at++;
-    while (at < stop && bytes[at] === blank) {
+    while (at < stop && bytes[at] === space) {
       at++;
     }
     this.#starts[header] = at;

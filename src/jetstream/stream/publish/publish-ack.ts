@@ -77,7 +77,7 @@ export class AckQueue implements Disposable {
   }
 
   /** As if nobody had been there: clients try again by themselves, and somebody else takes it then. */
-  tellUnheard(to: Uint8Array): void {
+  sendNoResponders(to: Uint8Array): void {
     this.#accountClient.deliver(outgoing(to, noResponders, none));
   }
 

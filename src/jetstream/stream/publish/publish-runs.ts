@@ -4,7 +4,7 @@
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
-import { subjectLengthMax } from "../../../storage/log/record.ts";
+import { maxSubjectLength } from "../../../storage/log/record.ts";
 import { messageCost } from "../../store/message-cost.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { StoredView } from "../stored-view.ts";
@@ -20,23 +20,23 @@ import { idEnd, idStart, RunIds } from "./run-ids.ts";
 const longestMessage = 64 * 1024;
 
 export class PublishRuns {
-  readonly #parts: PublishingDeps;
+  readonly #deps: PublishingDeps;
   readonly #view: StoredView;
   readonly #id: IdHash = new IdHash();
   #run: DraftRun | null = null;
   /** The configuration that was judged last, and whether its rules look at each message for itself. */
-  #judged: StreamConfig | null = null;
+  #validated: StreamConfig | null = null;
   #isPlain = false;
 
-  constructor(parts: PublishingDeps, view: StoredView) {
-    this.#parts = parts;
+  constructor(deps: PublishingDeps, view: StoredView) {
+    this.#deps = deps;
     this.#view = view;
   }
 
   /** Stores those behind the message, which was published just now as the draft. */
   take(draft: MessageDraft, message: PassingMessage): void {
     const { rows, row } = message;
-    const { committer, failure } = this.#parts.stream;
+    const { committer, failure } = this.#deps.stream;
     const isStored = draft.sequence > 0 && !draft.isUnwanted && failure === null;
     const hasHeaders = rows.headerLength(row) > 0;
     // Of ids that are in flight the view has no hashes.
@@ -45,13 +45,13 @@ export class PublishRuns {
     if (!isStored || !isPlain || !this.#hasPlainRules) {
       return;
     }
-    const most = Math.min(this.#alikeBehind(message), this.#mostMessages);
-    const run = most > 0 ? this.#runOver(message) : null;
+    const max = Math.min(this.#alikeBehind(message), this.#maxMessages);
+    const run = max > 0 ? this.#runOver(message) : null;
     if (run === null) {
       return;
     }
-    const count = hasHeaders ? this.#takeIds(run.ids, rows, row + 1, most) : most;
-    if (count > 0 && this.#costOf(rows.contentBytes(row + 1, count), count) <= this.#mostBytes) {
+    const count = hasHeaders ? this.#takeIds(run.ids, rows, row + 1, max) : max;
+    if (count > 0 && this.#costOf(rows.contentBytes(row + 1, count), count) <= this.#maxBytes) {
       this.#store(run, rows, row + 1, count);
       message.take(count);
     }
@@ -63,10 +63,10 @@ export class PublishRuns {
   }
 
   /** How many have an id that is new, before one has not. */
-  #takeIds(ids: RunIds, rows: PassingMessage["rows"], firstRow: number, most: number): number {
+  #takeIds(ids: RunIds, rows: PassingMessage["rows"], firstRow: number, max: number): number {
     const view = this.#view;
     const id = this.#id;
-    const end = firstRow + Math.min(most, RunIds.capacity);
+    const end = firstRow + Math.min(max, RunIds.capacity);
     const isAsked = view.windowMicros > 0;
     ids.clear();
     let row = firstRow;
@@ -81,13 +81,13 @@ export class PublishRuns {
   }
 
   #alikeBehind({ rows, row, isShown }: PassingMessage): number {
-    const { maxMessageSize, retention } = this.#parts.stream.config;
-    const most = maxMessageSize < 0 ? longestMessage : Math.min(maxMessageSize, longestMessage);
-    let count = rows.alikeBehind(row, most);
+    const { maxMessageSize, retention } = this.#deps.stream.config;
+    const max = maxMessageSize < 0 ? longestMessage : Math.min(maxMessageSize, longestMessage);
+    let count = rows.alikeBehind(row, max);
     // The run ends before a subject that is too long to store, so that admission rejects that message.
-    const mayHaveOne = count > 0 && rows.contentBytes(row + 1, count) > subjectLengthMax;
+    const mayHaveOne = count > 0 && rows.contentBytes(row + 1, count) > maxSubjectLength;
     for (let later = mayHaveOne ? count : 0; later > 0; later--) {
-      count = rows.subjectLength(row + later) > subjectLengthMax ? later - 1 : count;
+      count = rows.subjectLength(row + later) > maxSubjectLength ? later - 1 : count;
     }
     // What another subject is shown as, and whether somebody wants it, would have to be asked.
     const hasSubjectRules = isShown || retention === "interest";
@@ -95,36 +95,36 @@ export class PublishRuns {
   }
 
   #costOf(contentBytes: number, count: number): number {
-    return messageCost(this.#parts.stream.config.storage, 0, 1, 0) * count + contentBytes;
+    return messageCost(this.#deps.stream.config.storage, 0, 1, 0) * count + contentBytes;
   }
 
   get #hasPlainRules(): boolean {
-    const { config } = this.#parts.stream;
-    if (config !== this.#judged) {
-      this.#judged = config;
+    const { config } = this.#deps.stream;
+    if (config !== this.#validated) {
+      this.#validated = config;
       this.#isPlain = hasPlainRules(config);
     }
     return this.#isPlain;
   }
 
   /** So many more there is room for, before somebody would have to be asked. */
-  get #mostMessages(): number {
-    const { stream, visibility, queue } = this.#parts;
+  get #maxMessages(): number {
+    const { stream, visibility, queue } = this.#deps;
     const isNearEnd = stream.store.state.lastSequence > largestJump;
     const { waitingMessages } = stream.committer;
     const waiting = Math.max(visibility.waitingMessages + waitingMessages, queue.size);
     return isNearEnd ? 0 : stream.settings.maxBufferedMessages - waiting;
   }
 
-  get #mostBytes(): number {
-    const { stream, visibility } = this.#parts;
+  get #maxBytes(): number {
+    const { stream, visibility } = this.#deps;
     const { maxBufferedBytes } = stream.settings;
     const room = stream.budget.room() - stream.view.bytesInLine;
     return Math.min(maxBufferedBytes - visibility.waitingBytes, room);
   }
 
   #store(run: DraftRun, rows: ReplyRows, firstRow: number, count: number): void {
-    const { stream, clock, queue, commit } = this.#parts;
+    const { stream, clock, queue, commit } = this.#deps;
     const firstSequence = stream.view.lastSequence + 1;
     run.begin(firstRow, count, firstSequence, clock.stampRun(count));
     commit(run);

@@ -57,7 +57,7 @@ export class Publishing {
   readonly #queue: AckQueue;
   readonly #expiry: Expiry;
   readonly #commit: (entry: StreamEntry) => number;
-  readonly #desk: AdmissionRules;
+  readonly #rules: AdmissionRules;
 
   constructor({ stream, clock, visibility, queue, expiry, commit }: PublishingDeps) {
     this.#stream = stream;
@@ -67,7 +67,7 @@ export class Publishing {
     this.#queue = queue;
     this.#expiry = expiry;
     this.#commit = commit;
-    this.#desk = new AdmissionRules(this);
+    this.#rules = new AdmissionRules(this);
   }
 
   /** How the configuration names what is stored, and published once more. */
@@ -127,7 +127,7 @@ export class Publishing {
     if (this.#isBusy(draft) || this.#isOfBatch(draft)) {
       return;
     }
-    const { error, duplicateOf } = this.#desk.admit(draft, this.#stream.view);
+    const { error, duplicateOf } = this.#rules.admit(draft, this.#stream.view);
     if (error !== null) {
       this.replyError(draft, error);
       return;
@@ -148,7 +148,7 @@ export class Publishing {
   }
 
   admit(draft: MessageDraft, view: StreamView): Admission {
-    return this.#desk.admit(draft, view);
+    return this.#rules.admit(draft, view);
   }
 
   /** Gives the draft its number and time, and lets it be applied. */
@@ -202,7 +202,7 @@ export class Publishing {
       return apiErrors.streamStoreFailed(failure);
     }
     draft.isFromOrigin = true;
-    const { error, duplicateOf } = this.#desk.admit(draft, view);
+    const { error, duplicateOf } = this.#rules.admit(draft, view);
     if (error === null && duplicateOf === 0) {
       this.commit(draft);
     }
@@ -229,7 +229,7 @@ export class Publishing {
     const { waitingMessages, waitingBytes } = this.#visibility;
     const { refusal } = committer;
     if (refusal === "leaving" && this.#answers(draft)) {
-      this.#queue.tellUnheard(replyOf(draft));
+      this.#queue.sendNoResponders(replyOf(draft));
       return true;
     }
     const isFull =

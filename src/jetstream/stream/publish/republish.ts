@@ -8,12 +8,12 @@ import type { RandomNumbers } from "../../../subjects/transform.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { isReservedDestination } from "../../reserved-destination.ts";
 import type { RepublishConfig } from "../config/stream-config.ts";
-import { MessageFacts } from "../read/message-facts.ts";
+import { MessageMetadata } from "../read/message-facts.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import type { AckQueue } from "./publish-ack.ts";
 
 const none: Uint8Array = new Uint8Array(0);
-const blank = /[\t\n\f\r ]/;
+const space = /[\t\n\f\r ]/;
 /** No reserved subject begins so, and no wildcard or function does. */
 const plainBeginning = /^[A-Za-z0-9]/;
 
@@ -26,7 +26,7 @@ export interface RepublishingStream {
 export class Republisher {
   readonly #transform: SubjectTransform | null;
   readonly #isHeadersOnly: boolean;
-  readonly #facts: MessageFacts;
+  readonly #metadata: MessageMetadata;
   readonly #stream: RepublishingStream;
   readonly #mayBeReserved: boolean;
   #hasWarned = false;
@@ -35,7 +35,7 @@ export class Republisher {
     const parsed = SubjectTransform.parse(config.src, config.dest, random);
     this.#transform = parsed.ok ? parsed.value : null;
     this.#isHeadersOnly = config.headersOnly;
-    this.#facts = new MessageFacts(stream.name);
+    this.#metadata = new MessageMetadata(stream.name);
     this.#stream = stream;
     this.#mayBeReserved = !plainBeginning.test(config.dest);
   }
@@ -44,7 +44,7 @@ export class Republisher {
   destinationOf(subject: string): string | null {
     const destination = this.#transform?.apply(subject) ?? null;
     const isUsable =
-      destination !== null && isValidLiteral(destination) && !blank.test(destination);
+      destination !== null && isValidLiteral(destination) && !space.test(destination);
     if (isUsable && this.#mayBeReserved && isReservedDestination(destination)) {
       this.#warn(destination);
       return null;
@@ -71,18 +71,18 @@ export class Republisher {
     destination: string,
     lastOfSubject: number,
   ): void {
-    const facts = this.#facts;
+    const metadata = this.#metadata;
     const purpose = this.#isHeadersOnly ? "bare" : "republish";
-    facts.begin(draft.headerBytes, draft.headerStart, draft.headerLength, purpose);
-    facts.subjectText(draft.subject);
-    facts.sequence(draft.sequence);
-    facts.time(draft.timeMicros, draft.restNanos);
-    facts.line("Nats-Last-Sequence: ", lastOfSubject);
+    metadata.begin(draft.headerBytes, draft.headerStart, draft.headerLength, purpose);
+    metadata.subjectText(draft.subject);
+    metadata.sequence(draft.sequence);
+    metadata.time(draft.timeMicros, draft.restNanos);
+    metadata.line("Nats-Last-Sequence: ", lastOfSubject);
     if (this.#isHeadersOnly) {
-      facts.line("Nats-Msg-Size: ", draft.bodyLength);
+      metadata.line("Nats-Msg-Size: ", draft.bodyLength);
     }
-    facts.end();
+    metadata.end();
     const to = Uint8Array.from(destination, (character) => character.charCodeAt(0));
-    queue.send(ticket, to, facts.block, this.#isHeadersOnly ? none : draft.body);
+    queue.send(ticket, to, metadata.block, this.#isHeadersOnly ? none : draft.body);
   }
 }

@@ -6,7 +6,7 @@ import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
-import type { FactsPurpose, MessageFacts } from "./message-facts.ts";
+import type { MessageMetadata, MetadataPurpose } from "./message-facts.ts";
 import { sequenceAtNanos } from "./sequence-at.ts";
 
 /** As many last messages are sent at most. */
@@ -15,7 +15,7 @@ export const maxLastMessages = 1024;
 /** What a batch needs of those who send. */
 export interface DirectAnswers {
   readonly store: MessageStore;
-  readonly facts: MessageFacts;
+  readonly metadata: MessageMetadata;
   /** Where the request names no limit of its own. */
   readonly maxBytes: number;
   isHeld(sequence: number): boolean;
@@ -36,18 +36,22 @@ export function startOf(store: MessageStore, request: DirectGetRequest): number 
   return time === null ? seq : attemptRead(store, () => sequenceAtNanos(store, time));
 }
 
-export function beginFacts(facts: MessageFacts, message: MessageView, purpose: FactsPurpose): void {
-  facts.begin(message.bytes, message.headerStart, message.headerLength, purpose);
-  facts.subject(message.bytes, message.subjectStart, message.subjectLength);
-  facts.sequence(message.sequence);
-  facts.time(message.timeMicros, message.restNanos);
+export function beginMetadata(
+  metadata: MessageMetadata,
+  message: MessageView,
+  purpose: MetadataPurpose,
+): void {
+  metadata.begin(message.bytes, message.headerStart, message.headerLength, purpose);
+  metadata.subject(message.bytes, message.subjectStart, message.subjectLength);
+  metadata.sequence(message.sequence);
+  metadata.time(message.timeMicros, message.restNanos);
 }
 
 /** What both kinds of batches do with a message. */
 class BatchSender {
   readonly answers: DirectAnswers;
   readonly to: Uint8Array;
-  readonly #hasFacts: boolean;
+  readonly #hasMetadata: boolean;
   readonly #maxBytes: number;
   /** The last that was sent; 0 is none. */
   lastSequence = 0;
@@ -57,22 +61,22 @@ class BatchSender {
   constructor(answers: DirectAnswers, to: Uint8Array, request: DirectGetRequest) {
     this.answers = answers;
     this.to = to;
-    this.#hasFacts = !request.no_hdr;
+    this.#hasMetadata = !request.no_hdr;
     this.#maxBytes = request.max_bytes === 0 ? answers.maxBytes : request.max_bytes;
   }
 
   /** False when that was all that may be sent. */
   send(message: MessageView, pending: number): boolean {
-    const { facts } = this.answers;
-    if (this.#hasFacts) {
-      beginFacts(facts, message, "batch");
-      facts.line("Nats-Num-Pending: ", pending);
-      facts.line("Nats-Last-Sequence: ", this.lastSequence);
-      facts.end();
+    const { metadata } = this.answers;
+    if (this.#hasMetadata) {
+      beginMetadata(metadata, message, "batch");
+      metadata.line("Nats-Num-Pending: ", pending);
+      metadata.line("Nats-Last-Sequence: ", this.lastSequence);
+      metadata.end();
     }
     // Behind one that waits, all wait: they come in order.
     this.#isHeld ||= this.answers.isHeld(message.sequence);
-    const headers = this.#hasFacts ? facts.block : noHeaders;
+    const headers = this.#hasMetadata ? metadata.block : noHeaders;
     this.answers.sendMessage(this.to, message, headers, this.#isHeld);
     this.lastSequence = message.sequence;
     this.sentBytes += message.subjectLength + message.headerLength + message.bodyLength;

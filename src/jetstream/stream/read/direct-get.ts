@@ -25,7 +25,7 @@ import type { AckQueue } from "../publish/publish-ack.ts";
 import type { StreamSettings } from "../stream-parts.ts";
 import {
   BatchRead,
-  beginFacts,
+  beginMetadata,
   type DirectAnswers,
   LastOfManyRead,
   missingStatus,
@@ -37,7 +37,7 @@ import {
   readLastRequest,
   readRequest,
 } from "./direct-get-request.ts";
-import { MessageFacts } from "./message-facts.ts";
+import { MessageMetadata } from "./message-facts.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 const requiredLevel = "412 Required Api Level";
@@ -69,7 +69,7 @@ export interface ReadGate {
 export class DirectGet implements DirectAnswers {
   readonly #deps: DirectGetDeps;
   readonly #queue: AckQueue;
-  readonly facts: MessageFacts;
+  readonly metadata: MessageMetadata;
   readonly #message: MessageView = new MessageView();
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #outgoing: OutgoingMessage = new OutgoingMessage();
@@ -81,7 +81,7 @@ export class DirectGet implements DirectAnswers {
   constructor(deps: DirectGetDeps, queue: AckQueue) {
     this.#deps = deps;
     this.#queue = queue;
-    this.facts = new MessageFacts(deps.name);
+    this.metadata = new MessageMetadata(deps.name);
   }
 
   get store(): MessageStore {
@@ -270,17 +270,17 @@ export class DirectGet implements DirectAnswers {
       : readLastOf(store, subject, message);
   }
 
-  #sendFound(passing: DirectRequest, message: MessageView, hasFacts: boolean): void {
-    const { facts } = this;
-    if (hasFacts) {
-      beginFacts(facts, message, "get");
-      facts.end();
+  #sendFound(passing: DirectRequest, message: MessageView, hasMetadata: boolean): void {
+    const { metadata } = this;
+    if (hasMetadata) {
+      beginMetadata(metadata, message, "get");
+      metadata.end();
     }
     this.#send(
       passing.bytes,
       passing.replyStart,
       passing.replyLength,
-      hasFacts ? facts.block : none,
+      hasMetadata ? metadata.block : none,
       message.bytes,
       message.bodyStart,
       message.bodyLength,

@@ -15,11 +15,11 @@ const subjectKey: Uint8Array = utf8Bytes("Nats-Subject: ");
 const sequenceKey: Uint8Array = utf8Bytes("Nats-Sequence: ");
 const timeKey: Uint8Array = utf8Bytes("Nats-Time-Stamp: ");
 /** `bare` is republished without its body. */
-export type FactsPurpose = "get" | "batch" | "republish" | "bare";
+export type MetadataPurpose = "get" | "batch" | "republish" | "bare";
 
 /** What is written here. */
 const placeKeys = ["Nats-Stream:", "Nats-Subject:", "Nats-Sequence:", "Nats-Time-Stamp:"] as const;
-const writtenKeys: Readonly<Record<FactsPurpose, readonly string[]>> = {
+const writtenKeys: Readonly<Record<MetadataPurpose, readonly string[]>> = {
   get: placeKeys,
   batch: [...placeKeys, "Nats-Num-Pending:", "Nats-Last-Sequence:"],
   republish: [...placeKeys, "Nats-Last-Sequence:"],
@@ -29,7 +29,7 @@ const writtenKeys: Readonly<Record<FactsPurpose, readonly string[]>> = {
 const secondsPerDay = 86_400;
 const nanosPerDay = 86_400_000_000_000n;
 
-export class MessageFacts {
+export class MessageMetadata {
   bytes: Uint8Array = noBytes;
   length = 0;
   readonly #streamLine: Uint8Array;
@@ -47,7 +47,7 @@ export class MessageFacts {
   }
 
   /** With the message's own headers, or none, but for the keys that are written here. */
-  begin(headerBytes: Uint8Array, start: number, length: number, purpose: FactsPurpose): void {
+  begin(headerBytes: Uint8Array, start: number, length: number, purpose: MetadataPurpose): void {
     this.length = 0;
     const own = length - lineEnd.length;
     if (own > 0) {

@@ -16,9 +16,9 @@ import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
 import { firingText, nextFiring, type ScheduleSpec } from "./schedule-spec.ts";
 
 /** So many fire in one go, a few milliseconds; the others follow at once. */
-const firedAtOnce = 100;
+const fireBatchSize = 100;
 /** After a purge, so many are looked at in one go. */
-const soughtAtOnce = 1000;
+const seekBatchSize = 1000;
 /** The wall clock may be set: we look again so often. */
 const longestSleepMillis = 30_000;
 /** What could not be stored is tried again. */
@@ -35,7 +35,7 @@ interface Waiting {
   readonly atMicros: number;
 }
 
-export class ScheduleBook {
+export class ScheduleTable {
   readonly #core: StreamCore;
   readonly #view: MessageView = new MessageView();
   readonly #headers: NatsHeaders = new NatsHeaders();
@@ -107,7 +107,7 @@ export class ScheduleBook {
   #seekGone(sought: MapIterator<[string, number]>): void {
     const { store, timers } = this.#core;
     const { failedReads } = store;
-    for (let left = soughtAtOnce; this.#waiting.size > store.state.messages; left--) {
+    for (let left = seekBatchSize; this.#waiting.size > store.state.messages; left--) {
       if (left === 0) {
         timers.endOfTurn(() => this.#seekGone(sought));
         return;
@@ -235,7 +235,7 @@ export class ScheduleBook {
     this.#timer = null;
     const now = this.#now();
     if (this.#core.failure === null) {
-      const due = [...this.#queue.due(microsFrom(now), firedAtOnce)];
+      const due = [...this.#queue.due(microsFrom(now), fireBatchSize)];
       for (const sequence of due.sort((a, b) => a - b)) {
         this.#fire(sequence, now);
       }

@@ -8,9 +8,9 @@ import { MessageView } from "../../store/message-view.ts";
 import { isStagedView } from "../batch/batch-view.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
-import type { FeatureLife, ScheduleFeature, StreamCore } from "../stream-features.ts";
+import type { FeatureLifecycle, ScheduleFeature, StreamCore } from "../stream-features.ts";
 import type { StreamView } from "../stream-view.ts";
-import { ScheduleBook } from "./schedule-book.ts";
+import { ScheduleTable } from "./schedule-book.ts";
 import {
   endsSchedule,
   isSpec,
@@ -19,10 +19,10 @@ import {
   schedulerRefusal,
 } from "./schedule-rules.ts";
 
-export class Schedules implements ScheduleFeature, FeatureLife {
+export class Schedules implements ScheduleFeature, FeatureLifecycle {
   readonly #core: StreamCore;
   /** Made for the first schedule. */
-  #book: ScheduleBook | null = null;
+  #book: ScheduleTable | null = null;
   #isStarted = false;
 
   constructor(core: StreamCore) {
@@ -123,9 +123,9 @@ export class Schedules implements ScheduleFeature, FeatureLife {
 
   configured(): void {}
 
-  #opened(): ScheduleBook {
+  #opened(): ScheduleTable {
     if (this.#book === null) {
-      this.#book = new ScheduleBook(this.#core);
+      this.#book = new ScheduleTable(this.#core);
       if (this.#isStarted) {
         this.#book.start();
       }

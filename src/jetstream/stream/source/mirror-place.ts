@@ -26,7 +26,7 @@ export function isCopyIn(state: readonly unknown[]): boolean {
   return place?.isNear === true && place.offset === 0;
 }
 
-export class MirrorPlace {
+export class MirrorPosition {
   readonly #core: StreamCore;
   readonly #journal: OriginJournal;
   #identity = "";

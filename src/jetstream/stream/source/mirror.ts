@@ -8,8 +8,8 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
-import type { FeatureLife, StreamCore } from "../stream-features.ts";
-import { MirrorPlace } from "./mirror-place.ts";
+import type { FeatureLifecycle, StreamCore } from "../stream-features.ts";
+import { MirrorPosition } from "./mirror-place.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import type { HashOf } from "./source-header.ts";
@@ -20,13 +20,13 @@ import type { OriginStatus } from "./source-status.ts";
 /** Of less than so many messages behind, a mirror may answer direct gets for its origin. */
 const closeBehind = 10;
 
-export class Mirror implements OriginSink, FeatureLife {
+export class Mirror implements OriginSink, FeatureLifecycle {
   readonly kind = "mirror" as const;
   readonly source: StreamSourceConfig;
   readonly consumerName: string;
   readonly #core: StreamCore;
   readonly #draft: MessageDraft = new MessageDraft();
-  readonly #place: MirrorPlace;
+  readonly #place: MirrorPosition;
   readonly #reader: SourceReader;
   #direct: Disposable | null = null;
 
@@ -37,7 +37,7 @@ export class Mirror implements OriginSink, FeatureLife {
     journal: OriginJournal,
   ) {
     this.#core = core;
-    this.#place = new MirrorPlace(core, journal);
+    this.#place = new MirrorPosition(core, journal);
     this.source = source;
     this.consumerName = `JS_MIRROR_${hashOf(readerId(core))}`;
     this.#reader = new SourceReader(core, this);

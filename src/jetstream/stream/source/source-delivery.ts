@@ -8,7 +8,7 @@ const prefix = [0x24, 0x4a, 0x53, 0x2e, 0x41, 0x43, 0x4b, 0x2e];
 const tokenCount = 9;
 /** With domain and account hash behind ACK, and perhaps more at the end. */
 const longTokenCount = 11;
-const mostTokens = 16;
+const maxTokens = 16;
 /** Digits of a time in nanoseconds that are finer than microseconds. */
 const restDigits = 3;
 
@@ -21,7 +21,7 @@ export class SourceDelivery {
   pending = 0;
   #bytes: Uint8Array = new Uint8Array(0);
   /** Where each token starts; behind the last one, where the next would. */
-  readonly #starts: Int32Array = new Int32Array(mostTokens + 1);
+  readonly #starts: Int32Array = new Int32Array(maxTokens + 1);
   #consumer = 0;
 
   /** False: it is no reply of a delivery. */
@@ -65,7 +65,7 @@ export class SourceDelivery {
     starts[0] = start;
     for (let at = start; at < end; at++) {
       if (bytes[at] === dot) {
-        if (count === mostTokens) {
+        if (count === maxTokens) {
           break;
         }
         starts[count++] = at + 1;

@@ -14,7 +14,7 @@ const digitsOnly = /^\d+$/;
 /** Of a name, a few letters and digits. */
 export type HashOf = (name: string) => string;
 
-export interface SourcePlace {
+export interface SourcePosition {
   /** With the hash of its api prefix, when it is external. */
   readonly stream: string;
   /** "" when the header is of a form that does not say. */
@@ -55,7 +55,7 @@ export function sourceHeader(
 }
 
 /** Null: it is no such header. */
-export function parseSourceHeader(text: string): SourcePlace | null {
+export function parseSourceHeader(text: string): SourcePosition | null {
   if (text.startsWith(ackPrefix)) {
     return placeInAck(text);
   }
@@ -72,7 +72,7 @@ export function parseSourceHeader(text: string): SourcePlace | null {
 }
 
 /** The oldest form: the reply subject of the delivery. */
-function placeInAck(reply: string): SourcePlace | null {
+function placeInAck(reply: string): SourcePosition | null {
   const tokens = reply.split(".");
   const isLong = tokens.length >= longAckTokens;
   if (!isLong && tokens.length !== ackTokens) {

@@ -7,7 +7,7 @@ import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamEntry } from "../stream-entry.ts";
-import type { FeatureLife, OriginFeature, StreamCore } from "../stream-features.ts";
+import type { FeatureLifecycle, OriginFeature, StreamCore } from "../stream-features.ts";
 import { Mirror } from "./mirror.ts";
 import { isCopyIn } from "./mirror-place.ts";
 import { OriginJournal } from "./origin-journal.ts";
@@ -22,7 +22,7 @@ export interface OriginDeps {
   openOrigins(core: StreamCore): StateJournal;
 }
 
-export class Origins implements FeatureLife, OriginFeature {
+export class Origins implements FeatureLifecycle, OriginFeature {
   readonly #core: StreamCore;
   readonly #deps: OriginDeps;
   #mirror: Mirror | null = null;

@@ -7,12 +7,12 @@ import { SubjectFilter } from "../../store/subject-filter.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { StreamCore } from "../stream-features.ts";
 import type { OriginJournal } from "./origin-journal.ts";
-import { parseSourceHeader, type SourcePlace } from "./source-header.ts";
+import { parseSourceHeader, type SourcePosition } from "./source-header.ts";
 
 /** So long after a change at most it is written. */
 const writeAfterMillis = 1_000;
 /** Sources that were taken out of the configuration are remembered too, up to so many in all. */
-const mostRemembered = 10_000;
+const maxRemembered = 10_000;
 
 type Positions = Map<string, Position>;
 
@@ -82,7 +82,7 @@ export class SourcePositions {
     return isWhole;
   }
 
-  #found(indexName: string, { sequence, identity }: SourcePlace): void {
+  #found(indexName: string, { sequence, identity }: SourcePosition): void {
     const former = this.#positions.get(indexName);
     const known = former?.identity === identity ? former.sequence : 0;
     this.#positions.delete(indexName);
@@ -158,7 +158,7 @@ export class SourcePositions {
   }
 
   /** A message from a source was applied. */
-  followed(place: SourcePlace): void {
+  followed(place: SourcePosition): void {
     if (place.indexName !== "") {
       this.#behind ??= this.#take(this.#journal.state);
       this.#found(place.indexName, place);
@@ -193,7 +193,7 @@ export class SourcePositions {
   }
 
   /** From the last message back to `behind`, as long as `visit` wants more. */
-  #scan(behind: number, visit: (place: SourcePlace) => boolean): void {
+  #scan(behind: number, visit: (place: SourcePosition) => boolean): void {
     const { store } = this.#core;
     const view = new MessageView();
     const headers = new NatsHeaders();
@@ -217,7 +217,7 @@ export class SourcePositions {
 
 function stateOf(positions: Positions, upTo: number): readonly unknown[] {
   for (const name of positions.keys()) {
-    if (positions.size <= mostRemembered) {
+    if (positions.size <= maxRemembered) {
       break;
     }
     positions.delete(name);

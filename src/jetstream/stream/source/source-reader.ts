@@ -99,7 +99,7 @@ export class SourceReader implements Subscriber {
   #fails = 0;
   #refusals = 0;
   #askedAt = Number.NEGATIVE_INFINITY;
-  #heardAt: number | null = null;
+  #lastSeenAt: number | null = null;
   #isOpen = false;
 
   constructor(core: StreamCore, sink: OriginSink) {
@@ -155,8 +155,9 @@ export class SourceReader implements Subscriber {
 
   status(): OriginStatus {
     const { source } = this.#sink;
-    const heard = this.#heardAt;
-    const activeMillis = heard === null ? null : this.#core.clock.monotonicMillis() - heard;
+    const onHeartbeat = this.#lastSeenAt;
+    const activeMillis =
+      onHeartbeat === null ? null : this.#core.clock.monotonicMillis() - onHeartbeat;
     return {
       name: source.name,
       external: source.external,
@@ -278,7 +279,7 @@ export class SourceReader implements Subscriber {
     this.#consumer = byteTextOf(consumer.name);
     this.#delivered = 0;
     this.#position = this.#sink.opened(consumer, identity);
-    this.#heardAt = this.#core.clock.monotonicMillis();
+    this.#lastSeenAt = this.#core.clock.monotonicMillis();
     this.#subscription = this.#core.accountClient.subscribe(
       byteTextOf(named === null ? consumer.deliverSubject : named.deliverSubject),
       this,
@@ -316,9 +317,9 @@ export class SourceReader implements Subscriber {
   }
 
   #checkHealth(): void {
-    const heard = this.#heardAt ?? 0;
-    const mostMillis = this.#sink.source.consumer === null ? silenceMillis : namedSilenceMillis;
-    if (this.isFollowing && this.#core.clock.monotonicMillis() - heard > mostMillis) {
+    const onHeartbeat = this.#lastSeenAt ?? 0;
+    const maxMillis = this.#sink.source.consumer === null ? silenceMillis : namedSilenceMillis;
+    if (this.isFollowing && this.#core.clock.monotonicMillis() - onHeartbeat > maxMillis) {
       this.#again();
     }
   }
@@ -358,7 +359,7 @@ export class SourceReader implements Subscriber {
     if (this.#subscription === null) {
       return;
     }
-    this.#heardAt = this.#core.clock.monotonicMillis();
+    this.#lastSeenAt = this.#core.clock.monotonicMillis();
     if (isControl(message)) {
       this.#control(message);
       return;
@@ -391,7 +392,7 @@ export class SourceReader implements Subscriber {
       return;
     }
     this.#refusals = 0;
-    this.#stall.heard("");
+    this.#stall.onHeartbeat("");
     this.#position = streamSequence;
     this.#delivered = consumerSequence;
   }
@@ -420,7 +421,7 @@ export class SourceReader implements Subscriber {
       return;
     }
     const stalled = headerValue(message.headers, "Nats-Consumer-Stalled") ?? "";
-    if (this.#stall.heard(stalled)) {
+    if (this.#stall.onHeartbeat(stalled)) {
       const { kind, source } = this.#sink;
       this.#core.log.warn(
         `JetStream: the ${kind} ${source.name} of stream ${this.#core.name} of account ${this.#core.account} is not receiving flow control replies: check that $JS.FC.> is exported and imported`,

@@ -9,7 +9,7 @@ import { headerBlock, headerValue } from "../../../protocol/headers.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
 import { exactInteger } from "../../exact-json.ts";
-import { isReservedBesideApi } from "../../reserved-destination.ts";
+import { isReservedExceptApi } from "../../reserved-destination.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";
 
@@ -118,7 +118,7 @@ export function deleteRequest(source: StreamSourceConfig, consumer: string): Ori
 /** False: prefix and name, which a user chose, make a subject on which a request would be something else. */
 export function mayAsk(source: StreamSourceConfig): boolean {
   const subject = apiSubject(source, `CONSUMER.CREATE.${source.name}`);
-  return isValidSubject(subject) && !isReservedBesideApi(subject);
+  return isValidSubject(subject) && !isReservedExceptApi(subject);
 }
 
 /** Which stream is expected, "" any, and what is here of it: an origin that has neither refuses. */

@@ -10,7 +10,7 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
-import type { FeatureLife, StreamCore } from "../stream-features.ts";
+import type { FeatureLifecycle, StreamCore } from "../stream-features.ts";
 import { fillFromOrigin, readerId } from "./mirror.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import { type HashOf, sourceHeader, sourceIndexName } from "./source-header.ts";
@@ -21,7 +21,7 @@ import type { OriginStatus } from "./source-status.ts";
 
 const sourceHeaderName = "Nats-Stream-Source";
 
-export class Sources implements FeatureLife {
+export class Sources implements FeatureLifecycle {
   readonly #core: StreamCore;
   readonly #retry: RetryTimer;
   readonly #hashOf: HashOf;

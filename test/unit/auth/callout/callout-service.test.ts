@@ -1,11 +1,11 @@
 import { expect, test } from "bun:test";
 import {
-  type CalloutQuestion,
+  type CalloutRequest,
   CalloutService,
 } from "../../../../src/auth/callout/callout-service.ts";
-import { decodeTokenOf } from "../../../../src/auth/jwt/token.ts";
+import { decodeJwtOf } from "../../../../src/auth/jwt/token.ts";
 import { makeServerIdentity } from "../../../../src/auth/server-identity.ts";
-import type { TransportFacts } from "../../../../src/auth/transport-facts.ts";
+import type { TransportInfo } from "../../../../src/auth/transport-facts.ts";
 import { BunBoxes } from "../../../../src/host/bun-boxes.ts";
 import { connectDefaults } from "../../../../src/protocol/connect-options.ts";
 import { seededRandom } from "../../accounts/account-options.ts";
@@ -16,7 +16,7 @@ const random = seededRandom();
 const identity = makeServerIdentity(random, crypto);
 const der = new Uint8Array(60).fill(7);
 const tls = { version: "1.3", cipher: "TLS_AES_128_GCM_SHA256", verifiedChain: () => [] };
-const client: TransportFacts = {
+const client: TransportInfo = {
   id: 7,
   host: "10.0.0.1",
   nonce: "abc",
@@ -24,7 +24,7 @@ const client: TransportFacts = {
   tls,
   certificate: { der, digest: "", publicKeyDigest: "", subject: [], alternativeNames: "" },
 };
-const question: CalloutQuestion = {
+const question: CalloutRequest = {
   account: "AUTH",
   issuer: "A1",
   xkey: "",
@@ -43,7 +43,7 @@ class UnusedBoxes extends BunBoxes {
 }
 
 /** What the service was asked. */
-async function askedOf(about: CalloutQuestion): Promise<unknown> {
+async function askedOf(about: CalloutRequest): Promise<unknown> {
   const asked: Uint8Array[] = [];
   const service = new CalloutService({
     crypto,
@@ -61,7 +61,7 @@ async function askedOf(about: CalloutQuestion): Promise<unknown> {
     }),
   });
   expect(await service.ask(about)).toMatchObject({ ok: false });
-  return decodeTokenOf("authorization_request", new TextDecoder().decode(asked[0]), crypto);
+  return decodeJwtOf("authorization_request", new TextDecoder().decode(asked[0]), crypto);
 }
 
 function pemOf(bytes: Uint8Array): string {

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount, createUser } from "@nats-io/nkeys";
 import { readAccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
-import { decodeToken, type Token } from "../../../../src/auth/jwt/token.ts";
+import { decodeJwt, type Jwt } from "../../../../src/auth/jwt/token.ts";
 import { readUserClaims } from "../../../../src/auth/jwt/user-claims.ts";
 import { signToken } from "../../../support/tokens.ts";
 import { TestCrypto } from "../test-crypto.ts";
@@ -13,8 +13,8 @@ const id = keys.getPublicKey();
 const unlimited = { subs: -1, data: -1, payload: -1, conn: -1, imports: -1, exports: -1 };
 const limits = { ...unlimited, leaf: -1, wildcards: true };
 
-function tokenOf(kind: string, subject: string, nats: object): Token {
-  const decoded = decodeToken(signToken(keys, { kind, subject, nats: { ...nats } }), crypto);
+function tokenOf(kind: string, subject: string, nats: object): Jwt {
+  const decoded = decodeJwt(signToken(keys, { kind, subject, nats: { ...nats } }), crypto);
   if (!decoded.ok) {
     throw new Error(decoded.refusal);
   }

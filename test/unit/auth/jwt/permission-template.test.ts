@@ -1,11 +1,11 @@
 import { describe, expect, test } from "bun:test";
 import type { AccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
-import { ClaimFindings } from "../../../../src/auth/jwt/claim-reader.ts";
-import { expansionMost, filledIn } from "../../../../src/auth/jwt/permission-template.ts";
+import { ClaimDiagnostics } from "../../../../src/auth/jwt/claim-reader.ts";
+import { filledIn, maxExpansion } from "../../../../src/auth/jwt/permission-template.ts";
 import type { UserClaims } from "../../../../src/auth/jwt/user-claims.ts";
 import { readGrants } from "../../../../src/auth/jwt/user-grants.ts";
 
-const empty = readGrants({}, -1, new ClaimFindings());
+const empty = readGrants({}, -1, new ClaimDiagnostics());
 const many = Array.from({ length: 65 }, (_, index) => `n:${index}`);
 const user: UserClaims = {
   subject: "U1",
@@ -76,6 +76,6 @@ describe("a template of permissions", () => {
   test("is refused when something denied would be left out, or is not known, or is too much", () => {
     expect(publishing([], ["{{tag(none)}}.x"])).toMatch(/generated invalid subject/);
     expect(publishing(["{{secret()}}"])).toMatch(/not defined/);
-    expect(publishing(["{{tag(n)}}.{{tag(n)}}"])).toMatch(String(expansionMost));
+    expect(publishing(["{{tag(n)}}.{{tag(n)}}"])).toMatch(String(maxExpansion));
   });
 });

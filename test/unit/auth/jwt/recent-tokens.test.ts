@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import { createAccount } from "@nats-io/nkeys";
-import { RecentTokens, recentTokensMax } from "../../../../src/auth/jwt/recent-tokens.ts";
-import { decodeToken, type Token } from "../../../../src/auth/jwt/token.ts";
+import { JwtCache, maxCachedJwts } from "../../../../src/auth/jwt/recent-tokens.ts";
+import { decodeJwt, type Jwt } from "../../../../src/auth/jwt/token.ts";
 import { signToken } from "../../../support/tokens.ts";
 import { TestCrypto } from "../test-crypto.ts";
 
-function token(): Token {
+function token(): Jwt {
   const keys = createAccount();
   const text = signToken(keys, { kind: "user", subject: keys.getPublicKey() });
-  const decoded = decodeToken(text, new TestCrypto());
+  const decoded = decodeJwt(text, new TestCrypto());
   if (!decoded.ok) {
     throw new Error(decoded.refusal);
   }
@@ -16,9 +16,9 @@ function token(): Token {
 }
 
 test("so many are remembered, the one longest unused goes first, and long ones never are", () => {
-  const recent = new RecentTokens();
+  const recent = new JwtCache();
   const one = token();
-  for (let index = 0; index < recentTokensMax; index += 1) {
+  for (let index = 0; index < maxCachedJwts; index += 1) {
     recent.keep(String(index), one);
   }
   expect(recent.find("0")).toBe(one);

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { createAccount, createOperator, createUser } from "@nats-io/nkeys";
 import fc from "fast-check";
 import { readAccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
-import { decodeToken, decodeTokenOf, tokenBytesMax } from "../../../../src/auth/jwt/token.ts";
+import { decodeJwt, decodeJwtOf, maxJwtBytes } from "../../../../src/auth/jwt/token.ts";
 import { readUserClaims } from "../../../../src/auth/jwt/user-claims.ts";
 import { signToken } from "../../../support/tokens.ts";
 import { TestCrypto } from "../test-crypto.ts";
@@ -13,7 +13,7 @@ const subject = user.getPublicKey();
 const good = signToken(account, { kind: "user", subject, nats: { subs: -1 } });
 
 function refusalOf(text: string): string | null {
-  const decoded = decodeToken(text, crypto);
+  const decoded = decodeJwt(text, crypto);
   return decoded.ok ? null : decoded.refusal;
 }
 
@@ -32,7 +32,7 @@ describe("a token", () => {
       [good, 2],
       [formerToken(), 1],
     ] as const) {
-      const decoded = decodeTokenOf("user", text, crypto);
+      const decoded = decodeJwtOf("user", text, crypto);
       expect(decoded).toMatchObject({
         ok: true,
         value: { version, subject, issuer: account.getPublicKey() },
@@ -47,7 +47,7 @@ describe("a token", () => {
     expect(refusalOf(`${head}.${body}`)).toBe("expected 3 chunks");
     expect(refusalOf(`${good}.x`)).toBe("expected 3 chunks");
     expect(refusalOf(`${head}.${body}.`)).toMatch(/signature/);
-    expect(refusalOf("e".repeat(tokenBytesMax + 1))).toMatch(/exceeds/);
+    expect(refusalOf("e".repeat(maxJwtBytes + 1))).toMatch(/exceeds/);
   });
 
   test("is refused of a signer who may not sign its kind, and of a newer version", () => {
@@ -113,7 +113,7 @@ describe("a token", () => {
         tie("nats"),
       ),
     }));
-    const decoded = decodeToken(good, crypto);
+    const decoded = decodeJwt(good, crypto);
     if (!decoded.ok) {
       throw new Error(decoded.refusal);
     }

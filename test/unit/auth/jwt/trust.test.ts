@@ -59,7 +59,7 @@ describe("an operator", () => {
     const trust = Trust.open({ ...defaultOperatorMode, operators }, context);
     const faultsAt = (seconds: number): readonly unknown[] =>
       [operator.getPublicKey(), signer.getPublicKey(), null].map(
-        (issuer) => trust.ok && trust.value.expiryFault(nowSeconds + seconds, issuer),
+        (issuer) => trust.ok && trust.value.expiryError(nowSeconds + seconds, issuer),
       );
     const first = `trusted operator "${operator.getPublicKey()}" JWT expired at 2023-11-14T22:13:30Z`;
     const second = `trusted operator "${signer.getPublicKey()}" JWT expired at 2023-11-14T22:13:40Z`;

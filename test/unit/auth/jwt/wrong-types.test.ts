@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { readAccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
-import { decodeToken } from "../../../../src/auth/jwt/token.ts";
+import { decodeJwt } from "../../../../src/auth/jwt/token.ts";
 import { isContainedError } from "../../../../src/base/input-guard.ts";
 import { BunCrypto } from "../../../../src/host/bun-crypto.ts";
 import { TestOperator } from "../../../support/tokens.ts";
@@ -21,7 +21,7 @@ test.each<[string, Record<string, unknown>]>([
   ["tier", { limits: { tiered_limits: { R1: 5 } } }],
   ["list of tiers", { limits: { tiered_limits: [] } }],
 ])("an account JWT with a %s of the wrong type is rejected", (_, nats) => {
-  const token = decodeToken(account.token(nats), crypto);
+  const token = decodeJwt(account.token(nats), crypto);
   const claims = token.ok ? readAccountClaims(token.value, crypto) : token;
   const refusal = claims.ok ? "" : claims.refusal;
   expect(refusal).toContain("must be");

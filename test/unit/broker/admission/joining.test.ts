@@ -127,7 +127,7 @@ class PlayedInquiry implements Inquiry<string> {
     this.signals.push(signal);
     return answer.promise;
   }
-  heard(answer: string): void {
+  onResult(answer: string): void {
     this.answers.push(answer);
   }
   failed(failure: unknown): void {
@@ -157,8 +157,8 @@ describe("joining", () => {
 
   test("gives an answer that is there at once, and is not judging then", () => {
     const joining = new Joining<string>();
-    const heard = (): never => expect.unreachable();
-    expect(joining.ask({ ask: () => "yes", heard, failed: heard })).toBe("yes");
+    const onResult = (): never => expect.unreachable();
+    expect(joining.ask({ ask: () => "yes", onResult, failed: onResult })).toBe("yes");
     expect(joining.state).toBe("greeted");
   });
 

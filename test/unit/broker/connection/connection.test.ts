@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { publishingBudgetMillis } from "../../../../src/broker/broker.ts";
-import { writtenAtOnceMost } from "../../../../src/broker/connection/flush-list.ts";
+import { maxWriteBytesPerTurn } from "../../../../src/broker/connection/flush-list.ts";
 import { closedReason } from "../../../../src/protocol/closed-reason.ts";
 import type { AccountIndex } from "../../../../src/wasm/fabric.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
@@ -87,10 +87,10 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     const written = (): number =>
       receivers.reduce((sum, { socket }) => sum + endless - socket.room, 0);
     let before = 0;
-    let most = 0;
+    let max = 0;
     rig.broker.flushList.beforeFlush((isEnd) => {
       if (isEnd) {
-        most = Math.max(most, written() - before);
+        max = Math.max(max, written() - before);
         before = written();
       }
     });
@@ -107,7 +107,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
       expect(receiver.hear().length).toBe(3 * "MSG big 1 1000000\r\n\r\n".length + 3_000_000);
     }
     expect(rig.broker.slowConsumers.blockedCount).toBe(0);
-    expect(most).toBeLessThan(2 * writtenAtOnceMost);
+    expect(max).toBeLessThan(2 * maxWriteBytesPerTurn);
   });
 
   test("whose receivers take everything is not held for what was written earlier in the turn", () => {
@@ -118,7 +118,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     }
     const publisher = connected(rig);
     const chunk = `PUB a 1000\r\n${"x".repeat(1000)}\r\n`.repeat(400);
-    for (let sent = 0; sent < writtenAtOnceMost; sent += chunk.length) {
+    for (let sent = 0; sent < maxWriteBytesPerTurn; sent += chunk.length) {
       publisher.sayOnly(chunk);
       expect(publisher.socket.isPaused).toBeFalse();
     }

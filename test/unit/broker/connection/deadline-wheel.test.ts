@@ -86,7 +86,7 @@ describe("thousands that are due together", () => {
   function playOut(itemMillis: number): {
     readonly due: number;
     readonly loop: Loop;
-    most: number;
+    max: number;
   } {
     const loop = new Loop();
     const clock = { monotonicMillis: (): number => loop.now };
@@ -110,11 +110,11 @@ describe("thousands that are due together", () => {
     for (const last of items.slice(-1)) {
       wheel.clear(last);
     }
-    let most = due;
+    let max = due;
     for (let before = due; loop.turn(); before = due) {
-      most = Math.max(most, due - before);
+      max = Math.max(max, due - before);
     }
-    return { due, loop, most };
+    return { due, loop, max };
   }
 
   test("share the time of a turn, and all have theirs", () => {
@@ -124,8 +124,8 @@ describe("thousands that are due together", () => {
   });
 
   test("are no more than a few hundred in a turn, however quick they are", () => {
-    const { due, most } = playOut(0);
-    expect(most).toBe(250);
+    const { due, max } = playOut(0);
+    expect(max).toBe(250);
     expect(due).toBe(999);
   });
 });

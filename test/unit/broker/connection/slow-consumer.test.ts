@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import {
-  pauseBytesMax,
+  maxPauseBytes,
   pauseMillis,
   type Receiver,
   recoveryMillis,
@@ -76,8 +76,8 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.publisher.socket.isPaused).toBeFalse();
     // For a while it may only pause: so much and no more is kept for it.
     const kept = publishUntilHeld(scene, 1000) * body.length;
-    expect(kept).toBeGreaterThan(pauseBytesMax / 2);
-    expect(kept).toBeLessThan(pauseBytesMax);
+    expect(kept).toBeGreaterThan(maxPauseBytes / 2);
+    expect(kept).toBeLessThan(maxPauseBytes);
     scene.rig.time.advance(untilStuck);
     expect(scene.publisher.socket.isPaused).toBeFalse();
     // It is stuck, so publishing more does not wait for it.
@@ -90,18 +90,18 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     const { slowConsumers } = rig.broker;
     const receiver: Receiver = {
       slot: 1 as SlotIndex,
-      blockage: null,
+      blockedState: null,
       writeLimits: null,
       flush: () => slowConsumers.onPutOff(receiver),
       missedDeadline: () => undefined,
       reportMissedDeadline: () => undefined,
     };
-    const blockage = slowConsumers.onPutOff(receiver);
+    const blockedState = slowConsumers.onPutOff(receiver);
     rig.time.advance(untilStuck);
-    expect(blockage.isStuck).toBeFalse();
+    expect(blockedState.isStuck).toBeFalse();
     slowConsumers.onShortWrite(receiver);
     rig.time.advance(untilStuck);
-    expect(blockage.isStuck).toBeTrue();
+    expect(blockedState.isStuck).toBeTrue();
   });
 
   test("that is one of several is given up later", () => {
@@ -174,7 +174,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
       scene.slow.socket.room += 1000;
       scene.rig.time.advance(stuckGraceMillis - 5);
     }
-    expect(sent * body.length).toBeLessThan(pauseBytesMax + 2 * body.length);
+    expect(sent * body.length).toBeLessThan(maxPauseBytes + 2 * body.length);
     expect(scene.rig.broker.connections.openCount).toBe(3);
   });
 

@@ -2,7 +2,7 @@
 
 import { createAccount, createCurve, createUser } from "@nats-io/nkeys";
 import { atOnce } from "../../../../src/base/gradual.ts";
-import { Findings } from "../../../../src/config/findings.ts";
+import { Diagnostics } from "../../../../src/config/findings.ts";
 import { ConfigSources } from "../../../../src/config/include.ts";
 import { parseText } from "../../../../src/config/parser.ts";
 import { configSchema, type Schema } from "../../../../src/config/report/schema.ts";
@@ -134,13 +134,15 @@ export function keysIn(block: string): readonly string[] {
 export interface Decoded {
   /** Every value of the decoded configuration, by its path. */
   readonly values: ReadonlyMap<string, string>;
-  readonly findings: Findings;
+  readonly diagnostics: Diagnostics;
 }
 
 export function decode(text: string): Decoded {
-  const findings = new Findings();
+  const diagnostics = new Diagnostics();
   const sources = new ConfigSources(memoryPorts({}).disk, () => undefined);
-  const draft = atOnce(decodeTopLevel(atOnce(parseText({ path: "c", text }, sources)), findings));
+  const draft = atOnce(
+    decodeTopLevel(atOnce(parseText({ path: "c", text }, sources)), diagnostics),
+  );
   const values = new Map<string, string>();
   const collect = (value: unknown, path: string): void => {
     if (typeof value !== "object" || value === null) {
@@ -155,7 +157,7 @@ export function decode(text: string): Decoded {
     }
   };
   collect(draft, "");
-  return { values, findings };
+  return { values, diagnostics };
 }
 
 export interface KeyBehaviour {
@@ -172,8 +174,8 @@ export function behaviourOf(block: string, key: string): KeyBehaviour {
   const around = blocks[block] ?? "";
   const before = decode(around.replace("@", "")).values;
   const results = samples.map((sample) => decode(around.replace("@", `${key}: ${sample}`)));
-  const changes = results.map(({ values, findings }) =>
-    findings.hasErrors ? [] : [...values].filter(([path, value]) => before.get(path) !== value),
+  const changes = results.map(({ values, diagnostics }) =>
+    diagnostics.hasErrors ? [] : [...values].filter(([path, value]) => before.get(path) !== value),
   );
   const fields = changes
     .flat()
@@ -181,7 +183,7 @@ export function behaviourOf(block: string, key: string): KeyBehaviour {
   return {
     fields: [...new Set(fields)],
     fingerprint: JSON.stringify(changes),
-    errors: results.flatMap(({ findings }) => findings.errors.map(({ reason }) => reason)),
-    notes: results.flatMap(({ findings }) => findings.notes),
+    errors: results.flatMap(({ diagnostics }) => diagnostics.errors.map(({ reason }) => reason)),
+    notes: results.flatMap(({ diagnostics }) => diagnostics.notes),
   };
 }

@@ -133,7 +133,7 @@ describe("a key that does not apply to its block says so", () => {
     ],
     ["proxy_required", "cluster { authorization { user: u, password: p, proxy_required: true } }"],
   ])("%s", (key, config) => {
-    const { notes, warnings } = decode(config).findings;
+    const { notes, warnings } = decode(config).diagnostics;
     expect([notes, warnings]).toEqual([[expect.stringContaining(`"${key}" has no effect: `)], []]);
   });
 });

@@ -1,11 +1,14 @@
 import { describe, expect, test } from "bun:test";
 import { checkConfig } from "../../../../src/config/report/check.ts";
-import { remarkText } from "../../../../src/config/report/remark.ts";
+import { diagnosticText } from "../../../../src/config/report/remark.ts";
 import { fileName, memoryPorts } from "../loading.ts";
 
-function remarksOn(text: string, files: Readonly<Record<string, string>> = {}): readonly string[] {
+function diagnosticsFor(
+  text: string,
+  files: Readonly<Record<string, string>> = {},
+): readonly string[] {
   const ports = memoryPorts({ ...files, [fileName]: text });
-  return checkConfig({ config: fileName }, ports).remarks.map(remarkText);
+  return checkConfig({ config: fileName }, ports).remarks.map(diagnosticText);
 }
 
 /** Nothing is doubtful in what stands behind it. */
@@ -18,7 +21,7 @@ prot: 4333
 write_timeout: clos
 accounts { A { users: [{ user: a, pasword: x }] }
   B { imports: [{ stream: { account: AA, subject: x } }] } }`;
-    expect(remarksOn(text).toSorted()).toEqual([
+    expect(diagnosticsFor(text).toSorted()).toEqual([
       "t.conf:2:1: error: max_payload (104857600) cannot be higher than max_pending (67108864)",
       "t.conf:2:1: warning: messages larger than 8 MB delay all other traffic: use an object store for large payloads",
       't.conf:3:1: error: unknown field "prot" (did you mean "port"?)',
@@ -30,17 +33,17 @@ accounts { A { users: [{ user: a, pasword: x }] }
 
   test("a rule is not asked about what could not be read", () => {
     const text = `${quiet}no_auth_user: a\naccounts { A { users: [{ user: [a] }] } }`;
-    expect(remarksOn(text)).toEqual(['t.conf:3:26: error: "user" takes a string, got a list']);
+    expect(diagnosticsFor(text)).toEqual(['t.conf:3:26: error: "user" takes a string, got a list']);
   });
 
   test("a text that is no configuration is told by its line, an included file by its name", () => {
-    expect(remarksOn("port: 1\nlisten: [\n")).toEqual([
+    expect(diagnosticsFor("port: 1\nlisten: [\n")).toEqual([
       expect.stringMatching(/^t\.conf:3: error: Parse error on line 3: /),
     ]);
-    expect(remarksOn(`${quiet}include b.conf`, { "b.conf": "x: 1" })).toEqual([
+    expect(diagnosticsFor(`${quiet}include b.conf`, { "b.conf": "x: 1" })).toEqual([
       'b.conf:1:1: error: unknown field "x"',
     ]);
-    expect(remarksOn("include b.conf")).toEqual([
+    expect(diagnosticsFor("include b.conf")).toEqual([
       "t.conf: error: error parsing include file 'b.conf', open b.conf: no such file or directory",
     ]);
   });
@@ -80,7 +83,9 @@ describe("what was hardly meant", () => {
   ];
   for (const [text, doubt] of doubts) {
     test(doubt, () => {
-      const found = remarksOn(text).filter((remark) => !remark.includes(" is empty: "));
+      const found = diagnosticsFor(text).filter(
+        (diagnostic) => !diagnostic.includes(" is empty: "),
+      );
       expect(found).toEqual([expect.stringContaining(doubt)]);
       expect(found[0]).toMatch(/^t\.conf:\d+:\d+: warning: /);
     });
@@ -91,6 +96,6 @@ describe("what was hardly meant", () => {
 jetstream { store_dir: "/var/lib/midge" }
 accounts { A { users: [{ user: a, password: $2a$04$abcdefghijklmnopqrstuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu
   permissions: { publish: "a.>", subscribe: ["a.*", "b.> queue"] } }] } }`;
-    expect(remarksOn(text)).toEqual([]);
+    expect(diagnosticsFor(text)).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { Flags } from "../../../../src/config/flags.ts";
-import { shownConfig } from "../../../../src/config/report/show.ts";
+import { formatConfig } from "../../../../src/config/report/show.ts";
 import { TestOperator } from "../../../support/tokens.ts";
 import { fileName, memoryPorts } from "../loading.ts";
 
@@ -10,7 +10,7 @@ function shown(text: string, flags: Flags = {}): ReadonlyMap<string, string> {
     "users.conf": "accounts { A { users: [{ user: a, password: geheim }] } }",
   };
   const ports = memoryPorts(files, { PING: "30s", SECRET: "geheim" });
-  const values = shownConfig({ config: fileName, ...flags }, ports);
+  const values = formatConfig({ config: fileName, ...flags }, ports);
   return new Map(values.map(({ key, value, from }) => [key, `${value} # ${from}`]));
 }
 

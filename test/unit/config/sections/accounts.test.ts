@@ -9,7 +9,7 @@ function accountOf(text: string): AccountOptions | undefined {
   return optionsOf(`accounts { A ${text}, B {} }`).accounts[0];
 }
 
-function faultOf(text: string): string {
+function validationError(text: string): string {
   return errorOf(`accounts { A ${text}, B {} }`).replace(/^t\.conf:1:\d+: /, "");
 }
 
@@ -54,7 +54,7 @@ describe("the accounts block", () => {
     ["{ limits { foo: 5 } }", 'Unknown field "foo" parsing account limits'],
   ];
   test.each(faults)("%s is refused", (text, reason) => {
-    expect(faultOf(text)).toBe(reason);
+    expect(validationError(text)).toBe(reason);
   });
 
   test("keeps names of users unique over all accounts and the authorization block", () => {
@@ -125,7 +125,7 @@ describe("mappings", () => {
     ['{"a.*": "b.*"}', 'Error adding mapping for "a.*" to "b.*" : invalid subject'],
   ];
   test.each(faults)("%s is refused", (text, reason) => {
-    expect(faultOf(`{ mappings: ${text} }`)).toBe(reason);
+    expect(validationError(`{ mappings: ${text} }`)).toBe(reason);
   });
 });
 
@@ -192,7 +192,7 @@ describe("exports", () => {
     ["[{service: a, accounts: [Z]}]", '"Z" account not defined for service export'],
   ];
   test.each(faults)("%s is refused", (text, reason) => {
-    expect(faultOf(`{ exports: ${text} }`)).toBe(reason);
+    expect(validationError(`{ exports: ${text} }`)).toBe(reason);
   });
 });
 
@@ -224,10 +224,14 @@ describe("imports", () => {
 
   test("of one service under one subject stand once for each account", () => {
     const one = "{service: {account: B, subject: r}, to: x}";
-    expect(faultOf(`{ imports: [${one}, {service: {account: B, subject: q}, to: x}] }`)).toBe(
+    expect(
+      validationError(`{ imports: [${one}, {service: {account: B, subject: q}, to: x}] }`),
+    ).toBe(
       'Duplicate service import subject "x", previously used in import for account "B", subject "r"',
     );
-    expect(faultOf(`{ imports: [${one}, {service: {account: A, subject: q}, to: x}] }`)).toBe("");
+    expect(
+      validationError(`{ imports: [${one}, {service: {account: A, subject: q}, to: x}] }`),
+    ).toBe("");
   });
 
   const faults: readonly (readonly [string, string])[] = [
@@ -252,7 +256,7 @@ describe("imports", () => {
     ["[{stream: {account: B, subject: s}, foo: 1}]", 'unknown field "foo"'],
   ];
   test.each(faults)("%s is refused", (text, reason) => {
-    expect(faultOf(`{ imports: ${text} }`)).toBe(reason);
+    expect(validationError(`{ imports: ${text} }`)).toBe(reason);
   });
 });
 
@@ -280,7 +284,7 @@ describe("the trace of messages", () => {
     ["{foo: 1}", 'Unknown field "foo" parsing account message trace map/struct "msg_trace"'],
   ];
   test.each(faults)("msg_trace %s is refused", (text, reason) => {
-    expect(faultOf(`{ msg_trace: ${text} }`)).toBe(reason);
+    expect(validationError(`{ msg_trace: ${text} }`)).toBe(reason);
   });
 
   test("sampled without a destination is a doubt, no fault", () => {

@@ -7,7 +7,7 @@ function permissionsOf(text: string): PermissionOptions | null {
   return options.authorization.users[0]?.permissions ?? null;
 }
 
-function faultOf(text: string): string {
+function validationError(text: string): string {
   const before = "authorization { users: [{user: u, permissions: ";
   return errorOf(`${before}${text}}] }`).replace(/^t\.conf:\d+:\d+: /, "");
 }
@@ -91,6 +91,6 @@ describe("permissions", () => {
     ["{allow_responses: {foo: 5}}", 'Unknown field "foo" parsing permissions'],
   ];
   test.each(faults)("%s is refused", (text, reason) => {
-    expect(faultOf(text)).toBe(reason);
+    expect(validationError(text)).toBe(reason);
   });
 });

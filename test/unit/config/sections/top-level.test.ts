@@ -165,8 +165,8 @@ describe("a configuration as a whole", () => {
   });
 
   test("names its accounts' place", () => {
-    expect(load("port: 1\n accounts {}").accountsPlace).toBe("t.conf:2:2");
-    expect(load("port: 1").accountsPlace).toBeNull();
+    expect(load("port: 1\n accounts {}").accountsLocation).toBe("t.conf:2:2");
+    expect(load("port: 1").accountsLocation).toBeNull();
   });
 
   test("keeps global mappings and the names of system account and user without credentials", () => {

@@ -82,7 +82,7 @@ test("messages that came together keep their bodies, however long, and what is m
     bodyLength: (row) => lengths[row] ?? 0,
     contentBytes: () => 0,
     // The first three are on one subject.
-    sameSubject: (row, most) => Math.min(row === 0 ? 3 : lengths.length - 3, most),
+    sameSubject: (row, max) => Math.min(row === 0 ? 3 : lengths.length - 3, max),
   };
   const run = new DraftRun(rows, (row) => (row === 0 ? "s.a" : "s.b"));
   run.begin(0, lengths.length, 41, 1_795_390_341_000_123);

@@ -4,7 +4,7 @@ import { LogCommitter } from "../../../../src/jetstream/cluster/log-committer.ts
 import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts";
 import type { CommitRefusal } from "../../../../src/jetstream/stream/committer.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { FeatureMaker } from "../../../../src/jetstream/stream/feature-maker.ts";
+import { FeatureFactory } from "../../../../src/jetstream/stream/feature-maker.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import { followEntries } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
@@ -17,7 +17,7 @@ export class HeldRig extends StreamRig {
   constructor(config: Partial<StreamConfig> = {}) {
     super(config);
     this.stream.stop();
-    const maker = new FeatureMaker({
+    const maker = new FeatureFactory({
       hashOf: () => "HASHHASH",
       openOrigins: () => new MemoryJournal({ keeps: false, recovered: null, onWritten: () => {} }),
     });

@@ -2,7 +2,7 @@
 
 import { expect, test } from "bun:test";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { stepMost } from "../../../../src/jetstream/stream/gradual-changes.ts";
+import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { type Headers, StreamRig, type TogetherPublished } from "../stream/stream-rig.ts";
 import { HeldRig } from "./held-rig.ts";
@@ -106,7 +106,7 @@ test.each([{ maxMessages: 7 }, { maxBytes: 7 * 33 }, { maxMessagesPerSubject: 1 
         rig.time.turn();
       }
       rig.committer.committed(rig.entries.length);
-      expect(before - rig.store.state.messages).toBeLessThanOrEqual(17 * stepMost);
+      expect(before - rig.store.state.messages).toBeLessThanOrEqual(17 * maxRemovalsPerStep);
     }
     expect(keptWhenDone).toBe(7);
   },

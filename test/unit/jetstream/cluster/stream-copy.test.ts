@@ -3,9 +3,9 @@
 import { expect, test } from "bun:test";
 import { SequenceSet } from "../../../../src/base/sequence-set.ts";
 import { SnapshotReceiver } from "../../../../src/jetstream/cluster/snapshot-receiver.ts";
-import { eachEntry, StreamCopy } from "../../../../src/jetstream/cluster/stream-copy.ts";
-import { nobody, noMembers } from "../../../../src/raft/members.ts";
-import { CopyOut } from "../../../../src/replication/copy-out.ts";
+import { eachEntry, StreamSnapshot } from "../../../../src/jetstream/cluster/stream-copy.ts";
+import { noMember, noMembers } from "../../../../src/raft/members.ts";
+import { OutgoingSnapshot } from "../../../../src/replication/copy-out.ts";
 import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
 import { StreamRig } from "../stream/stream-rig.ts";
 
@@ -31,7 +31,7 @@ test("what is gone there goes here, and what is only lost there stays here", () 
   endFollowing(target.stream);
   target.stream.stop();
   const receiver = new SnapshotReceiver(target.stream, () => undefined);
-  const copy = new StreamCopy(source.stream, []);
+  const copy = new StreamSnapshot(source.stream, []);
   for (let piece = copy.next(); piece !== null; piece = copy.next()) {
     const take = (entry: Uint8Array): boolean => receiver.take(entry);
     expect(eachEntry(piece, take)).toBeTrue();
@@ -41,7 +41,7 @@ test("what is gone there goes here, and what is only lost there stays here", () 
 
 test("a piece has so few messages that nobody waits long while it is made", () => {
   const source = rigWith(520);
-  const copy = new StreamCopy(source.stream, []);
+  const copy = new StreamSnapshot(source.stream, []);
   const sizes: number[] = [];
   for (let piece = copy.next(); piece !== null; piece = copy.next()) {
     let entries = 0;
@@ -64,8 +64,14 @@ test("what the disk does not give now is not told to be gone: no piece is given"
     return false;
   };
   const marker = { index: 1, term: 1, members: noMembers };
-  const out = new CopyOut(1, marker, new StreamCopy(source.stream, []));
-  const ask = { kind: "askPiece", group: "S", from: nobody, to: nobody, copy: 1 } as const;
+  const out = new OutgoingSnapshot(1, marker, new StreamSnapshot(source.stream, []));
+  const ask = {
+    kind: "askPiece",
+    group: "S",
+    from: noMember,
+    to: noMember,
+    snapshotId: 1,
+  } as const;
   expect(out.answer({ ...ask, piece: 0 })).toBeNull();
   expect(out.answer({ ...ask, piece: 1 })).toBeNull();
 });

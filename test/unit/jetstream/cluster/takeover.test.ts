@@ -6,7 +6,7 @@ import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import type { StreamSourceConfig } from "../../../../src/jetstream/stream/config/source-config.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { FeatureMaker } from "../../../../src/jetstream/stream/feature-maker.ts";
+import { FeatureFactory } from "../../../../src/jetstream/stream/feature-maker.ts";
 import { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import type { StreamDeps } from "../../../../src/jetstream/stream/stream-parts.ts";
 import type { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
@@ -43,7 +43,7 @@ function replicaOf(former: Stream, deps: StreamDeps, time: SimulatedTime): Strea
 /** Stops the stream, and lets one that followed its entries take its place. */
 function takeOver(rig: FeatureRig, former: Stream): Stream {
   const { time } = rig;
-  const maker = new FeatureMaker({
+  const maker = new FeatureFactory({
     hashOf: (name) => `#${name.length}`,
     openOrigins: () =>
       new MemoryJournal({

@@ -23,7 +23,7 @@ const checksumModule: WebAssembly.Module = new WebAssembly.Module(
 const none: Uint8Array = new Uint8Array(0);
 
 async function withStore(
-  folder: string,
+  directory: string,
   { firstSequence = 1, compression = "none" }: Partial<StreamStoreOptions>,
   work: (store: MessageStore) => void,
 ): Promise<void> {
@@ -34,7 +34,7 @@ async function withStore(
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
-    folder,
+    directory,
     syncIntervalMillis: 0,
     sealers: new KeyedSealers({
       ciphers: new BunCiphers(),
@@ -77,9 +77,9 @@ function append(store: MessageStore, sequence: number): void {
 }
 
 test.each([1000, 2, 1])("messages stay when the description begins with %d", async (other) => {
-  const folder = mkdtempSync(join(tmpdir(), "midge-first-"));
+  const directory = mkdtempSync(join(tmpdir(), "midge-first-"));
   try {
-    await withStore(folder, {}, (store) => {
+    await withStore(directory, {}, (store) => {
       append(store, 1);
       append(store, 2);
       append(store, 3);
@@ -87,15 +87,15 @@ test.each([1000, 2, 1])("messages stay when the description begins with %d", asy
     });
     // With and without what was written down of the index.
     for (let round = 0; round < 2; round += 1) {
-      await withStore(folder, { firstSequence: other }, (store) => {
+      await withStore(directory, { firstSequence: other }, (store) => {
         expect(store.state).toMatchObject({ messages: 2, firstSequence: 2, lastSequence: 3 });
         expect(store.read(2, new MessageView())).toBe(true);
         expect(store.failure).toBeNull();
       });
-      rmSync(join(folder, "A", "streams", "S", "messages", "index"), { force: true });
+      rmSync(join(directory, "A", "streams", "S", "messages", "index"), { force: true });
     }
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });
 
@@ -103,11 +103,11 @@ test.each([
   ["s2", "none"],
   ["none", "s2"],
 ] as const)("messages stay when the compression goes from %s to %s", async (before, after) => {
-  const folder = mkdtempSync(join(tmpdir(), "midge-compression-"));
+  const directory = mkdtempSync(join(tmpdir(), "midge-compression-"));
   try {
     const sequences: number[] = [];
     for (const [round, compression] of [before, after, before, after].entries()) {
-      await withStore(folder, { compression }, (store) => {
+      await withStore(directory, { compression }, (store) => {
         expect(store.lost).toBeNull();
         for (const sequence of sequences) {
           expect(store.read(sequence, new MessageView())).toBe(true);
@@ -117,9 +117,9 @@ test.each([
           append(store, round * 40 + more);
         }
       });
-      rmSync(join(folder, "A", "streams", "S", "messages", "index"), { force: true });
+      rmSync(join(directory, "A", "streams", "S", "messages", "index"), { force: true });
     }
   } finally {
-    rmSync(folder, { recursive: true });
+    rmSync(directory, { recursive: true });
   }
 });

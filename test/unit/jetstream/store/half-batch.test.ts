@@ -27,14 +27,14 @@ import {
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { Stores } from "../../../../src/jetstream/store/stores.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "midge-half-batch-"));
+const directory = mkdtempSync(join(tmpdir(), "midge-half-batch-"));
 const checksumModule = new WebAssembly.Module(
   readFileSync(join(import.meta.dir, "../../../../wasm/checksum.wasm")),
 );
 const messages = "A/streams/S/messages";
 const none = new Uint8Array(0);
 
-afterAll(() => rmSync(folder, { recursive: true }));
+afterAll(() => rmSync(directory, { recursive: true }));
 
 function openStores(path: string): Stores {
   return openFileStores({
@@ -44,7 +44,7 @@ function openStores(path: string): Stores {
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
-    folder: path,
+    directory: path,
     syncIntervalMillis: 0,
     sealers: null,
     wake: () => undefined,
@@ -112,12 +112,12 @@ async function makeLog(path: string): Promise<{ readonly before: number; readonl
 }
 
 test("a file that ends within a batch has nothing of it, and one that ends behind it all", async () => {
-  const origin = join(folder, "origin");
+  const origin = join(directory, "origin");
   const { before, file } = await makeLog(origin);
   const size = statSync(file).size;
   const found = new Set<string>();
   for (let end = before; end <= size; end += 5) {
-    const path = join(folder, `cut-${end}`);
+    const path = join(directory, `cut-${end}`);
     cpSync(origin, path, { recursive: true });
     truncateSync(join(path, file.slice(origin.length)), end);
     const stores = openStores(path);

@@ -6,7 +6,7 @@ import { KeepingLog } from "../../../simulation/host/keeping-log.ts";
 import { SimulatedDisk } from "../../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
-import { openStores, storeFolder } from "../../../simulation/storage/store-stage.ts";
+import { openStores, storeDirectory } from "../../../simulation/storage/store-stage.ts";
 import { oldStore } from "./old-store.ts";
 
 const place = { account: "$G", stream: "OLD" };
@@ -15,7 +15,7 @@ const decoder: TextDecoder = new TextDecoder();
 function oldDisk(time: SimulatedTime): SimulatedDisk {
   const files = new Map(
     Object.entries(oldStore).map(([path, text]) => [
-      `${storeFolder}/${path}`,
+      `${storeDirectory}/${path}`,
       new Uint8Array(Buffer.from(text, "base64")),
     ]),
   );

@@ -19,14 +19,14 @@ const checksumModule: WebAssembly.Module = new WebAssembly.Module(
 const place = { account: "A", stream: "S" };
 const description: Uint8Array = new TextEncoder().encode("{}");
 
-let folder = "";
+let directory = "";
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), "midge-unfinished-"));
+  directory = mkdtempSync(join(tmpdir(), "midge-unfinished-"));
 });
 
 afterEach(() => {
-  rmSync(folder, { recursive: true });
+  rmSync(directory, { recursive: true });
 });
 
 function openStores(): Stores {
@@ -37,7 +37,7 @@ function openStores(): Stores {
     random: new BunRandom(),
     log: new SilentLog(),
     checksumModule,
-    folder,
+    directory,
     syncIntervalMillis: 0,
     sealers: null,
     wake: () => undefined,
@@ -73,7 +73,7 @@ async function found(): Promise<string> {
 
 test("a stream whose description was on its way is none", async () => {
   for (const entries of [[], ["meta.tmp"], ["key"], ["key", "meta.tmp"]]) {
-    const stream = join(folder, "A", "streams", "S");
+    const stream = join(directory, "A", "streams", "S");
     mkdirSync(stream, { recursive: true });
     for (const entry of entries) {
       writeFileSync(join(stream, entry), "half");
@@ -82,13 +82,13 @@ test("a stream whose description was on its way is none", async () => {
     expect(existsSync(stream)).toBe(false);
     await described();
     expect(await found()).toBe("well, c well");
-    rmSync(join(folder, "A"), { recursive: true });
+    rmSync(join(directory, "A"), { recursive: true });
   }
 });
 
 test("a consumer whose description was on its way is none, though it had a state", async () => {
   await described();
-  const consumer = join(folder, "A", "streams", "S", "consumers", "d");
+  const consumer = join(directory, "A", "streams", "S", "consumers", "d");
   mkdirSync(consumer);
   writeFileSync(join(consumer, "meta.tmp"), "half");
   writeFileSync(join(consumer, "state.1"), "state");
@@ -98,7 +98,7 @@ test("a consumer whose description was on its way is none, though it had a state
 
 test("what was finished and has lost its description stays, and is told of", async () => {
   await described();
-  const stream = join(folder, "A", "streams", "S");
+  const stream = join(directory, "A", "streams", "S");
   rmSync(join(stream, "consumers", "c", "meta"));
   writeFileSync(join(stream, "consumers", "c", "state.1"), "state");
   expect(await found()).toBe("well, c damaged");
@@ -109,7 +109,7 @@ test("what was finished and has lost its description stays, and is told of", asy
 });
 
 test("who looks for one account's streams leaves alone what is being created in another", async () => {
-  const stream = join(folder, "A", "streams", "S");
+  const stream = join(directory, "A", "streams", "S");
   mkdirSync(stream, { recursive: true });
   writeFileSync(join(stream, "meta.tmp"), "half");
   const stores = openStores();

@@ -12,7 +12,7 @@ import { BrokerAccountClient } from "../../../../src/jetstream/broker-account-cl
 import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { FeatureMaker } from "../../../../src/jetstream/stream/feature-maker.ts";
+import { FeatureFactory } from "../../../../src/jetstream/stream/feature-maker.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import {
   defaultStreamSettings,
@@ -82,7 +82,7 @@ export class FeatureRig {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly client: InternalClient;
   readonly accountClient: BrokerAccountClient;
-  readonly maker: FeatureMaker;
+  readonly maker: FeatureFactory;
   /** Batches that were given up: id and reason. */
   readonly abandoned: string[] = [];
   readonly warnings: string[] = [];
@@ -104,7 +104,7 @@ export class FeatureRig {
     this.accountClient = new RoutingAccountClient("A", inner, () => router.route());
     const wake = (): void => this.time.endOfTurn(() => this.#stores.commitTurn());
     this.#stores = new MemoryStores({ wake });
-    this.maker = new FeatureMaker({
+    this.maker = new FeatureFactory({
       hashOf: (name) => `#${name.length}`,
       openOrigins: (core) =>
         this.#stores.openOrigins({ account: core.account, stream: core.name }, "file"),

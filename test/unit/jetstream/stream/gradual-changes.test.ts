@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { stepMost } from "../../../../src/jetstream/stream/gradual-changes.ts";
+import { maxRemovalsPerStep } from "../../../../src/jetstream/stream/gradual-changes.ts";
 import type { PurgeRequest } from "../../../../src/jetstream/stream/stream-access.ts";
 import { StreamRig, TestListener } from "./stream-rig.ts";
 
@@ -65,7 +65,7 @@ describe("a purge of very many messages", () => {
         answers.push(failure === null ? removed : null);
       });
       const steps = turnsUntil(rig, () => answers.length > 0);
-      expect(Math.max(...steps)).toBeLessThanOrEqual(stepMost);
+      expect(Math.max(...steps)).toBeLessThanOrEqual(maxRemovalsPerStep);
       expect(steps.length).toBeGreaterThan(1);
       const kept = Array.from({ length: stored }, (_, index) => index + 1).filter(stays);
       expect(answers).toEqual([stored - kept.length]);
@@ -100,7 +100,7 @@ describe("narrower limits", () => {
     expect(isDone).toBe(false);
     const steps = turnsUntil(rig, () => isDone);
     // A message that comes meanwhile pushes out two others.
-    expect(Math.max(...steps)).toBeLessThanOrEqual(stepMost + 2);
+    expect(Math.max(...steps)).toBeLessThanOrEqual(maxRemovalsPerStep + 2);
     const atOnce = new StreamRig(limits);
     for (const { subject, body } of filledRig().stored()) {
       atOnce.client.publish(subject, body);
@@ -123,7 +123,7 @@ test("limits that change while others are being enforced count from then on", ()
   lifted.stream.update({ ...lifted.stream.config, ...config });
   lifted.stream.update({ ...lifted.stream.config, maxMessagesPerSubject: -1 });
   lifted.time.turn();
-  expect(lifted.store.state.messages).toBe(stored - stepMost);
+  expect(lifted.store.state.messages).toBe(stored - maxRemovalsPerStep);
 });
 
 test("what only a consumer needed that leaves an interest stream goes step by step", () => {
@@ -141,7 +141,7 @@ test("what only a consumer needed that leaves an interest stream goes step by st
   );
   rig.stream.retire(leaving, 1);
   listening[Symbol.dispose]();
-  expect(rig.store.state.messages).toBe(stored - stepMost);
+  expect(rig.store.state.messages).toBe(stored - maxRemovalsPerStep);
   rig.time.turn();
   expect(rig.stored().every(({ subject }) => subject === "s.a")).toBe(true);
   expect(rig.store.state.messages).toBe(stored / subjects.length);

@@ -91,9 +91,9 @@ export class PlainStream {
       return 0;
     }
     const found = this.messages.filter((message) => subject === "" || message.subject === subject);
-    const most = keep > 0 ? Math.max(0, found.length - keep) : found.length;
+    const max = keep > 0 ? Math.max(0, found.length - keep) : found.length;
     const going = new Set(
-      found.slice(0, most).filter(({ sequence }) => below === 0 || sequence < below),
+      found.slice(0, max).filter(({ sequence }) => below === 0 || sequence < below),
     );
     this.messages = this.messages.filter((message) => !going.has(message));
     if (subject === "" && below > this.last + 1) {

@@ -146,7 +146,7 @@ export class StreamRig {
   /** Answers every publish, when set. */
   overBudget: ApiError | null = null;
   /** Publishes above it are refused. */
-  mostBytes: number = Number.POSITIVE_INFINITY;
+  maxBytes: number = Number.POSITIVE_INFINITY;
   /** While set, nothing becomes durable. */
   isHolding = false;
   readonly settings: StreamSettings;
@@ -218,10 +218,10 @@ export class StreamRig {
       log: silentLog,
       budget: {
         mayStore: (bytes) =>
-          this.usage.bytes + bytes > this.mostBytes
+          this.usage.bytes + bytes > this.maxBytes
             ? apiErrors.accountResourcesExceeded
             : this.overBudget,
-        room: () => this.mostBytes - this.usage.bytes,
+        room: () => this.maxBytes - this.usage.bytes,
         changed: (messages, bytes) => {
           this.usage.messages += messages;
           this.usage.bytes += bytes;

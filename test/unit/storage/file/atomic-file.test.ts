@@ -8,9 +8,9 @@ import { type StorageRig, storageRig } from "../storage-rig.ts";
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-async function replaced(rig: StorageRig, folder: string, text: string): Promise<string | null> {
+async function replaced(rig: StorageRig, directory: string, text: string): Promise<string | null> {
   let result: string | null | undefined;
-  replaceFile(rig.deps, folder, "meta", bytes(text), (failure) => {
+  replaceFile(rig.deps, directory, "meta", bytes(text), (failure) => {
     result = failure;
   });
   expect(result).toBeUndefined();

@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
-import { FolderRemoval } from "../../../../src/storage/file/folder-removal.ts";
+import { DirectoryRemoval } from "../../../../src/storage/file/folder-removal.ts";
 import { storageRig } from "../storage-rig.ts";
 
 const { disk, time } = storageRig();
-const removal = new FolderRemoval(disk, time);
+const removal = new DirectoryRemoval(disk, time);
 
-function fill(folder: string, files: number, bytes: number): void {
-  disk.makeDirectory(folder);
+function fill(directory: string, files: number, bytes: number): void {
+  disk.makeDirectory(directory);
   for (let count = 0; count < files; count++) {
-    disk.writeText(`${folder}/${count}`, "x".repeat(bytes));
+    disk.writeText(`${directory}/${count}`, "x".repeat(bytes));
   }
 }
 

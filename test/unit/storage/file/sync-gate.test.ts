@@ -1,10 +1,10 @@
 import { expect, test } from "bun:test";
 import { SyncGate } from "../../../../src/storage/file/sync-gate.ts";
 
-function rig(most: number) {
+function rig(max: number) {
   let now = 0;
   const clock = { wallNanos: () => 0n, wallMillis: () => 0, monotonicMillis: () => now };
-  const gate = new SyncGate(clock, most);
+  const gate = new SyncGate(clock, max);
   const begun: number[] = [];
   return {
     gate,

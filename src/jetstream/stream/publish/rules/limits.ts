@@ -1,7 +1,7 @@
 // What does not fit: a message too large, or a stream that is full and discards what is new. Pure: of the message, the
 // configuration and the view.
 
-import { subjectLengthMax } from "../../../../storage/log/record.ts";
+import { maxSubjectLength } from "../../../../storage/log/record.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import { messageCost } from "../../../store/message-cost.ts";
 import type { StreamConfig } from "../../config/stream-config.ts";
@@ -39,11 +39,11 @@ export function sequenceRefusal(view: StreamView): ApiError | null {
 }
 
 export function sizeRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
-  const most = config.maxMessageSize;
-  if (most >= 0 && draft.headerLength + draft.bodyLength > most) {
+  const max = config.maxMessageSize;
+  if (max >= 0 && draft.headerLength + draft.bodyLength > max) {
     return apiErrors.streamMessageExceedsMaximum;
   }
-  if (draft.subject.length > subjectLengthMax) {
+  if (draft.subject.length > maxSubjectLength) {
     return subjectTooLong;
   }
   return draft.headerLength > maxHeaderBytes ? apiErrors.streamHeaderExceedsMaximum : null;
@@ -60,8 +60,8 @@ export function fullRefusal(
   if (config.discard !== "new" || !isLimited) {
     return null;
   }
-  const most = config.maxMessagesPerSubject;
-  const replaces = most > 0 && view.messagesOf(draft.subject) >= most;
+  const max = config.maxMessagesPerSubject;
+  const replaces = max > 0 && view.messagesOf(draft.subject) >= max;
   const rollsUp = draft.rollup !== "" || draft.headers.hasValue(natsHeader.rollup);
   if (replaces && config.discardNewPerSubject && !rollsUp) {
     return tooManyOfSubject;

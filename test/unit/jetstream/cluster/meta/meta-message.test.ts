@@ -1,33 +1,33 @@
 import { expect, test } from "bun:test";
 import type {
-  FoundingMessage,
-  SavedFounding,
+  BootstrapMessage,
+  SavedBootstrap,
 } from "../../../../../src/jetstream/cluster/meta/founding.ts";
 import {
-  encodeFounding,
+  encodeBootstrap,
   encodeMetaMessage,
   type MetaMessage,
   readMetaMessage,
-  readSavedFounding,
+  readSavedBootstrap,
 } from "../../../../../src/jetstream/cluster/meta/meta-message.ts";
 import type { PeerId, ReplicaId } from "../../../../../src/replication/replica-id.ts";
 
 const [one, two] = ["one" as PeerId, "two" as PeerId];
 const replica = "one-1" as ReplicaId;
-const founding = { id: "M-1", peers: [one, two] };
-const group = { ...founding, replicas: [replica, "two-1" as ReplicaId] };
+const bootstrap = { id: "M-1", peers: [one, two] };
+const group = { ...bootstrap, replicas: [replica, "two-1" as ReplicaId] };
 
-const foundingMessages: readonly FoundingMessage[] = [
+const bootstrapMessages: readonly BootstrapMessage[] = [
   { kind: "ask" },
   { kind: "tell", group: "", isFree: true, isAlone: false },
-  { kind: "propose", founding },
+  { kind: "propose", bootstrap },
   { kind: "promise", id: "M-1", replica },
   { kind: "found", group },
-  { kind: "askVoid", founding },
+  { kind: "askVoid", bootstrap },
   { kind: "voided", id: "M-1" },
 ];
 const messages: readonly MetaMessage[] = [
-  ...foundingMessages.map((message) => ({ kind: "founding", message }) as const),
+  ...bootstrapMessages.map((message) => ({ kind: "founding", message }) as const),
   { kind: "join", group: "M-1", replica },
   { kind: "report", group: "M-1", entry: { kind: "erased", replica } },
 ];
@@ -50,8 +50,8 @@ test("a name that could leave its folder or its subject is none", () => {
 });
 
 test("what a server promised is read again as its own", () => {
-  const saved: SavedFounding = { group: "", promised: founding, begun: group, voided: ["M-0"] };
-  const bytes = encodeFounding(one, saved);
-  expect(readSavedFounding(bytes)).toEqual({ owner: one, saved });
-  expect(readSavedFounding(bytes.subarray(1))).toBeNull();
+  const saved: SavedBootstrap = { group: "", promised: bootstrap, begun: group, voided: ["M-0"] };
+  const bytes = encodeBootstrap(one, saved);
+  expect(readSavedBootstrap(bytes)).toEqual({ owner: one, saved });
+  expect(readSavedBootstrap(bytes.subarray(1))).toBeNull();
 });

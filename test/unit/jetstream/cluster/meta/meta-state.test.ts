@@ -19,7 +19,7 @@ const stream = {
     group: "S-1",
     account: "A",
     name: "orders",
-    founders: [id("a-1"), id("b-1")],
+    initialMembers: [id("a-1"), id("b-1")],
     isInMemory: true,
     maxBytes: 9,
     description: new Uint8Array([1, 2, 3]),
@@ -60,8 +60,8 @@ test("a replica that is not wanted any more stays until its group goes on withou
 
 test("who comes later is told no founders", () => {
   const state = stateOf(server("b"), server("c"), stream, moved);
-  expect(state.wantedAt("b" as PeerId)[0]?.founders).toHaveLength(2);
-  expect(state.wantedAt("c" as PeerId)[0]?.founders).toHaveLength(0);
+  expect(state.wantedAt("b" as PeerId)[0]?.initialMembers).toHaveLength(2);
+  expect(state.wantedAt("c" as PeerId)[0]?.initialMembers).toHaveLength(0);
 });
 
 test("a late word about an earlier placement releases nobody", () => {
@@ -75,7 +75,7 @@ test("a late word about an earlier placement releases nobody", () => {
 });
 
 test("a name belongs to the first stream that got it, until that is deleted", () => {
-  const other = { ...stream.stream, group: "S-2", founders: [id("c-1")] };
+  const other = { ...stream.stream, group: "S-2", initialMembers: [id("c-1")] };
   const state = stateOf(server("a"), server("b"), server("c"), stream, {
     kind: "brought",
     stream: other,
@@ -108,8 +108,8 @@ test("who may have lost its vote makes room for another one on its server", () =
     leaving: [id("b-1")],
   });
   expect(state.wantedAt("b" as PeerId)).toEqual([
-    { group: "S-1", replica: id("b-2"), founders: [] },
-    { group: "S-1", replica: id("b-1"), founders: stream.stream.founders },
+    { group: "S-1", replica: id("b-2"), initialMembers: [] },
+    { group: "S-1", replica: id("b-1"), initialMembers: stream.stream.initialMembers },
   ]);
   expect(state.erasing.size).toBe(0);
 });

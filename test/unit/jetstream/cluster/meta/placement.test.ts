@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import {
   type Candidate,
   choosePeers,
-  type PlacementWish,
+  type PlacementRequest,
 } from "../../../../../src/jetstream/cluster/meta/placement.ts";
 import type { PeerId } from "../../../../../src/replication/replica-id.ts";
 import { SimulatedRandom } from "../../../../simulation/host/simulated-random.ts";
@@ -18,13 +18,13 @@ const server = (name: string, facts: Partial<Candidate> = {}): Candidate => ({
   ...facts,
 });
 
-const wish = (facts: Partial<PlacementWish> = {}): PlacementWish => ({
+const wish = (facts: Partial<PlacementRequest> = {}): PlacementRequest => ({
   replicas: 3,
   clusters: ["C"],
   tags: [],
   maxBytes: 0,
   uniqueTag: "",
-  replicatedMost: 0,
+  maxReplicatedStreams: 0,
   staying: [],
   excluded: [],
   ...facts,
@@ -32,7 +32,7 @@ const wish = (facts: Partial<PlacementWish> = {}): PlacementWish => ({
 
 function chosen(
   candidates: readonly Candidate[],
-  wanted: PlacementWish,
+  wanted: PlacementRequest,
 ): readonly string[] | string {
   const result = choosePeers(candidates, wanted, new SimulatedRandom(1));
   return result.ok ? [...result.value].sort() : result.refusal;

@@ -118,14 +118,14 @@ test("what is put off is not written when the consumer has stopped meanwhile", a
 test("a snapshot waits until messages that it leaves out are gone for good", () => {
   const stage = new Stage();
   const longest = (): number => {
-    let most = 0;
+    let max = 0;
     for (let sequence = 1; sequence <= 30_000; sequence++) {
       stage.ledger.deliver(stage.ledger.deliveredStream + 1_000_000, stage.now);
       stage.ledger.acknowledge(stage.ledger.deliveredStream);
       stage.store.whenDurable(() => undefined);
-      most = Math.max(most, stage.written);
+      max = Math.max(max, stage.written);
     }
-    return most;
+    return max;
   };
   stage.removedTicket = 1;
   expect(longest() + longest() + longest()).toBe(180_000);

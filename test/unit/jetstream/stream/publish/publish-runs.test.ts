@@ -17,7 +17,7 @@ import { StreamRig, TestListener, type TogetherPublished } from "../stream-rig.t
 interface Case {
   readonly config?: Partial<StreamConfig>;
   readonly settings?: Partial<StreamSettings>;
-  readonly mostBytes?: number;
+  readonly maxBytes?: number;
   readonly hasBatches?: boolean;
 }
 
@@ -56,7 +56,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "where few may wait": { settings: { maxBufferedMessages: 9 } },
   "where few bytes may wait": { settings: { maxBufferedBytes: 400 } },
-  "of an account that has little room": { mostBytes: 1100 },
+  "of an account that has little room": { maxBytes: 1100 },
   "that may get batches": { hasBatches: true },
   "that takes batches": { hasBatches: true, config: { allowBatched: true } },
 };
@@ -70,7 +70,7 @@ function diceOf(seed: number): (below: number) => number {
   };
 }
 
-function pick<Item>(below: (most: number) => number, from: readonly Item[]): Item {
+function pick<Item>(below: (max: number) => number, from: readonly Item[]): Item {
   return from[below(from.length)] as Item;
 }
 
@@ -97,9 +97,9 @@ class World {
   readonly #heard: readonly KeptMessage[];
   readonly #again: readonly KeptMessage[];
 
-  constructor({ config = {}, settings = {}, mostBytes, hasBatches = false }: Case) {
+  constructor({ config = {}, settings = {}, maxBytes, hasBatches = false }: Case) {
     this.rig = new StreamRig(config, settings, hasBatches ? withBatches : null);
-    this.rig.mostBytes = mostBytes ?? Number.POSITIVE_INFINITY;
+    this.rig.maxBytes = maxBytes ?? Number.POSITIVE_INFINITY;
     this.rig.stream.listen(this.#listener);
     this.#heard = this.rig.listen("inbox.>");
     this.#again = this.rig.listen("again.>");

@@ -1,8 +1,8 @@
 import { expect, test } from "bun:test";
 import { goTime } from "../../../../../src/base/go-time.ts";
 import {
-  type FactsPurpose,
-  MessageFacts,
+  MessageMetadata,
+  type MetadataPurpose,
 } from "../../../../../src/jetstream/stream/read/message-facts.ts";
 
 const encoder = new TextEncoder();
@@ -10,26 +10,26 @@ const decoder = new TextDecoder();
 const none = new Uint8Array(0);
 
 test("a block stands behind the message's own headers", () => {
-  const facts = new MessageFacts("S");
+  const metadata = new MessageMetadata("S");
   const own = encoder.encode("..NATS/1.0\r\nA: b\r\n\r\n..");
-  facts.begin(own, 2, own.length - 4, "get");
-  facts.subject(encoder.encode("xs.a"), 1, 3);
-  facts.sequence(42);
-  facts.line("Nats-Num-Pending: ", 0);
-  facts.end();
-  expect(decoder.decode(facts.block)).toBe(
+  metadata.begin(own, 2, own.length - 4, "get");
+  metadata.subject(encoder.encode("xs.a"), 1, 3);
+  metadata.sequence(42);
+  metadata.line("Nats-Num-Pending: ", 0);
+  metadata.end();
+  expect(decoder.decode(metadata.block)).toBe(
     "NATS/1.0\r\nA: b\r\nNats-Stream: S\r\nNats-Subject: s.a\r\nNats-Sequence: 42\r\nNats-Num-Pending: 0\r\n\r\n",
   );
 });
 
 test("what a message brings under the same keys gives way", () => {
-  const facts = new MessageFacts("S");
+  const metadata = new MessageMetadata("S");
   const before =
     "Nats-Stream: A\r\nNats-Msg-Size: 3\r\nNats-Last-Sequence: 7\r\nNats-Streams: x\r\n";
   const own = encoder.encode(`NATS/1.0\r\n${before}nats-stream: y\r\nNats-Time-Stamp:z\r\n\r\n`);
-  const kept = (purpose: FactsPurpose): string => {
-    facts.begin(own, 0, own.length, purpose);
-    return decoder.decode(facts.block);
+  const kept = (purpose: MetadataPurpose): string => {
+    metadata.begin(own, 0, own.length, purpose);
+    return decoder.decode(metadata.block);
   };
   const [size, last] = ["Nats-Msg-Size: 3\r\n", "Nats-Last-Sequence: 7\r\n"];
   const rest = "Nats-Streams: x\r\nnats-stream: y\r\nNats-Stream: S\r\n";
@@ -40,7 +40,7 @@ test("what a message brings under the same keys gives way", () => {
 });
 
 test("times are printed as everywhere else", () => {
-  const facts = new MessageFacts("S");
+  const metadata = new MessageMetadata("S");
   const times: readonly (readonly [number, number])[] = [
     [0, 0],
     [1_795_390_341_000_000, 0],
@@ -51,23 +51,23 @@ test("times are printed as everywhere else", () => {
     [4_102_444_800_000_000, 500],
   ];
   for (const [micros, rest] of times) {
-    facts.begin(none, 0, 0, "get");
-    facts.time(micros, rest);
-    facts.end();
+    metadata.begin(none, 0, 0, "get");
+    metadata.time(micros, rest);
+    metadata.end();
     const text = goTime(BigInt(micros) * 1000n + BigInt(rest));
-    expect(decoder.decode(facts.block)).toBe(
+    expect(decoder.decode(metadata.block)).toBe(
       `NATS/1.0\r\nNats-Stream: S\r\nNats-Time-Stamp: ${text}\r\n\r\n`,
     );
   }
 });
 
 test("it grows with what it is given", () => {
-  const facts = new MessageFacts("S");
+  const metadata = new MessageMetadata("S");
   const subject = "s.".padEnd(5000, "x");
-  facts.begin(none, 0, 0, "get");
-  facts.subjectText(subject);
-  facts.end();
-  expect(decoder.decode(facts.block)).toBe(
+  metadata.begin(none, 0, 0, "get");
+  metadata.subjectText(subject);
+  metadata.end();
+  expect(decoder.decode(metadata.block)).toBe(
     `NATS/1.0\r\nNats-Stream: S\r\nNats-Subject: ${subject}\r\n\r\n`,
   );
 });
