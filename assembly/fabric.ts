@@ -56,6 +56,7 @@ import { cursor, op } from "./protocol/op";
 import { Account, freeAccount, newAccount, totals } from "./subject/account";
 import { removeSubscription } from "./subject/interest";
 import { dropChangesOf } from "./subject/interest-feed";
+import { endAdvertising } from "./subject/link-advertising";
 import {
   addPattern as addPatternTo,
   contains,
@@ -69,7 +70,6 @@ import {
 } from "./subject/permission";
 import { dropCachedOf } from "./subject/subject-table";
 import { Subscription } from "./subject/subscription";
-import { endAdvertising } from "./subject/told-links";
 import { freeTrie, newTrie } from "./subject/trie";
 
 export {
@@ -114,6 +114,7 @@ export {
   tell,
 } from "./delivery/links";
 export { nameBeyond } from "./delivery/renamed-accounts";
+export { tellMore } from "./subject/initial-interest";
 export {
   addShadow,
   collected,
@@ -135,9 +136,8 @@ export {
 } from "./subject/inspect";
 export { takeChange as takeInterestChange } from "./subject/interest-feed";
 export { nameIntroduction } from "./subject/introduced-accounts";
+export { advertiseMapping } from "./subject/link-advertising";
 export { subscribeLink, unsubscribeLink } from "./subject/link-interest";
-export { tellMore } from "./subject/telling";
-export { advertiseMapping } from "./subject/told-links";
 
 // --- start
 

@@ -90,7 +90,7 @@ export class Slot {
   linkFlags: u32;
   /** The other side's, of a leaf node or hub. */
   cluster: QueueName | null;
-  // 148: of a link that is told who listens here (subject/told-links.ts)
+  // 148: of a link that is told who listens here (subject/link-advertising.ts)
   nextAdvertising: u32;
   /** It is told of one in so many accounts: of those whose name's hash leaves `share`. 0: it is told nothing. */
   shares: u32;

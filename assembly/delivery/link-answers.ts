@@ -3,6 +3,7 @@
 
 import { Slot } from "../connection/slot";
 import { cursor } from "../protocol/op";
+import { mayAsk } from "../subject/link-advertising";
 import {
   contains,
   hides,
@@ -12,7 +13,6 @@ import {
   PermissionSet,
   useReply,
 } from "../subject/permission";
-import { mayAsk } from "../subject/told-links";
 import { WRAP_BYTES, wrapLength } from "./gateway-wrap";
 import { KIND_HUB, KIND_LEAF } from "./hops";
 import { message } from "./message";

@@ -6,6 +6,8 @@ import { equalBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
 import { isWhitespace } from "../protocol/scan";
 import { Account } from "../subject/account";
+import { beginWalk } from "../subject/initial-interest";
+import { beginAdvertising, endAdvertising } from "../subject/link-advertising";
 import { clearCollector, collect, collector, findMatch } from "../subject/match";
 import { isAcknowledgement } from "../subject/prefix-match";
 import {
@@ -16,8 +18,6 @@ import {
   takeQueueName,
 } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
-import { beginWalk } from "../subject/telling";
-import { beginAdvertising, endAdvertising } from "../subject/told-links";
 import { deliver } from "./deliver";
 import {
   beginChangedFromHub,

@@ -9,9 +9,9 @@ import { equalBytes, hashBytes } from "../memory/copy";
 import { INTEREST_CHANGES_MAX } from "../memory/layout";
 import { Account } from "./account";
 import { countOf, firstOf, originOf, sourceOf } from "./interest-weight";
+import { advertiseToLinks, isAdvertised } from "./link-advertising";
 import { giveQueueName, QueueName, queueBytes } from "./queue-name";
 import { Subscription } from "./subscription";
-import { advertiseToLinks, isAdvertised } from "./told-links";
 
 /** TypeScript reads the first eight words in this order. */
 @unmanaged

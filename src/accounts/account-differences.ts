@@ -2,8 +2,8 @@
 // import from them. What did not change keeps its objects.
 
 import type { Gradual } from "../base/gradual.ts";
-import type { AccountOptions } from "../config/options.ts";
-import { sameValue } from "../config/same-value.ts";
+import { sameValue } from "../config/diff/same-value.ts";
+import type { AccountOptions } from "../config/options/options.ts";
 import type { CompiledAccount } from "./account.ts";
 import type { AccountToCompile } from "./compile-accounts.ts";
 import type { Importers } from "./importers.ts";

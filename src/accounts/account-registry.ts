@@ -4,9 +4,9 @@
 import { assert } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
-import { type AccountOptions, emptyAccount, type Options } from "../config/options.ts";
-import { sameValue } from "../config/same-value.ts";
-import { isSameButForUsers } from "../config/tenancy-differences.ts";
+import { sameValue } from "../config/diff/same-value.ts";
+import { isSameButForUsers } from "../config/diff/tenancy-differences.ts";
+import { type AccountOptions, emptyAccount, type Options } from "../config/options/options.ts";
 import type { Random } from "../ports/random.ts";
 import { Account, type CompiledAccount } from "./account.ts";
 import {

@@ -3,7 +3,11 @@
 
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
-import type { AccountLimits, AccountOptions, PermissionOptions } from "../config/options.ts";
+import type {
+  AccountLimits,
+  AccountOptions,
+  PermissionOptions,
+} from "../config/options/options.ts";
 import type { ImportsAndExports, StreamImport } from "./imports.ts";
 import { isLimitReached } from "./limits.ts";
 import { mappedImports } from "./mapped-imports.ts";

@@ -3,7 +3,7 @@
 
 import type { Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
-import type { AccountOptions, ExportOptions } from "../config/options.ts";
+import type { AccountOptions, ExportOptions } from "../config/options/options.ts";
 import type { Random } from "../ports/random.ts";
 import type { CompiledAccount } from "./account.ts";
 import {

@@ -6,7 +6,7 @@ import type {
   ActivationRules,
   ExportOptions,
   LatencyOptions,
-} from "../config/options.ts";
+} from "../config/options/options.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { PatternSet } from "../subjects/pattern-set.ts";
 import { hasWildcard, isValidSubject } from "../subjects/subject.ts";

@@ -1,7 +1,7 @@
 // Who imports from whom, by name, whether it may or not: which accounts must be looked at again when others change.
 
 import type { Gradual } from "../base/gradual.ts";
-import type { AccountOptions } from "../config/options.ts";
+import type { AccountOptions } from "../config/options/options.ts";
 
 export class Importers {
   readonly #byExporter: Map<string, Set<string>> = new Map();

@@ -2,7 +2,7 @@
 // It knows accounts by name and what they trade, nothing else of them.
 
 import { accepted, type Result, refused } from "../base/result.ts";
-import type { ActivationOptions, ImportOptions } from "../config/options.ts";
+import type { ActivationOptions, ImportOptions } from "../config/options/options.ts";
 import { collide, isSubset } from "../subjects/overlap.ts";
 import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
 import { SubjectTransform, withoutPlaceholders, withPlaceholders } from "../subjects/transform.ts";

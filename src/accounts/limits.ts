@@ -1,6 +1,6 @@
 // What an account may have at once: pure rules over the configured numbers. It counts nothing itself.
 
-import type { AccountLimits } from "../config/options.ts";
+import type { AccountLimits } from "../config/options/options.ts";
 
 /** In configured limits, no limit at all. */
 export const unlimited = -1;

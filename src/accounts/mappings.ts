@@ -2,7 +2,7 @@
 // deliver, and it gets chance and the cluster's name from outside.
 
 import { accepted, type Result, refused } from "../base/result.ts";
-import type { MappingDestination, MappingOptions } from "../config/options.ts";
+import type { MappingDestination, MappingOptions } from "../config/options/options.ts";
 import type { Random } from "../ports/random.ts";
 import { collide, isSubset } from "../subjects/overlap.ts";
 import { PatternSet } from "../subjects/pattern-set.ts";

@@ -1,7 +1,7 @@
 // What one identity may publish and subscribe to, compiled from its options. It answers for subscriptions itself; for
 // publishing it only writes the lists that the fast path matches.
 
-import type { PermissionOptions } from "../config/options.ts";
+import type { PermissionOptions } from "../config/options/options.ts";
 import { matches } from "../subjects/overlap.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { parseQueuePattern, SubscribeRules } from "../subjects/subscribe-rules.ts";

@@ -2,7 +2,7 @@
 // when a reload changes users or accounts. Its texts for the log contain no secrets.
 
 import { accepted, type Result, refused } from "../base/result.ts";
-import type { ConnectionType, Options } from "../config/options.ts";
+import type { ConnectionType, Options } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { Random } from "../ports/random.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
@@ -12,10 +12,10 @@ import { withoutAsking } from "./callout/callout-subject.ts";
 import type { ConfiguredCallout } from "./callout/configured-callout.ts";
 import { ConfiguredLogin } from "./configured-login.ts";
 import { hasSecret, type Identity } from "./identity.ts";
-import type { JwtAuthResult, JwtUsers } from "./jwt/token-users.ts";
+import type { JwtAuthResult, JwtUsers } from "./jwt/jwt-users.ts";
 import { KnownUsers } from "./known-users.ts";
 import { realmOf } from "./realm.ts";
-import type { TransportInfo } from "./transport-facts.ts";
+import type { TransportInfo } from "./transport-info.ts";
 import { proxyRequired, TrustedProxies } from "./trusted-proxies.ts";
 
 export interface AuthenticatorDeps {

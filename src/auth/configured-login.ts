@@ -12,7 +12,7 @@ import { type Identity, isConnectionTypeAllowed, type Proof } from "./identity.t
 import { signatureError } from "./nkey.ts";
 import { isSameText, type Password } from "./password.ts";
 import type { Realm } from "./realm.ts";
-import type { TransportInfo } from "./transport-facts.ts";
+import type { TransportInfo } from "./transport-info.ts";
 import { type ConfiguredUser, globalAccount } from "./user-list.ts";
 
 type Login = AuthResult | Promise<AuthResult>;

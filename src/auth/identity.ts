@@ -1,6 +1,10 @@
 // The result of authentication: the account of a connection, its user, and the permissions, limits and expiry that apply to it.
 
-import type { AccountLimits, ConnectionType, PermissionOptions } from "../config/options.ts";
+import type {
+  AccountLimits,
+  ConnectionType,
+  PermissionOptions,
+} from "../config/options/options.ts";
 import type { Claim } from "./claim.ts";
 import type { UserClaims } from "./jwt/user-claims.ts";
 

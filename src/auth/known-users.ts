@@ -2,7 +2,7 @@
 // many.
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
-import type { Options } from "../config/options.ts";
+import type { Options } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { Passwords } from "./passwords.ts";
 import { listLeafnodeUsers, listUsers, type UserList } from "./user-list.ts";

@@ -1,6 +1,6 @@
 // The secrets of configured users, each hashed once, however often the configuration is read again.
 
-import type { UserOptions } from "../config/options.ts";
+import type { UserOptions } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import { Password } from "./password.ts";
 

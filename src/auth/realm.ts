@@ -2,12 +2,12 @@
 // websocket block can replace the single user, the token and no_auth_user, the leafnodes block can replace all users, and each
 // listener has its own verify_and_map.
 
-import type { ConnectionType, Options } from "../config/options.ts";
+import type { ConnectionType, Options } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
+import { allowsAnonymousGlobal } from "./anonymous-global.ts";
 import type { KnownUsers } from "./known-users.ts";
-import { allowsAnonymousGlobal } from "./open-beside-system.ts";
 import { Password } from "./password.ts";
-import { isLeafnode } from "./transport-facts.ts";
+import { isLeafnode } from "./transport-info.ts";
 import {
   type ConfiguredUser,
   globalAccount,

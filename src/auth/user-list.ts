@@ -7,11 +7,11 @@ import type {
   Options,
   PermissionOptions,
   UserOptions,
-} from "../config/options.ts";
+} from "../config/options/options.ts";
 import { isConnectionTypeAllowed } from "./identity.ts";
 import type { Password } from "./password.ts";
 import type { Passwords } from "./passwords.ts";
-import { isLeafnode } from "./transport-facts.ts";
+import { isLeafnode } from "./transport-info.ts";
 
 export const globalAccount = "$G";
 

@@ -3,9 +3,13 @@
 import { ConfigError } from "../config/config-error.ts";
 import type { Flags } from "../config/flags.ts";
 import type { ConfigPorts } from "../config/load.ts";
-import type { Options } from "../config/options.ts";
+import type { Options } from "../config/options/options.ts";
 import { checkConfig } from "../config/report/check.ts";
-import { type ConfigDiagnostic, diagnosticIn, diagnosticText } from "../config/report/remark.ts";
+import {
+  type ConfigDiagnostic,
+  diagnosticIn,
+  diagnosticText,
+} from "../config/report/diagnostic.ts";
 import { configSchema } from "../config/report/schema.ts";
 import { formatConfig, type ShownValue } from "../config/report/show.ts";
 import { parseArguments } from "./arguments.ts";

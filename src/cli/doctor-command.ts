@@ -1,13 +1,13 @@
 // `doctor`: what is wrong with a store or a running server, what was lost, and what can be done.
 
 import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
-import { withoutLogin } from "../config/link-url.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
-import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options.ts";
+import { withoutLogin } from "../config/options/link-url.ts";
+import { defaultJetStreamOptions, type JetStreamOptions } from "../config/options/options.ts";
+import type { Diagnostic } from "../doctor/diagnostic.ts";
+import { examineServer } from "../doctor/server-examination.ts";
+import { examineStore, requireOwnStore } from "../doctor/store-examination.ts";
 import type { Host } from "../ports/host.ts";
-import type { Diagnostic } from "../server/doctor/finding.ts";
-import { examineServer } from "../server/doctor/server-examination.ts";
-import { examineStore, requireOwnStore } from "../server/doctor/store-examination.ts";
 
 export const doctorUsage = `Usage: PROGRAM doctor DIR [-c FILE] [--quick] [--json]   check a store_dir that no server is using
        PROGRAM doctor URL [--json]                       check a running server through its monitoring port

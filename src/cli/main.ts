@@ -10,11 +10,11 @@ import {
   configureGradually,
   type LoadedOptions,
 } from "../config/load.ts";
-import type { Options } from "../config/options.ts";
+import type { Options } from "../config/options/options.ts";
 import { BunHost } from "../host/bun-host.ts";
 import type { LogSettings } from "../ports/log.ts";
+import { product } from "../protocol/version.ts";
 import { Server } from "../server/server.ts";
-import { product } from "../server/version.ts";
 import { parseArguments, type Request } from "./arguments.ts";
 import { configCommand } from "./config-command.ts";
 import { doctorCommand } from "./doctor-command.ts";

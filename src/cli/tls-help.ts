@@ -1,6 +1,6 @@
 // What --help_tls prints: a tls block to begin with, and the names that it may use on this runtime.
 
-import { cipherSuites, curves, laterSuites } from "../config/cipher-suites.ts";
+import { cipherSuites, curves, laterSuites } from "../config/options/cipher-suites.ts";
 
 const example = `
 TLS is configured in a block of the configuration file:

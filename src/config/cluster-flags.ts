@@ -1,10 +1,14 @@
 // What the command line says of the cluster, over what the file says of it.
 
-import { type ClusterOptions, defaultClusterOptions, defaultRoutePort } from "./cluster-options.ts";
 import { ConfigError } from "./config-error.ts";
-import type { LinkLogin, LinkUrl } from "./link-options.ts";
-import { parseLinkUrl } from "./link-url.ts";
-import { defaultOptions, type ListenOptions } from "./options.ts";
+import {
+  type ClusterOptions,
+  defaultClusterOptions,
+  defaultRoutePort,
+} from "./options/cluster-options.ts";
+import type { LinkLogin, LinkUrl } from "./options/link-options.ts";
+import { parseLinkUrl } from "./options/link-url.ts";
+import { defaultOptions, type ListenOptions } from "./options/options.ts";
 
 export interface ClusterFlags {
   /** --cluster, --cluster_listen: a URL; empty takes the file's cluster back. */

@@ -3,17 +3,17 @@
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Crypto } from "../ports/crypto.ts";
-import { digestOf } from "./digest.ts";
-import { withExpandedPath } from "./expand-path.ts";
-import { Diagnostics } from "./findings.ts";
 import { applyFlags, type Flags } from "./flags.ts";
-import { type ConfigDisk, ConfigSources, type Environment } from "./include.ts";
-import { defaultOptions, type Options } from "./options.ts";
-import { parseFile, parseText } from "./parser.ts";
+import { defaultOptions, type Options } from "./options/options.ts";
+import { Diagnostics } from "./sections/diagnostics.ts";
 import { type Draft, finished } from "./sections/draft.ts";
+import { withExpandedPath } from "./sections/expand-path.ts";
 import { readOperators } from "./sections/operator-mode.ts";
 import { decodeTopLevel } from "./sections/top-level.ts";
-import { type ConfigEntries, placeOf } from "./tree.ts";
+import { digestOf } from "./syntax/digest.ts";
+import { type ConfigDisk, ConfigSources, type Environment } from "./syntax/include.ts";
+import { parseFile, parseText } from "./syntax/parser.ts";
+import { type ConfigEntries, placeOf } from "./syntax/tree.ts";
 import { checkImportsAndExports, validateOptions } from "./validate.ts";
 
 export interface ConfigPorts {

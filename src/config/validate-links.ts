@@ -1,11 +1,11 @@
 // Rules for what a configuration says of links between servers, however it came about.
 
 import { isValidSubject } from "../subjects/subject.ts";
-import type { LeafnodeOptions } from "./leafnode-options.ts";
-import type { Options } from "./options.ts";
-import { isPublicKey } from "./public-key.ts";
-import { quote, quoteAll } from "./quote.ts";
+import type { LeafnodeOptions } from "./options/leafnode-options.ts";
+import type { Options } from "./options/options.ts";
+import { isPublicKey } from "./options/public-key.ts";
 import { splitHostPort } from "./sections/listen.ts";
+import { quote, quoteAll } from "./syntax/quote.ts";
 
 /** host or host:port; null when it is neither given nor wrong. */
 export function advertiseError(advertise: string | null, of = "ClientAdvertise"): string | null {

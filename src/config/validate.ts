@@ -4,13 +4,14 @@ import type { Gradual } from "../base/gradual.ts";
 import { parseOrigin } from "../base/http-origin.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { ConfigError } from "./config-error.ts";
-import type { Diagnostics } from "./findings.ts";
-import type { Options, PermissionOptions, UserOptions } from "./options.ts";
-import { isPublicKey } from "./public-key.ts";
-import { formatDuration } from "./quantity.ts";
-import { quote } from "./quote.ts";
+import type { Options, PermissionOptions, UserOptions } from "./options/options.ts";
+import { isPublicKey } from "./options/public-key.ts";
+import type { WebsocketOptions } from "./options/websocket-options.ts";
+import type { Diagnostics } from "./sections/diagnostics.ts";
 import type { Draft } from "./sections/draft.ts";
 import { subjectError } from "./sections/permissions.ts";
+import { formatDuration } from "./syntax/quantity.ts";
+import { quote } from "./syntax/quote.ts";
 import {
   advertiseError,
   clusterError,
@@ -18,7 +19,6 @@ import {
   gatewayError,
   leafnodesError,
 } from "./validate-links.ts";
-import type { WebsocketOptions } from "./websocket-options.ts";
 
 /** Accounts that are traded with must be there. Asked once all sections were read without an error. */
 export function* checkImportsAndExports(draft: Draft, diagnostics: Diagnostics): Gradual<void> {

@@ -5,7 +5,7 @@ import type { Gradual } from "../base/gradual.ts";
 import { GradualValue } from "../base/gradual-json.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import { accountCountBody } from "../system/account-counts.ts";
-import type { AccountTraffic } from "../system/server-facts.ts";
+import type { AccountTraffic } from "../system/server-stats.ts";
 
 const maxRows = 200;
 const scanBatchSize = 100;

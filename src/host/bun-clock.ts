@@ -3,7 +3,7 @@
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import { DueAction } from "./due-actions.ts";
-import { exitingOnError } from "./faults.ts";
+import { exitingOnError } from "./fatal-errors.ts";
 import { timerTurns } from "./loop-turns.ts";
 
 /** So far the sum of both clocks may be ahead by rounding. */

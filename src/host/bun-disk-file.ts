@@ -14,7 +14,7 @@ import {
 } from "node:fs";
 import type { DiskFile, FileAccess, OnSynced } from "../ports/disk.ts";
 import { attempt, failureOf } from "./disk-failure.ts";
-import { exitingOnError } from "./faults.ts";
+import { exitingOnError } from "./fatal-errors.ts";
 import type { OpenLimit } from "./open-limit.ts";
 
 const flags: Readonly<Record<FileAccess, string>> = { read: "r", update: "r+", create: "w+" };

@@ -34,7 +34,7 @@ import { BunDiskFile } from "./bun-disk-file.ts";
 import { BunFileLock } from "./bun-file-lock.ts";
 import { syncVolume } from "./bun-volume.ts";
 import { attempt, failureOf } from "./disk-failure.ts";
-import { exitingOnError } from "./faults.ts";
+import { exitingOnError } from "./fatal-errors.ts";
 import { FileRemoval } from "./file-removal.ts";
 import { OpenLimit } from "./open-limit.ts";
 import { SharedSyncs } from "./shared-syncs.ts";

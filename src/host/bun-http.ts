@@ -12,7 +12,7 @@ import type {
 } from "../ports/http.ts";
 import type { TlsSettings } from "../ports/tls.ts";
 import { tlsVersions } from "./bun-tls-context.ts";
-import { throwAsLast } from "./faults.ts";
+import { throwAsLast } from "./fatal-errors.ts";
 import { bodyOf } from "./gradual-body.ts";
 import { listenOn } from "./listening.ts";
 import { plainAddress } from "./network-failure.ts";

@@ -11,7 +11,7 @@ import type {
   SocketHandlers,
 } from "../ports/network.ts";
 import { type Accept, type BunSocket, sharedHandlers, unanswered } from "./bun-socket.ts";
-import { exitingOnError } from "./faults.ts";
+import { exitingOnError } from "./fatal-errors.ts";
 import { listenOn } from "./listening.ts";
 import { dialFailure, dialTimeout, lookupFailure } from "./network-failure.ts";
 

@@ -3,7 +3,7 @@
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { FairReading, quickChunkBytes, steadyChunkBytes } from "./fair-reading.ts";
-import { exitingOnError, throwAsLast } from "./faults.ts";
+import { exitingOnError, throwAsLast } from "./fatal-errors.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
 

@@ -12,10 +12,10 @@ import type { CertificateInfo, Handshake, Tls, TlsSession, TlsSettings } from ".
 import { BunSocket, codeOf } from "./bun-socket.ts";
 import { examineSettings, secureContext } from "./bun-tls-context.ts";
 import { chainToTrusted, presentedCertificates } from "./certificate-chain.ts";
-import { throwAsLast } from "./faults.ts";
+import { throwAsLast } from "./fatal-errors.ts";
 import { describeCertificate, type Rejection, verifyPeer } from "./peer-verification.ts";
 import { alert, encryptedAlert, plaintextAlert } from "./tls-alert.ts";
-import { handshakeError } from "./tls-faults.ts";
+import { handshakeError } from "./tls-errors.ts";
 
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
 type Fail = (error: NetworkError) => void;

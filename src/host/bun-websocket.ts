@@ -17,7 +17,7 @@ import type {
   WireHandlers,
 } from "../ports/websocket.ts";
 import { BunNetwork } from "./bun-network.ts";
-import { exitingOnError } from "./faults.ts";
+import { exitingOnError } from "./fatal-errors.ts";
 import { HeadReader, type UpgradeHead } from "./upgrade-head.ts";
 import { keySuffix, unmaskedHeader, WebsocketRequester } from "./websocket-request.ts";
 import { type Packing, WebsocketWire } from "./websocket-wire.ts";

@@ -3,7 +3,7 @@
 
 import { TurnWork } from "../base/turn-work.ts";
 import type { Clock } from "../ports/clock.ts";
-import { exitingOnError } from "./faults.ts";
+import { exitingOnError } from "./fatal-errors.ts";
 
 export class LoopTurns {
   readonly clock: Pick<Clock, "monotonicMillis">;

@@ -4,7 +4,7 @@ import { createHash, randomBytes } from "node:crypto";
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { WebsocketRequest, Wire, WireHandlers } from "../ports/websocket.ts";
-import { exitingOnError } from "./faults.ts";
+import { exitingOnError } from "./fatal-errors.ts";
 import type { Packing } from "./websocket-wire.ts";
 import { WebsocketWire } from "./websocket-wire.ts";
 

@@ -6,12 +6,12 @@ import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
-import type { AccountClient } from "./account-client.ts";
 import type { ApiContext } from "./api/api-context.ts";
-import type { ClusteredEngineDeps } from "./cluster-parts.ts";
+import type { AccountClient } from "./client/account-client.ts";
+import type { ClusteredEngineDeps } from "./cluster/cluster-deps.ts";
 import type { EngineSettings } from "./engine-settings.ts";
 import type { Stores } from "./store/stores.ts";
-import type { RecorderOf } from "./stream/stream-parts.ts";
+import type { RecorderOf } from "./stream/stream-deps.ts";
 import type { Tenant } from "./tenant.ts";
 
 /** Where a turn ends, over the broker's flush list. */

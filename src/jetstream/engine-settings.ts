@@ -1,6 +1,6 @@
 // What the configuration says to the engine, resolved: no value is "automatic" any more.
 
-import type { StreamSettings } from "./stream/stream-parts.ts";
+import type { StreamSettings } from "./stream/stream-deps.ts";
 
 /** The API level of the version that is announced. */
 export const apiLevel = 5;

@@ -9,21 +9,21 @@ import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
 import { serveDomain } from "./account/account-domain.ts";
 import { recoverStream } from "./account/account-recovery.ts";
 import type { AccountStream } from "./account/account-stream.ts";
-import { Advisories } from "./advisories.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api/api-context.ts";
 import { ApiCounts } from "./api/api-counts.ts";
 import { ApiRouter } from "./api/api-router.ts";
 import { ApiWatch } from "./api/api-watch.ts";
 import type { ClusterStatus } from "./api/cluster-status.ts";
 import { LocalCatalog } from "./catalog/local-catalog.ts";
+import { Advisories } from "./client/advisories.ts";
 import { InterestWatch } from "./consumer/receive/interest-watch.ts";
 import { TurnQueue } from "./consumer/turn-queue.ts";
 import { EngineCluster } from "./engine-cluster.ts";
 import type { EngineDeps } from "./engine-deps.ts";
 import { apiLevel, type EngineSettings } from "./engine-settings.ts";
+import { Reservations, ServerResources } from "./resources.ts";
 import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
-import { FeatureFactory } from "./stream/feature-maker.ts";
-import { Reservations, ServerResources } from "./tenancy.ts";
+import { FeatureFactory } from "./stream/feature-factory.ts";
 import type { Tenant } from "./tenant.ts";
 
 /** Recovery gives way to other work after so long: monitoring is answered meanwhile. */

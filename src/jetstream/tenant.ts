@@ -1,7 +1,7 @@
 // An account as JetStream is told of it: whose it is, how to speak there, and what it may have.
 
-import type { AccountClient } from "./account-client.ts";
 import type { AccountUsageLimits } from "./api/api-context.ts";
+import type { AccountClient } from "./client/account-client.ts";
 
 export interface Tenant {
   readonly name: string;

@@ -2,7 +2,7 @@
 // Retries start fast and back off exponentially.
 
 import type { NetworkError } from "../base/server-error.ts";
-import type { LinkUrl } from "../config/link-options.ts";
+import type { LinkUrl } from "../config/options/link-options.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Network, Socket, SocketHandlers } from "../ports/network.ts";
 import type { Random } from "../ports/random.ts";

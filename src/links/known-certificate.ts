@@ -2,7 +2,7 @@
 // configured here, or names the user that servers log in with.
 
 import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
-import type { LinkUrl, MeshOptions } from "../config/link-options.ts";
+import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
 import type { PeerCertificate } from "../ports/tls.ts";
 
 /** Null: its certificate is not asked for that, and a password may be. `urls` are those of the servers that are dialled. */

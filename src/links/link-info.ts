@@ -2,7 +2,7 @@
 
 import type { JsonObject } from "../base/decode.ts";
 import type { Result } from "../base/result.ts";
-import type { SubjectLists } from "../config/options.ts";
+import type { SubjectLists } from "../config/options/options.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
 /** What servers understand of each other: 2 is interest by accounts, 3 also traced messages. */

@@ -4,11 +4,11 @@
 import { isAnyAddress, isReachable } from "../base/reachable-address.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { WriteLimits } from "../broker/connection/slow-consumer.ts";
-import { loginTimeoutMillis } from "../config/auth-timeout.ts";
-import type { MeshOptions } from "../config/link-options.ts";
-import { hostAndPort, parseLinkUrl } from "../config/link-url.ts";
-import type { ListenOptions, Options } from "../config/options.ts";
-import type { TlsOptions } from "../config/tls-options.ts";
+import { loginTimeoutMillis } from "../config/options/auth-timeout.ts";
+import type { MeshOptions } from "../config/options/link-options.ts";
+import { hostAndPort, parseLinkUrl } from "../config/options/link-url.ts";
+import type { ListenOptions, Options } from "../config/options/options.ts";
+import type { TlsOptions } from "../config/options/tls-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { Listener, Socket, SocketHandlers } from "../ports/network.ts";
 import type { LinkTiming } from "./link-session.ts";

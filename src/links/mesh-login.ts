@@ -1,7 +1,7 @@
 // Authenticates a server that connects to the route or gateway port, by its certificate or by the configured user and password.
 
 import { isSameText, Password } from "../auth/password.ts";
-import type { LinkUrl, MeshOptions } from "../config/link-options.ts";
+import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
 import type { PeerCertificate } from "../ports/tls.ts";
 import { isKnownCertificate } from "./known-certificate.ts";

@@ -7,8 +7,8 @@ import type {
   ConnectionRecord,
   SubscriptionRecord,
 } from "../broker/connection/connection-record.ts";
-import type { LeafnodeRemote } from "../config/leafnode-options.ts";
-import type { MappingOptions, Options } from "../config/options.ts";
+import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
+import type { MappingOptions, Options } from "../config/options/options.ts";
 import type { AssetFailure } from "../jetstream/account/account-deps.ts";
 import type {
   ApiAccount,
@@ -18,7 +18,7 @@ import type {
 } from "../jetstream/api/api-context.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
 import type { MissingLink } from "../links/missing-links.ts";
-import type { AccountTraffic } from "../system/server-facts.ts";
+import type { AccountTraffic } from "../system/server-stats.ts";
 import type { SystemView } from "../system/system-view.ts";
 
 export interface BuildInfo {

@@ -1,6 +1,6 @@
 // What a member has to say, with what must be durable before it may.
 
-import type { Action } from "./duty.ts";
+import type { Action } from "./action.ts";
 import type { SnapshotPoint } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
 import type { MemberId } from "./members.ts";

@@ -4,7 +4,7 @@
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
 import { acceptEntries } from "./accept-entries.ts";
-import type { Action } from "./duty.ts";
+import type { Action } from "./action.ts";
 import { Election } from "./election.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { Leadership, type MembersRefusal, type ProposalRefusal } from "./leadership.ts";

@@ -2,7 +2,7 @@
 
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
-import type { Action } from "../raft/duty.ts";
+import type { Action } from "../raft/action.ts";
 import { type Entry, entryKind, type SnapshotPoint } from "../raft/entry.ts";
 import type { MembersRefusal, ProposalRefusal } from "../raft/leadership.ts";
 import type { RaftLog } from "../raft/log.ts";

@@ -11,14 +11,14 @@ import type { Message } from "../raft/message.ts";
 import type { Sealer } from "../storage/crypto/sealing.ts";
 import type { LogDeps } from "../storage/log/log-deps.ts";
 import { type FrameItem, type NotLeading, readFrame } from "./frame.ts";
-import { GroupDemand } from "./group-needs.ts";
+import { GroupDemand } from "./group-demand.ts";
 import { Journal } from "./journal/journal.ts";
 import type { PeerTransport } from "./peer-transport.ts";
 import { heartbeatTicks, Peers, type Silence } from "./peers.ts";
 import { ReplicaGroup } from "./replica-group.ts";
 import { newReplicaId, type PeerId, peerOf } from "./replica-id.ts";
 import type { CommittedEntry, ReplicatedState } from "./replicated-state.ts";
-import { SnapshotTransfers } from "./state-copies.ts";
+import { SnapshotTransfers } from "./snapshot-transfers.ts";
 import { Ticker } from "./ticker.ts";
 
 export interface Beginning {

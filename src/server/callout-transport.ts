@@ -1,10 +1,10 @@
 // Carries questions who a client is to the service that answers them: requests in the account where it listens.
 
 import type { CalloutTransport } from "../auth/callout/callout-service.ts";
-import { authTimeoutMillis } from "../config/auth-timeout.ts";
+import { authTimeoutMillis } from "../config/options/auth-timeout.ts";
+import { serverVersion } from "../protocol/version.ts";
 import { calloutReplyPrefix, calloutSubject } from "../subjects/reserved.ts";
 import type { Server } from "./server.ts";
-import { serverVersion } from "./version.ts";
 
 export function calloutTransport({
   options,

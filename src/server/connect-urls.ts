@@ -1,8 +1,8 @@
 // Where clients reach a server, as it tells them and the other servers of its cluster.
 
+import { addressOf, splitAddress } from "../base/address.ts";
 import { isAnyAddress, isReachable } from "../base/reachable-address.ts";
-import type { ListenOptions } from "../config/options.ts";
-import { addressOf, splitAddress } from "./address.ts";
+import type { ListenOptions } from "../config/options/options.ts";
 
 /** A server that listens everywhere is reached at each address of its machine. */
 export function connectUrls(

@@ -9,25 +9,26 @@ import { nanosPerMilli } from "../base/time-units.ts";
 import type { Broker } from "../broker/broker.ts";
 import { type ClientInfo, clientInfo, type Requester } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
-import type { Options } from "../config/options.ts";
-import { formatDuration, friendlyBytes } from "../config/quantity.ts";
-import type { AccountClient } from "../jetstream/account-client.ts";
-import { BrokerAccountClient } from "../jetstream/broker-account-client.ts";
+import type { Options } from "../config/options/options.ts";
+import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
+import type { AccountClient } from "../jetstream/client/account-client.ts";
+import { BrokerAccountClient } from "../jetstream/client/broker-account-client.ts";
+import { NullAccountClient } from "../jetstream/client/null-account-client.ts";
+import type { ClusteredEngineDeps } from "../jetstream/cluster/cluster-deps.ts";
+import { Engine } from "../jetstream/engine.ts";
+import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
 import {
   framesPrefix,
   messagesPrefix,
   SystemTransport,
-} from "../jetstream/cluster/system-transport.ts";
-import type { ClusteredEngineDeps } from "../jetstream/cluster-parts.ts";
-import { Engine } from "../jetstream/engine.ts";
-import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
-import { NullAccountClient } from "../jetstream/null-account-client.ts";
+} from "../jetstream/meta/system-transport.ts";
+import { noAccountLimits } from "../jetstream/resources.ts";
 import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
 import type { Stores } from "../jetstream/store/stores.ts";
-import { noAccountLimits } from "../jetstream/tenancy.ts";
 import type { Tenant } from "../jetstream/tenant.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
 import type { Host } from "../ports/host.ts";
+import { serverVersion } from "../protocol/version.ts";
 import type { PeerId } from "../replication/replica-id.ts";
 import { Directories } from "../storage/file/directories.ts";
 import { SyncGate } from "../storage/file/sync-gate.ts";
@@ -39,7 +40,6 @@ import {
   storeDirectoryOf,
 } from "./jetstream-settings.ts";
 import { clusterSealer, openClusterStorage, openStores } from "./jetstream-stores.ts";
-import { serverVersion } from "./version.ts";
 
 const hashAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const hashLength = 8;

@@ -9,12 +9,12 @@ import type {
   JetStreamLimitOptions,
   JetStreamOptions,
   Options,
-} from "../config/options.ts";
+} from "../config/options/options.ts";
 import type { AccountUsageLimits } from "../jetstream/api/api-context.ts";
 import type { EngineSettings } from "../jetstream/engine-settings.ts";
-import { defaultStreamSettings } from "../jetstream/stream/stream-parts.ts";
+import { defaultStreamSettings } from "../jetstream/stream/stream-deps.ts";
+import { allowsExtension } from "../links/leafnode/hub-extension.ts";
 import type { Host } from "../ports/host.ts";
-import { allowsExtension } from "./hub-extension.ts";
 
 const defaultRequestQueueLimit = 10_000;
 const ownNameLength = 16;

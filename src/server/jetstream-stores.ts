@@ -1,6 +1,6 @@
 // Opens what keeps streams: files below the folder of JetStream, with memory for those that want it.
 
-import type { JetStreamOptions } from "../config/options.ts";
+import type { JetStreamOptions } from "../config/options/options.ts";
 import { openFileStores } from "../jetstream/store/file-stores.ts";
 import { MemoryStores } from "../jetstream/store/memory-stores.ts";
 import type { Stores } from "../jetstream/store/stores.ts";

@@ -2,25 +2,32 @@
 // src/links/leafnode/ knows.
 
 import type { Account } from "../accounts/account.ts";
+import { addressOf } from "../base/address.ts";
 import { messageOf } from "../base/server-error.ts";
+import { listenError } from "../base/start-error.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
-import { startHandshake } from "../broker/connection/entrance.ts";
+import { startHandshake } from "../broker/connection/handshake.ts";
 import type { SessionFactory } from "../broker/session/session.ts";
+import type { LinkChange } from "../config/diff/link-changes.ts";
 import {
   defaultLeafnodeOptions,
   type LeafnodeOptions,
   type LeafnodeRemote,
-} from "../config/leafnode-options.ts";
-import type { LinkChange } from "../config/link-changes.ts";
-import type { CompressionOptions } from "../config/link-options.ts";
-import { hostAndPort } from "../config/link-url.ts";
-import { remoteIdentity } from "../config/remote-name.ts";
+} from "../config/options/leafnode-options.ts";
+import type { CompressionOptions } from "../config/options/link-options.ts";
+import { hostAndPort } from "../config/options/link-url.ts";
+import { remoteIdentity } from "../config/options/remote-name.ts";
 import { relayedRequests } from "../jetstream/api/api-router.ts";
 import { LinkCompression } from "../links/compression/link-compression.ts";
-import { DialSecurity } from "../links/dial-security.ts";
 import { type AcceptedDeps, AcceptedLeafnode } from "../links/leafnode/accepted-leafnode.ts";
 import { ConfiguredHub, type HubDeps, uncompressed } from "../links/leafnode/configured-hub.ts";
+import {
+  allowsExtension,
+  haveSameHub,
+  isWaitedFor,
+  systemRemotes,
+} from "../links/leafnode/hub-extension.ts";
 import type { LeafnodeDeps, LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
 import { Leafnodes } from "../links/leafnode/leafnodes.ts";
 import { type Extension, extensionOf } from "../links/leafnode/stream-extension.ts";
@@ -29,13 +36,11 @@ import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.t
 import { LinkListener } from "../links/link-listener.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
-import { addressOf } from "./address.ts";
-import { allowsExtension, haveSameHub, isWaitedFor, systemRemotes } from "./hub-extension.ts";
+import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
+import { DialSecurity } from "../tls/dial-security.ts";
+import { websocketDialling } from "../websocket/websocket-dialling.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
-import { listenError } from "./start-error.ts";
-import { gitCommit, runtime, serverVersion } from "./version.ts";
-import { websocketDialling } from "./websocket-dialling.ts";
 
 /** Of messages that websockets compress: each must be whole to be read. */
 const maxCompressedBytes = 64 * 1024 * 1024;

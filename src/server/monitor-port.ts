@@ -1,18 +1,18 @@
 // The port for monitoring: the pages for tools and the dashboard for browsers, behind one listener.
 
+import { addressOf } from "../base/address.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
 import { messageOf } from "../base/server-error.ts";
+import { listenError } from "../base/start-error.ts";
 import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
 import { MonitorServer } from "../monitor/monitor-server.ts";
+import { PortLogin } from "../monitor/port-login.ts";
 import type { ServerView } from "../monitor/server-view.ts";
 import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
-import { addressOf } from "./address.ts";
-import { PortLogin } from "./port-login.ts";
 import type { Server } from "./server.ts";
-import { listenError } from "./start-error.ts";
 
 /** A browser that is logged in must not load pages for other sites, which could read them as scripts. */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };

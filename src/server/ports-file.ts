@@ -1,6 +1,6 @@
 // The files by which others find a running server: its process id, and the addresses it listens on.
 
-import type { Options } from "../config/options.ts";
+import type { Options } from "../config/options/options.ts";
 import type { Disk } from "../ports/disk.ts";
 import type { Network } from "../ports/network.ts";
 import type { ProcessInfo } from "../ports/process.ts";

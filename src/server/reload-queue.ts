@@ -1,11 +1,11 @@
 // Reloads one after the other, beside everything else that the server does, or at once for who cannot wait.
 
 import { atOnce, type Gradual, overTurns } from "../base/gradual.ts";
+import { StartError } from "../base/start-error.ts";
 import { TurnWork } from "../base/turn-work.ts";
-import type { Options } from "../config/options.ts";
+import type { Options } from "../config/options/options.ts";
 import { ReloadRefused, reload } from "./reload.ts";
 import type { Server } from "./server.ts";
-import { StartError } from "./start-error.ts";
 
 /** Of a turn: nobody but the operator waits for it. */
 export const reloadBudgetMillis = 2;

@@ -9,11 +9,11 @@ import type { Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
 import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
-import { type ConfigChange, changesBetween } from "../config/changes.ts";
-import type { Options } from "../config/options.ts";
-import { sameValue } from "../config/same-value.ts";
-import { tenancyDifferences } from "../config/tenancy-differences.ts";
-import { sharingUnchanged } from "../config/unchanged.ts";
+import { type ConfigChange, changesBetween } from "../config/diff/changes.ts";
+import { sameValue } from "../config/diff/same-value.ts";
+import { tenancyDifferences } from "../config/diff/tenancy-differences.ts";
+import { sharingUnchanged } from "../config/diff/unchanged.ts";
+import type { Options } from "../config/options/options.ts";
 import { clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Server } from "./server.ts";
 

@@ -8,7 +8,7 @@ import {
   ConfiguredCallout,
   type ConfiguredCalloutDeps,
 } from "../auth/callout/configured-callout.ts";
-import { JwtUsers } from "../auth/jwt/token-users.ts";
+import { JwtUsers } from "../auth/jwt/jwt-users.ts";
 import { KnownUsers } from "../auth/known-users.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
 import type { ServerIdentity } from "../auth/server-identity.ts";
@@ -16,16 +16,16 @@ import type { Gradual } from "../base/gradual.ts";
 import { accepted, type Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
 import { LogThrottle } from "../broker/log-throttle.ts";
-import type { Options } from "../config/options.ts";
+import type { Options } from "../config/options/options.ts";
 import type { Host } from "../ports/host.ts";
+import { withDefaultDomains } from "../resolver/default-domains.ts";
+import { JwtUpdates } from "../resolver/jwt-updates.ts";
+import { OperatorMode } from "../resolver/operator-mode.ts";
 import type { ClaimsStore } from "../system/claims-requests.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
 import { calloutTransport } from "./callout-transport.ts";
-import { withDefaultDomains } from "./default-domains.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
-import { OperatorMode } from "./operator-mode.ts";
-import { JwtUpdates } from "./pushed-tokens.ts";
 import type { Server } from "./server.ts";
-import type { ServerTls } from "./server-tls.ts";
 
 /** An account that could not be had is not asked for again so soon. */
 const missingMillis = 5000;

@@ -4,7 +4,7 @@
 
 import { concatBytes, equalBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { failureOf } from "../base/server-error.ts";
-import { ByDirectory, directoriesAbove } from "./by-folder.ts";
+import { ByDirectory, directoriesAbove } from "./by-directory.ts";
 import { type OnReplaced, readWhole, replaceFile, replaceUnsynced } from "./file/atomic-file.ts";
 import { JournalFile } from "./file/journal-file.ts";
 import { journalPath } from "./file/journal-format.ts";

@@ -10,7 +10,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
 import type { Stamps } from "./envelope.ts";
 import type { EventIds } from "./event-id.ts";
-import type { AccountTraffic } from "./server-facts.ts";
+import type { AccountTraffic } from "./server-stats.ts";
 import type { SystemChannel } from "./system-channel.ts";
 import type { SystemView } from "./system-view.ts";
 

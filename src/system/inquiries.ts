@@ -4,13 +4,13 @@ import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { omitEmpty } from "../base/go-json.ts";
 import { nanosPerMilli, nanosPerSecond } from "../base/time-units.ts";
 import type { PassingMessage } from "../broker/message.ts";
-import type { PermissionOptions } from "../config/options.ts";
+import type { PermissionOptions } from "../config/options/options.ts";
 import { headerValue } from "../protocol/headers.ts";
 import { isSubset } from "../subjects/overlap.ts";
 import { hasWildcard } from "../subjects/subject.ts";
 import { OptionReader } from "./option-reader.ts";
 import type { Replies, Request } from "./replies.ts";
-import type { InterestStats, RequesterDetails } from "./server-facts.ts";
+import type { InterestStats, RequesterDetails } from "./server-stats.ts";
 import type { SystemChannel } from "./system-channel.ts";
 import type { SystemView } from "./system-view.ts";
 

@@ -1,7 +1,7 @@
 // Whether a request to all servers concerns this one: by name, host, cluster, tags and domain.
 
 import type { OptionReader } from "./option-reader.ts";
-import type { ServerIdentity } from "./server-facts.ts";
+import type { ServerIdentity } from "./server-stats.ts";
 
 export function concerns(identity: ServerIdentity, options: OptionReader): boolean {
   const isExact = options.flag("exact_match");

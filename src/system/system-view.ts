@@ -2,7 +2,7 @@
 
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import type { PassingMessage } from "../broker/message.ts";
-import type { JetStreamStats } from "./jetstream-figures.ts";
+import type { JetStreamStats } from "./jetstream-stats.ts";
 import type {
   AccountTraffic,
   InterestStats,
@@ -10,7 +10,7 @@ import type {
   RequesterDetails,
   ServerIdentity,
   TrafficStats,
-} from "./server-facts.ts";
+} from "./server-stats.ts";
 
 /** A cluster that messages go to. */
 export interface GatewayStatus {

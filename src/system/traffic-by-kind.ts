@@ -1,7 +1,7 @@
 // Traffic and troubles of clients apart from those of links to other servers, as pages and statistics show them.
 
 import type { LinkCounts } from "../broker/connection/link-share.ts";
-import type { TrafficStats } from "./server-facts.ts";
+import type { TrafficStats } from "./server-stats.ts";
 
 /** Of all that are counted, clients have what links have not. */
 export function formatByKind(total: number, links: LinkCounts | undefined): object {

@@ -3,7 +3,14 @@
 import { describe, expect, test } from "bun:test";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { innerLayers, type Layer, layers, outsideFiles } from "./layers.ts";
+import {
+  innerLayers,
+  jetStreamAssembly,
+  knownCycles,
+  type Layer,
+  layers,
+  outsideFiles,
+} from "./layers.ts";
 import { filesBelow, importsOf, resolveImport, root, type SourceFile } from "./source-files.ts";
 
 const sources: readonly SourceFile[] = filesBelow("src", ".ts");
@@ -42,6 +49,39 @@ function fault(layer: Layer, file: SourceFile, specifier: string): string | null
   return upward ? `${what}: ${layer.name}/${from} may not import ${layer.name}/${to}` : null;
 }
 
+/** Returns the groups of files that import each other (Tarjan's strongly connected components). */
+function importCycles(): readonly (readonly string[])[] {
+  const imports = new Map(
+    sources.map((file) => [
+      file.path,
+      importsOf(file)
+        .filter((specifier) => specifier.startsWith("."))
+        .map((specifier) => resolveImport(file, specifier)),
+    ]),
+  );
+  const visited = new Set<string>();
+  const stack: string[] = [];
+  const cycles: string[][] = [];
+  // Returns the lowest stack position that the file can reach.
+  const visit = (path: string): number => {
+    if (visited.has(path)) {
+      return stack.includes(path) ? stack.indexOf(path) : Number.POSITIVE_INFINITY;
+    }
+    visited.add(path);
+    const position = stack.push(path) - 1;
+    const lowest = Math.min(position, ...(imports.get(path) ?? []).map(visit));
+    const group = lowest === position ? stack.splice(position) : [];
+    if (group.length > 1) {
+      cycles.push(group.map((member) => member.slice("src/".length)).sort());
+    }
+    return lowest;
+  };
+  for (const path of imports.keys()) {
+    visit(path);
+  }
+  return cycles;
+}
+
 describe("the modules of src", () => {
   test("a module imports only modules that stand above it", () => {
     layers.forEach((layer, index) => {
@@ -69,6 +109,33 @@ describe("the modules of src", () => {
       expect(faults).toEqual([]);
     });
   }
+
+  test("every directory of jetstream has a row, and imports only earlier rows", () => {
+    const rows = Object.entries(innerLayers["jetstream"] ?? {});
+    const names = rows.map(([name]) => name);
+    const directories = sources
+      .map((file) => file.path.split("/"))
+      .filter((path) => path[1] === "jetstream" && path.length > 3)
+      .map((path) => path[2]);
+    expect(new Set(directories)).toEqual(new Set(names));
+    rows.forEach(([name, allowed], index) => {
+      expect(names.slice(0, index), name).toEqual(expect.arrayContaining([...allowed]));
+    });
+  });
+
+  test("no directory of jetstream imports the files that assemble it", () => {
+    const assembly = jetStreamAssembly.map((name) => `src/jetstream/${name}`);
+    const importers = sources
+      .filter((file) => layerOf(file.path) === "jetstream" && !assembly.includes(file.path))
+      .filter((file) =>
+        importsOf(file).some((path) => assembly.includes(resolveImport(file, path))),
+      );
+    expect(importers.map((file) => file.path)).toEqual([]);
+  });
+
+  test("there are no import cycles other than the known ones", () => {
+    expect(importCycles().toSorted()).toEqual(knownCycles.toSorted());
+  });
 
   test("the assembly folder imports nothing outside itself", () => {
     const faults = filesBelow("assembly", ".ts").flatMap((file) =>

@@ -80,13 +80,18 @@ export const layers: readonly Layer[] = [
     holds: "connections, sessions, routing and delivery",
   },
   {
+    name: "tls",
+    mayImport: ["base", "ports", "protocol", "config", "broker"],
+    holds: "certificates and TLS settings for listeners and outgoing connections",
+  },
+  {
     name: "system",
     mayImport: ["base", "ports", "subjects", "protocol", "config", "accounts", "broker"],
     holds: "the $SYS account: events, requests, server statistics",
   },
   {
     name: "websocket",
-    mayImport: ["base", "ports"],
+    mayImport: ["base", "ports", "protocol", "config", "broker", "tls"],
     holds: "makes a websocket look like any other socket",
   },
   {
@@ -101,6 +106,7 @@ export const layers: readonly Layer[] = [
       "accounts",
       "auth",
       "broker",
+      "tls",
     ],
     holds: "server to server: routes, gateways, leafnodes",
   },
@@ -120,6 +126,21 @@ export const layers: readonly Layer[] = [
     packages: ["@msgpack/msgpack"],
   },
   {
+    name: "resolver",
+    mayImport: [
+      "base",
+      "ports",
+      "protocol",
+      "config",
+      "accounts",
+      "auth",
+      "broker",
+      "system",
+      "jetstream",
+    ],
+    holds: "operator mode: fetches, stores and applies account JWTs",
+  },
+  {
     name: "mqtt",
     mayImport: ["base", "ports", "subjects", "protocol", "accounts", "auth", "broker", "jetstream"],
     holds: "MQTT 3.1.1 sessions over the broker, kept in streams",
@@ -129,21 +150,23 @@ export const layers: readonly Layer[] = [
     mayImport: [
       "base",
       "ports",
+      "wasm",
       "subjects",
+      "replication",
       "config",
       "accounts",
+      "auth",
       "broker",
+      "system",
       "links",
       "jetstream",
-      "replication",
-      "system",
       "mqtt",
     ],
     holds: "read-only HTTP pages over each module's status",
   },
   {
     name: "dashboard",
-    mayImport: ["base", "ports", "protocol", "jetstream", "system", "monitor"],
+    mayImport: ["base", "ports", "protocol", "system", "jetstream", "monitor"],
     holds:
       "what browsers get on the monitoring port: the dashboard, and sessions of those who log in",
   },
@@ -162,15 +185,22 @@ export const layers: readonly Layer[] = [
       "accounts",
       "auth",
       "broker",
+      "tls",
       "system",
       "websocket",
       "links",
       "jetstream",
+      "resolver",
       "mqtt",
       "monitor",
       "dashboard",
     ],
     holds: "builds the modules, joins them, starts, reloads, drains and stops them",
+  },
+  {
+    name: "doctor",
+    mayImport: ["base", "ports", "storage", "config", "jetstream", "server"],
+    holds: "diagnoses a store directory or a running server",
   },
   {
     name: "host",
@@ -180,7 +210,7 @@ export const layers: readonly Layer[] = [
   },
   {
     name: "cli",
-    mayImport: ["base", "ports", "config", "server", "host"],
+    mayImport: ["base", "ports", "protocol", "config", "server", "doctor", "host"],
     holds: "arguments, signals, exit codes",
   },
   {
@@ -206,13 +236,17 @@ export const outsideFiles: Readonly<Record<string, readonly string[]>> = {
 /** Inside a big module the folders have an order too; a folder imports its module's own files and what it names here. */
 export const innerLayers: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
   jetstream: {
+    json: [],
+    client: [],
     store: [],
-    stream: ["store"],
-    consumer: ["store", "stream"],
-    cluster: ["store", "stream", "consumer"],
-    api: ["store", "stream", "consumer", "cluster"],
-    account: ["store", "stream", "consumer", "cluster", "api"],
-    catalog: ["stream", "cluster", "api", "account"],
+    stream: ["json", "client", "store"],
+    consumer: ["json", "client", "store", "stream"],
+    replica: ["store", "stream", "consumer"],
+    meta: ["store", "stream"],
+    api: ["json", "client", "store", "stream", "consumer", "meta"],
+    account: ["json", "client", "store", "stream", "consumer", "replica", "api"],
+    cluster: ["client", "store", "stream", "replica", "meta", "api", "account"],
+    catalog: ["stream", "meta", "api", "account", "cluster"],
   },
   links: {
     route: [],
@@ -220,3 +254,71 @@ export const innerLayers: Readonly<Record<string, Readonly<Record<string, readon
     leafnode: [],
   },
 };
+
+/** These files assemble JetStream from its directories, so no directory may import them. */
+export const jetStreamAssembly: readonly string[] = [
+  "engine.ts",
+  "engine-cluster.ts",
+  "engine-deps.ts",
+];
+
+/**
+ * Groups of files in src/ that import each other, directly or indirectly, when type imports count. The linter rejects
+ * cycles of value imports. Remove entries as the cycles are broken; do not add any.
+ */
+export const knownCycles: readonly (readonly string[])[] = [
+  ["broker/broker.ts", "broker/reloading.ts", "broker/session/client-sessions.ts"],
+  [
+    "broker/connection/connection-deps.ts",
+    "broker/connection/connection-label.ts",
+    "broker/connection/connection-record.ts",
+    "broker/connection/connection-registry.ts",
+    "broker/connection/connection.ts",
+    "broker/connection/flush-list.ts",
+    "broker/connection/handshake.ts",
+    "broker/link-reads.ts",
+    "broker/router.ts",
+    "broker/session/client.ts",
+    "broker/session/session.ts",
+  ],
+  [
+    "broker/connection/slot-options.ts",
+    "broker/session/client-session.ts",
+    "broker/session/protocol-errors.ts",
+    "broker/session/session-deps.ts",
+    "broker/trace/message-trace.ts",
+  ],
+  ["broker/imports/pull-replies.ts", "broker/imports/service-import-forwarder.ts"],
+  ["config/diff/changes.ts", "config/diff/jetstream-changes.ts"],
+  [
+    "config/options/cluster-options.ts",
+    "config/options/gateway-options.ts",
+    "config/options/leafnode-options.ts",
+    "config/options/link-options.ts",
+    "config/options/operator-mode-options.ts",
+    "config/options/options.ts",
+  ],
+  [
+    "jetstream/api/api-context.ts",
+    "jetstream/api/backup/stream-restore.ts",
+    "jetstream/api/stream-catalog.ts",
+  ],
+  ["jetstream/consumer/consumer-core.ts", "jetstream/consumer/dead-letters.ts"],
+  ["jetstream/stream/stream-deps.ts", "jetstream/stream/stream-features.ts"],
+  ["links/leafnode/leafnode-session.ts", "links/leafnode/leafnodes.ts"],
+  ["ports/network.ts", "ports/tls.ts"],
+  ["replication/read-index.ts", "replication/replica-group.ts"],
+  ["resolver/cache-resolver.ts", "resolver/full-resolver.ts", "resolver/resolvers.ts"],
+  [
+    "server/callout-transport.ts",
+    "server/leafnode-service.ts",
+    "server/monitor-port.ts",
+    "server/reload-queue.ts",
+    "server/reload.ts",
+    "server/server-status.ts",
+    "server/server.ts",
+    "server/system-controls.ts",
+    "server/tenancy.ts",
+  ],
+  ["wasm/fabric.ts", "wasm/links.ts"],
+];

@@ -13,6 +13,7 @@ import {
   parseError,
 } from "../../src/wasm/fabric.ts";
 import type { LinkOptions, Links } from "../../src/wasm/links.ts";
+import { isOfLeaf } from "./plain-advertising.ts";
 import { deliver } from "./plain-delivery.ts";
 import { claimsRequester, mayCome } from "./plain-link-answers.ts";
 import {
@@ -33,7 +34,6 @@ import {
 import { asksForTrace, isMapped, judgePublish } from "./plain-publish-gates.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable, isValidLiteral } from "./plain-subject.ts";
-import { isOfLeaf } from "./plain-telling.ts";
 
 /** Small numbers, so that callers meet both outcomes; the WASM fabric has its own. */
 const rowsBeforeRouting = 512;

@@ -1,9 +1,9 @@
 // What permissions keep from a leaf node's link although lists forbid it: answers to what was sent over it.
 
 import { type LinkOptions, linkKind } from "../../src/wasm/links.ts";
+import { mayAsk } from "./plain-advertising.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
-import { mayAsk } from "./plain-telling.ts";
 
 function bare(subject: string): string {
   return subject.replace(/^_GR_\..{6}\..{6}\.(?=.)/s, "");

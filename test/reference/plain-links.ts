@@ -15,6 +15,7 @@ import {
   linkKind,
   maxWeight,
 } from "../../src/wasm/links.ts";
+import { PlainTelling } from "./plain-advertising.ts";
 import { checkedText, textOf } from "./plain-bytes.ts";
 import {
   detailOf,
@@ -26,7 +27,6 @@ import {
 import { isForged, noteAsked, noteSent, wasAskedFor } from "./plain-link-answers.ts";
 import type { RoutedMessage } from "./plain-link-parser.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
-import { PlainTelling } from "./plain-telling.ts";
 
 type Kind = 0 | LinkOptions["kind"];
 const { route, gateway, leaf, hub } = linkKind;

@@ -1,14 +1,14 @@
 // Which clients of a configuration with accounts a service is asked about, and who they are by its answer.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { AuthCalloutOptions } from "../../config/auth-callout-options.ts";
-import type { PermissionOptions } from "../../config/options.ts";
-import { sameValue } from "../../config/same-value.ts";
+import { sameValue } from "../../config/diff/same-value.ts";
+import type { AuthCalloutOptions } from "../../config/options/auth-callout-options.ts";
+import type { PermissionOptions } from "../../config/options/options.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 import { type Claim, claimOf, displayUser } from "../claim.ts";
 import type { Identity } from "../identity.ts";
-import { calloutProof, identityOfJwt } from "../jwt/token-identity.ts";
-import type { TransportInfo } from "../transport-facts.ts";
+import { calloutProof, identityOfJwt } from "../jwt/jwt-identity.ts";
+import type { TransportInfo } from "../transport-info.ts";
 import { globalAccount } from "../user-list.ts";
 import type { CalloutService } from "./callout-service.ts";
 import { withoutAsking } from "./callout-subject.ts";

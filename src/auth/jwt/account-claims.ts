@@ -4,7 +4,11 @@
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { AccountOptions, MappingOptions, MessageTraceOptions } from "../../config/options.ts";
+import type {
+  AccountOptions,
+  MappingOptions,
+  MessageTraceOptions,
+} from "../../config/options/options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { PatternSet } from "../../subjects/pattern-set.ts";
 import { hasWildcard, isValidLiteral } from "../../subjects/subject.ts";
@@ -14,7 +18,7 @@ import { readJetStreamLimits } from "./account-limits.ts";
 import { ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";
 import { type ClaimedExport, readExport } from "./export-claims.ts";
 import { type ClaimedImport, readImport } from "./import-claims.ts";
-import type { Jwt } from "./token.ts";
+import type { Jwt } from "./jwt.ts";
 import { permissionsOf, readGrants, readPermissions, type UserGrants } from "./user-grants.ts";
 
 /** When the account asks a service of its own who its users are. */

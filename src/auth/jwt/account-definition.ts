@@ -1,7 +1,7 @@
 // From the claims of an account to its definition, as a configuration file would have it. It depends on the time: an
 // activation that is not valid yet, or not any more, activates nothing.
 
-import type { AccountOptions, ExportOptions, ImportOptions } from "../../config/options.ts";
+import type { AccountOptions, ExportOptions, ImportOptions } from "../../config/options/options.ts";
 import type { AccountClaims } from "./account-claims.ts";
 import type { ClaimedExport } from "./export-claims.ts";
 import type { ClaimedImport } from "./import-claims.ts";

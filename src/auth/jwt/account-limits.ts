@@ -1,7 +1,10 @@
 // What an account may keep in streams, as its token says it: with one set of limits, or with one for each number of replicas.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
-import type { AccountJetStreamOptions, JetStreamLimitOptions } from "../../config/options.ts";
+import type {
+  AccountJetStreamOptions,
+  JetStreamLimitOptions,
+} from "../../config/options/options.ts";
 import type { ClaimDiagnostics } from "./claim-reader.ts";
 
 const noneOfItsOwn: JetStreamLimitOptions = {

@@ -2,7 +2,7 @@
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
-import type { ExportOptions, LatencyOptions } from "../../config/options.ts";
+import type { ExportOptions, LatencyOptions } from "../../config/options/options.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
 import { anyToken, tokenAt } from "../../subjects/tokens.ts";
 import { type ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.ts";

@@ -1,12 +1,12 @@
 // One import in the claims of an account, with the activation by which the exporter allows it.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
-import type { ActivationOptions, ImportOptions } from "../../config/options.ts";
+import type { ActivationOptions, ImportOptions } from "../../config/options/options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 import { kindIn } from "./export-claims.ts";
-import { decodeJwtOf, type Jwt } from "./token.ts";
+import { decodeJwtOf, type Jwt } from "./jwt.ts";
 
 export interface ClaimedImport {
   readonly option: ImportOptions;

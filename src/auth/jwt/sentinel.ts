@@ -1,7 +1,7 @@
 // The token of clients that bring none: it must let in whoever has it, since they can sign nothing.
 
 import type { Crypto } from "../../ports/crypto.ts";
-import { decodeJwtOf } from "./token.ts";
+import { decodeJwtOf } from "./jwt.ts";
 import { readUserClaims } from "./user-claims.ts";
 import { isUnspecified } from "./user-grants.ts";
 

@@ -4,10 +4,10 @@ import { Fields } from "../../base/decode.ts";
 import { goTime } from "../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { bigNanosPerSecond } from "../../base/time-units.ts";
-import type { OperatorModeOptions } from "../../config/operator-mode-options.ts";
+import type { OperatorModeOptions } from "../../config/options/operator-mode-options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { isPublicNkey } from "../nkey.ts";
-import { decodeJwtOf, type Jwt, timeError } from "./token.ts";
+import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
 
 interface OperatorClaims {
   readonly text: string;

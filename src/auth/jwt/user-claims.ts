@@ -5,7 +5,7 @@ import { guardedRead } from "../../base/input-guard.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { isPublicNkey } from "../nkey.ts";
 import { ClaimDiagnostics, nameSet } from "./claim-reader.ts";
-import type { Jwt } from "./token.ts";
+import type { Jwt } from "./jwt.ts";
 import { grantFields, readGrants, type UserGrants } from "./user-grants.ts";
 
 export interface UserClaims {

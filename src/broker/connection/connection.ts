@@ -15,9 +15,9 @@ import { connectionLabel } from "./connection-label.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
 import type { WheelItem } from "./deadline-wheel.ts";
 import type { Decoder } from "./decoder.ts";
-import type { ConnectionHandshake } from "./entrance.ts";
 import { FinalWrites, takeFinalWrites, withoutFinalWrites } from "./final-writes.ts";
 import type { FlushTarget } from "./flush-list.ts";
+import type { ConnectionHandshake } from "./handshake.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type { BlockedState, Receiver, Waiter, WriteLimits } from "./slow-consumer.ts";
 

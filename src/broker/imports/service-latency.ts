@@ -3,7 +3,7 @@
 
 import { goJson, omitEmpty, sortedMap } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
-import type { LatencyOptions } from "../../config/options.ts";
+import type { LatencyOptions } from "../../config/options/options.ts";
 import type { Random } from "../../ports/random.ts";
 import { headerEntries } from "../../protocol/headers.ts";
 import type { ClientInfo } from "./request-info.ts";

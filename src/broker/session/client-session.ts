@@ -7,7 +7,7 @@ import { claimLabel, claimOf, claimText, displayUser } from "../../auth/claim.ts
 import type { Identity } from "../../auth/identity.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
 import { parseJsonObject } from "../../base/decode.ts";
-import type { ConnectionType } from "../../config/options.ts";
+import type { ConnectionType } from "../../config/options/options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import {
   type ConnectOptions,

@@ -15,7 +15,7 @@ import { type ConnectionOpener, ignoringHandlers } from "../connection/connectio
 import type { ConnectionOrigin } from "../connection/connection-origin.ts";
 import { closedRecordOf, wallNanos } from "../connection/connection-record.ts";
 import type { ConnectionListener, OpenClient } from "../connection/connection-registry.ts";
-import { startHandshake } from "../connection/entrance.ts";
+import { startHandshake } from "../connection/handshake.ts";
 import { openingSlotOptions } from "../connection/slot-options.ts";
 import type { TransportSecurity } from "../connection/transport-security.ts";
 import type { ImportRouting } from "../imports/import-routing.ts";

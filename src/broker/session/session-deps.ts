@@ -2,8 +2,8 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { LoginRequirements } from "../../auth/authenticator.ts";
-import { authTimeoutMillis } from "../../config/auth-timeout.ts";
-import type { Options } from "../../config/options.ts";
+import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
+import type { Options } from "../../config/options/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import type { Admissions } from "../admission/admissions.ts";

@@ -7,7 +7,7 @@ import type { PendingOp, SlotOptions } from "../../wasm/fabric.ts";
 import type { Connection } from "../connection/connection.ts";
 import type { ConnectionRecord } from "../connection/connection-record.ts";
 import type { Decoder } from "../connection/decoder.ts";
-import type { ConnectionHandshake } from "../connection/entrance.ts";
+import type { ConnectionHandshake } from "../connection/handshake.ts";
 import type { Requester } from "../imports/request-info.ts";
 import type { Client } from "./client.ts";
 

@@ -3,18 +3,18 @@
 import { atOnce } from "../../base/gradual.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
 import { ConfigError } from "../config-error.ts";
-import { Diagnostics, type FoundError } from "../findings.ts";
 import { applyFlags, type Flags } from "../flags.ts";
-import { ConfigSources } from "../include.ts";
 import { type ConfigPorts, draftOf, optionsOf } from "../load.ts";
-import type { Options } from "../options.ts";
-import { parseFile } from "../parser.ts";
+import type { Options } from "../options/options.ts";
+import { Diagnostics, type FoundError } from "../sections/diagnostics.ts";
 import type { Draft } from "../sections/draft.ts";
-import { type ConfigEntries, type ConfigNode, placeOf } from "../tree.ts";
+import { ConfigSources } from "../syntax/include.ts";
+import { parseFile } from "../syntax/parser.ts";
+import { type ConfigEntries, type ConfigNode, placeOf } from "../syntax/tree.ts";
 import { checkImportsAndExports, errorsIn } from "../validate.ts";
-import { warningsIn } from "./doubts.ts";
+import { type ConfigDiagnostic, diagnosticAt, diagnosticIn } from "./diagnostic.ts";
 import { nodeOf } from "./nodes.ts";
-import { type ConfigDiagnostic, diagnosticAt, diagnosticIn } from "./remark.ts";
+import { warningsIn } from "./warnings.ts";
 
 export interface CheckedConfig {
   readonly remarks: readonly ConfigDiagnostic[];

@@ -1,6 +1,6 @@
 // Finds a value in the tree of a configuration by the way to it, for who wants to say where it stands.
 
-import type { ConfigEntries, ConfigNode } from "../tree.ts";
+import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 
 /** Each step is a key, or several of which the last that is there counts. Null when the way ends before. */
 export function nodeOf(

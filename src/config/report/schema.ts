@@ -2,10 +2,10 @@
 // kinds of values it takes, which words, which keys inside, and what it says of what it does not take.
 
 import { atOnce } from "../../base/gradual.ts";
-import { Diagnostics } from "../findings.ts";
-import { Lexer } from "../lexer.ts";
+import { Diagnostics } from "../sections/diagnostics.ts";
 import { decodeTopLevel, topLevelKeys } from "../sections/top-level.ts";
-import { type ConfigContent, nodeOf } from "../tree.ts";
+import { Lexer } from "../syntax/lexer.ts";
+import { type ConfigContent, nodeOf } from "../syntax/tree.ts";
 
 export interface Schema {
   readonly $schema?: string;

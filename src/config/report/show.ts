@@ -1,16 +1,21 @@
 // The configuration that is in force, value by value, each with where it comes from and without what is secret.
 
 import { atOnce } from "../../base/gradual.ts";
-import { formatValue } from "../expect.ts";
-import { Diagnostics } from "../findings.ts";
 import { applyFlags, type Flags, flagDefinitions } from "../flags.ts";
-import { ConfigSources } from "../include.ts";
-import { withoutLogin } from "../link-url.ts";
 import { type ConfigPorts, draftOf, optionsOf } from "../load.ts";
-import { defaultOptions, type Options } from "../options.ts";
-import { parseFile } from "../parser.ts";
-import { formatDuration } from "../quantity.ts";
-import { type ConfigContent, type ConfigEntries, type ConfigNode, placeOf } from "../tree.ts";
+import { withoutLogin } from "../options/link-url.ts";
+import { defaultOptions, type Options } from "../options/options.ts";
+import { Diagnostics } from "../sections/diagnostics.ts";
+import { formatValue } from "../sections/expect.ts";
+import { ConfigSources } from "../syntax/include.ts";
+import { parseFile } from "../syntax/parser.ts";
+import { formatDuration } from "../syntax/quantity.ts";
+import {
+  type ConfigContent,
+  type ConfigEntries,
+  type ConfigNode,
+  placeOf,
+} from "../syntax/tree.ts";
 import { validateOptions } from "../validate.ts";
 
 export interface ShownValue {

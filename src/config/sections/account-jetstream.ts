@@ -1,9 +1,7 @@
 // What an account says of its streams: on, off, or on with limits.
 
-import { booleanOf, choiceOf, integerOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import { type AccountJetStreamOptions, unlimitedJetStream } from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
+import { type AccountJetStreamOptions, unlimitedJetStream } from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
   type BlockKey,
@@ -11,6 +9,8 @@ import {
   readEntries,
   type Writable,
 } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { booleanOf, choiceOf, integerOf } from "./expect.ts";
 import { isJetStreamOn } from "./jetstream.ts";
 
 type NumberField = Exclude<

@@ -1,17 +1,15 @@
 // The accounts block: every account with its users, exports, imports, mappings and limits.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { entriesOf, integerOf, publicKeyOf, stringOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
 import {
   type AccountLimits,
   type AccountOptions,
   emptyAccount,
   noLimits,
   type UserOptions,
-} from "../options.ts";
-import { quote } from "../quote.ts";
-import type { ConfigEntries, ConfigNode } from "../tree.ts";
+} from "../options/options.ts";
+import { quote } from "../syntax/quote.ts";
+import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { decodeAccountJetStream } from "./account-jetstream.ts";
 import {
   aliases,
@@ -22,7 +20,9 @@ import {
   readLongBlock,
   type Writable,
 } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
+import { entriesOf, integerOf, publicKeyOf, stringOf } from "./expect.ts";
 import { decodeExports } from "./exports.ts";
 import { decodeImports } from "./imports.ts";
 import { decodeMappings } from "./mappings.ts";

@@ -1,9 +1,7 @@
 // The auth_callout block: which service says who clients are.
 
-import type { AuthCalloutOptions } from "../auth-callout-options.ts";
-import { entriesOf, itemsOf, publicKeyOf, stringOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ConfigNode } from "../tree.ts";
+import type { AuthCalloutOptions } from "../options/auth-callout-options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
   type BlockKey,
@@ -12,6 +10,8 @@ import {
   readBlock,
   type Writable,
 } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { entriesOf, itemsOf, publicKeyOf, stringOf } from "./expect.ts";
 
 const globalAccount = "$G";
 

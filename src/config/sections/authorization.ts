@@ -2,14 +2,14 @@
 // who it is.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { booleanOf, entriesOf, formatValue, secondsOf, stringOrNull } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import { type AuthorizationOptions, defaultOptions, type UserOptions } from "../options.ts";
-import { type ConfigNode, placeOf } from "../tree.ts";
+import { type AuthorizationOptions, defaultOptions, type UserOptions } from "../options/options.ts";
+import { type ConfigNode, placeOf } from "../syntax/tree.ts";
 import { refuseDuplicates } from "./accounts.ts";
 import { decodeAuthCallout } from "./auth-callout.ts";
 import { aliases, type LongBlockKeys, readLongBlock, type Writable } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
+import { booleanOf, entriesOf, formatValue, secondsOf, stringOrNull } from "./expect.ts";
 import { decodePermissions } from "./permissions.ts";
 import { decodeUsers, withDefaults } from "./users.ts";
 

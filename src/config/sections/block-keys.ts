@@ -2,9 +2,9 @@
 // tables: what is near a misspelt one, and the schema, come from them.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { entriesOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ConfigEntries, ConfigNode } from "../tree.ts";
+import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { entriesOf } from "./expect.ts";
 
 export type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 

@@ -4,14 +4,14 @@ import {
   type ClusterOptions,
   defaultClusterOptions,
   defaultRoutePort,
-} from "../cluster-options.ts";
-import { booleanOf, integerOf, itemsOf, stringOf, stringsOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { PermissionOptions } from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
+} from "../options/cluster-options.ts";
+import type { PermissionOptions } from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
+import { booleanOf, integerOf, itemsOf, stringOf, stringsOf } from "./expect.ts";
 import { decodeUrls, listenOf } from "./links.ts";
 import { meshKeys, nameOf, pingInterval, readLogin } from "./mesh.ts";
 import { decodePermissions, subjectError } from "./permissions.ts";

@@ -1,15 +1,15 @@
 // How lines between servers are compressed: a word, a boolean, or a block with round trips.
 
-import { exactDurationOf, itemsOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
 import {
   type CompressionMode,
   type CompressionOptions,
   defaultThresholdsMillis,
-} from "../link-options.ts";
-import { formatDuration } from "../quantity.ts";
-import type { ConfigNode } from "../tree.ts";
+} from "../options/link-options.ts";
+import { formatDuration } from "../syntax/quantity.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKey, type BlockKeys, readEntries } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { exactDurationOf, itemsOf } from "./expect.ts";
 
 const maxThresholds = 4;
 const modes: Readonly<Record<string, CompressionMode | "on">> = {

@@ -1,14 +1,14 @@
 // Options while they are being read, and the form of a table of keys. What no key says keeps its default.
 
 import type { Gradual } from "../../base/gradual.ts";
-import type { Diagnostics } from "../findings.ts";
 import {
   type AccountOptions,
   defaultOptions,
   type ListenOptions,
   type Options,
-} from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
+} from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 
 export type Draft = { -readonly [Key in keyof Options]: Options[Key] } & {
   readonly accounts: AccountOptions[];

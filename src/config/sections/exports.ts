@@ -1,6 +1,11 @@
 // What an account offers to others: streams and services.
 
 import type { Gradual } from "../../base/gradual.ts";
+import type { ExportOptions, LatencyOptions } from "../options/options.ts";
+import { quote } from "../syntax/quote.ts";
+import { type ConfigEntries, type ConfigNode, valueUnder } from "../syntax/tree.ts";
+import { aliases, type BlockKeys, field, readEntries } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import {
   booleanOf,
   choiceOf,
@@ -11,12 +16,7 @@ import {
   itemsOf,
   percentOf,
   stringOf,
-} from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ExportOptions, LatencyOptions } from "../options.ts";
-import { quote } from "../quote.ts";
-import { type ConfigEntries, type ConfigNode, valueUnder } from "../tree.ts";
-import { aliases, type BlockKeys, field, readEntries } from "./block-keys.ts";
+} from "./expect.ts";
 
 const responseTypes = {
   single: "single",

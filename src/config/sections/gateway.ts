@@ -1,16 +1,16 @@
 // The gateway block: where servers of other clusters come in, and where these clusters are.
 
-import { booleanOf, entriesOf, itemsOf, stringOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
 import {
   defaultGatewayOptions,
   defaultGatewayPort,
   type GatewayOptions,
   type RemoteGatewayOptions,
-} from "../gateway-options.ts";
-import type { ConfigNode } from "../tree.ts";
+} from "../options/gateway-options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
+import { booleanOf, entriesOf, itemsOf, stringOf } from "./expect.ts";
 import { decodeUrls, listenOf } from "./links.ts";
 import { meshKeys, nameOf, pingInterval, readLogin } from "./mesh.ts";
 import { decodeLinkTls } from "./tls.ts";

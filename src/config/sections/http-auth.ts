@@ -1,10 +1,10 @@
 // The http_auth block: who may see the monitoring port.
 
-import { stringOrNull } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { HttpLogin } from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
+import type { HttpLogin } from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKey, type BlockKeys, readBlock } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { stringOrNull } from "./expect.ts";
 
 type Key = BlockKey<HttpLogin>;
 

@@ -1,12 +1,12 @@
 // What an account takes from others: their streams and services, perhaps under other subjects.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { booleanOf, entriesOf, itemsOf, stringOf, stringOrNull } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ImportOptions } from "../options.ts";
-import { quote } from "../quote.ts";
-import { type ConfigEntries, type ConfigNode, valueUnder } from "../tree.ts";
+import type { ImportOptions } from "../options/options.ts";
+import { quote } from "../syntax/quote.ts";
+import { type ConfigEntries, type ConfigNode, valueUnder } from "../syntax/tree.ts";
 import { type BlockKeys, field, readEntries, type Writable } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { booleanOf, entriesOf, itemsOf, stringOf, stringOrNull } from "./expect.ts";
 
 interface Source {
   readonly account: string;

@@ -1,6 +1,22 @@
 // The jetstream block: where streams are kept, how much of them, how surely.
 
 import {
+  type BatchLimitOptions,
+  defaultJetStreamOptions,
+  type JetStreamOptions,
+} from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import {
+  type BlockKey,
+  type BlockKeys,
+  field,
+  readBlock,
+  readEntries,
+  type Writable,
+} from "./block-keys.ts";
+import { type Diagnostics, WrongType } from "./diagnostics.ts";
+import type { Draft } from "./draft.ts";
+import {
   booleanOf,
   choiceOf,
   durationForm,
@@ -11,24 +27,8 @@ import {
   integerOf,
   stringOf,
   stringOrNull,
-} from "../expect.ts";
-import { type Diagnostics, WrongType } from "../findings.ts";
-import {
-  type BatchLimitOptions,
-  defaultJetStreamOptions,
-  type JetStreamOptions,
-} from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
-import { wrongValue } from "../wrong-value.ts";
-import {
-  type BlockKey,
-  type BlockKeys,
-  field,
-  readBlock,
-  readEntries,
-  type Writable,
-} from "./block-keys.ts";
-import type { Draft } from "./draft.ts";
+} from "./expect.ts";
+import { wrongValue } from "./wrong-value.ts";
 
 type Reader = BlockKey<JetStreamOptions>;
 type Limits = JetStreamOptions["limits"];

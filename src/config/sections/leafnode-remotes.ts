@@ -1,20 +1,20 @@
 // The hubs of the leafnodes block: where each is, which account meets it here, and how it is spoken to.
 
 import { parseOrigin } from "../../base/http-origin.ts";
-import { booleanOf, durationOf, entriesOf, itemsOf, stringOf, stringOrNull } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
 import {
   defaultLeafnodePort,
   defaultLeafnodeRemote,
   type LeafnodeProxy,
   type LeafnodeRemote,
-} from "../leafnode-options.ts";
-import type { LinkUrl } from "../link-options.ts";
-import { isUserSeed } from "../public-key.ts";
-import { formatUrls, remoteIdentity, remoteName } from "../remote-name.ts";
-import { type ConfigNode, placeOf } from "../tree.ts";
+} from "../options/leafnode-options.ts";
+import type { LinkUrl } from "../options/link-options.ts";
+import { isUserSeed } from "../options/public-key.ts";
+import { formatUrls, remoteIdentity, remoteName } from "../options/remote-name.ts";
+import { type ConfigNode, placeOf } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
 import { decodeCompression } from "./compression.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { booleanOf, durationOf, entriesOf, itemsOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeUrls } from "./links.ts";
 import { decodeSubjects } from "./permissions.ts";
 import { decodeLinkTls } from "./tls.ts";

@@ -1,6 +1,18 @@
 // The leafnodes block: where leaf nodes come in and who they are, and the hubs that this server is a leaf node of.
 
 import {
+  defaultLeafnodeOptions,
+  type LeafnodeOptions,
+  type LeafnodeUser,
+} from "../options/leafnode-options.ts";
+import { quote } from "../syntax/quote.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import { decodeTimeout, secretOf } from "./authorization.ts";
+import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
+import { decodeCompression } from "./compression.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import type { Draft } from "./draft.ts";
+import {
   booleanOf,
   durationOf,
   entriesOf,
@@ -9,19 +21,7 @@ import {
   publicKeyOf,
   stringOf,
   stringOrNull,
-} from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import {
-  defaultLeafnodeOptions,
-  type LeafnodeOptions,
-  type LeafnodeUser,
-} from "../leafnode-options.ts";
-import { quote } from "../quote.ts";
-import type { ConfigNode } from "../tree.ts";
-import { decodeTimeout, secretOf } from "./authorization.ts";
-import { type BlockKey, type BlockKeys, field, readBlock, type Writable } from "./block-keys.ts";
-import { decodeCompression } from "./compression.ts";
-import type { Draft } from "./draft.ts";
+} from "./expect.ts";
 import { decodeRemotes } from "./leafnode-remotes.ts";
 import { linkKeys, listenOf } from "./links.ts";
 import { decodeTls } from "./tls.ts";

@@ -1,5 +1,9 @@
 // Top-level keys that bound what clients may do and how long things may take. Zero asks for the default.
 
+import { defaultOptions, type Options } from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
 import {
   booleanOf,
   choiceOf,
@@ -7,11 +11,7 @@ import {
   exactDurationOf,
   integerBetween,
   integerOf,
-} from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import { defaultOptions, type Options } from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
-import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
+} from "./expect.ts";
 
 type NumberKey = {
   [Key in keyof Options]: Options[Key] extends number ? Key : never;

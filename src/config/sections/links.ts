@@ -1,12 +1,12 @@
 // What every block of links between servers has: where it listens, and addresses of others.
 
-import { choiceOf, durationOf, portOf, stringOf, stringOrNull } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { LinkUrl, MeshOptions } from "../link-options.ts";
-import { parseLinkUrl, withoutLogin } from "../link-url.ts";
-import { defaultOptions, type ListenOptions } from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
+import type { LinkUrl, MeshOptions } from "../options/link-options.ts";
+import { parseLinkUrl, withoutLogin } from "../options/link-url.ts";
+import { defaultOptions, type ListenOptions } from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import { type BlockKey, type BlockKeys, field } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { choiceOf, durationOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 
 type LinkOptions = Pick<

@@ -1,9 +1,9 @@
 // Where to listen: a port, or host and port in one text.
 
-import { portOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import { isPort } from "../port.ts";
-import type { ConfigNode } from "../tree.ts";
+import { isPort } from "../options/port.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { portOf } from "./expect.ts";
 
 export interface HostPort {
   /** Empty when only a port was given. */

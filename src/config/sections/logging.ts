@@ -1,12 +1,12 @@
 // Top-level keys of the log: what is written, how, and where.
 
 import { parseSyslogAddress, syslogForm } from "../../base/syslog-address.ts";
-import { booleanOf, choiceOf, integerOf, stringOrNull } from "../expect.ts";
-import { WrongType } from "../findings.ts";
-import type { LogOptions } from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
-import { wrongValue } from "../wrong-value.ts";
+import type { LogOptions } from "../options/options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import { WrongType } from "./diagnostics.ts";
 import { type KeyReader, type KeyTable, named } from "./draft.ts";
+import { booleanOf, choiceOf, integerOf, stringOrNull } from "./expect.ts";
+import { wrongValue } from "./wrong-value.ts";
 
 function log(change: (node: ConfigNode) => Partial<LogOptions>): KeyReader {
   return (node, draft) => {

@@ -2,11 +2,9 @@
 
 import { isValidSubject } from "../../subjects/subject.ts";
 import { SubjectTransform } from "../../subjects/transform.ts";
-import { entriesOf, percentOf, stringOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { MappingDestination, MappingOptions } from "../options.ts";
-import { quote } from "../quote.ts";
-import type { ConfigNode } from "../tree.ts";
+import type { MappingDestination, MappingOptions } from "../options/options.ts";
+import { quote } from "../syntax/quote.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
   type BlockKey,
@@ -15,6 +13,8 @@ import {
   readEntries,
   type Writable,
 } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { entriesOf, percentOf, stringOf } from "./expect.ts";
 
 export function decodeMappings(
   node: ConfigNode,

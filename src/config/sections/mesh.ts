@@ -2,13 +2,13 @@
 // dialled.
 
 import { atOnce } from "../../base/gradual.ts";
-import { booleanOf, durationOf, entriesOf, integerOf, stringOrNull } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { MeshOptions } from "../link-options.ts";
-import type { PermissionOptions } from "../options.ts";
-import { type ConfigNode, placeOf } from "../tree.ts";
+import type { MeshOptions } from "../options/link-options.ts";
+import type { PermissionOptions } from "../options/options.ts";
+import { type ConfigNode, placeOf } from "../syntax/tree.ts";
 import { decodeAuthorization } from "./authorization.ts";
 import { type BlockKey, type BlockKeys, field, type Writable } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { booleanOf, durationOf, entriesOf, integerOf, stringOrNull } from "./expect.ts";
 import { linkKeys } from "./links.ts";
 import { decodeLinkTls } from "./tls.ts";
 

@@ -1,12 +1,12 @@
 // Where an account sends traces of messages whose `traceparent` asks for one, and of how many of them.
 
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
-import { percentOf, stringOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { MessageTraceOptions } from "../options.ts";
-import { quote } from "../quote.ts";
-import { type ConfigEntries, type ConfigNode, placeOf } from "../tree.ts";
+import type { MessageTraceOptions } from "../options/options.ts";
+import { quote } from "../syntax/quote.ts";
+import { type ConfigEntries, type ConfigNode, placeOf } from "../syntax/tree.ts";
 import { type BlockKeys, readEntries, type Writable } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { percentOf, stringOf } from "./expect.ts";
 
 /** A destination alone, tracing all, or a map with destination and sampling. Null traces nothing. */
 export function decodeMessageTrace(

@@ -1,9 +1,9 @@
 // Top-level keys of listeners and of the files that tell where they are: clients, their TLS, monitoring, pid and ports.
 
-import { booleanOf, portOf, stringOf, stringOrNull } from "../expect.ts";
 import { clientPort } from "../flags.ts";
-import { defaultOptions } from "../options.ts";
+import { defaultOptions } from "../options/options.ts";
 import { type KeyReader, type KeyTable, named } from "./draft.ts";
+import { booleanOf, portOf, stringOf, stringOrNull } from "./expect.ts";
 import { decodeHttpAuth } from "./http-auth.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls, refuseOcsp } from "./tls.ts";

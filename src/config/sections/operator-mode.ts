@@ -5,6 +5,16 @@ import { decoratedValues } from "../../base/decorated-text.ts";
 import { DiskError } from "../../base/server-error.ts";
 import { trimEnd } from "../../base/trim.ts";
 import {
+  defaultOperatorMode,
+  type OperatorModeOptions,
+  type ResolverOptions,
+} from "../options/operator-mode-options.ts";
+import type { ConfigDisk } from "../syntax/include.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import { type BlockKeys, field, readBlock } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
+import {
   booleanOf,
   choiceOf,
   entriesOf,
@@ -12,17 +22,7 @@ import {
   integerOf,
   stringOf,
   stringsOf,
-} from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ConfigDisk } from "../include.ts";
-import {
-  defaultOperatorMode,
-  type OperatorModeOptions,
-  type ResolverOptions,
-} from "../operator-mode-options.ts";
-import type { ConfigNode } from "../tree.ts";
-import { type BlockKeys, field, readBlock } from "./block-keys.ts";
-import { type Draft, type KeyReader, type KeyTable, named } from "./draft.ts";
+} from "./expect.ts";
 import { decodeLinkTls } from "./tls.ts";
 
 /** How every token begins. */

@@ -1,11 +1,9 @@
 // The permissions block of a user, an account or the authorization: what may be published, subscribed and answered.
 
 import { isValidSubject } from "../../subjects/subject.ts";
-import { entriesOf, exactDurationOf, integerOf, stringsOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { PermissionOptions, SubjectLists } from "../options.ts";
-import { quote } from "../quote.ts";
-import type { ConfigNode } from "../tree.ts";
+import type { PermissionOptions, SubjectLists } from "../options/options.ts";
+import { quote } from "../syntax/quote.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
   type BlockKey,
@@ -13,6 +11,8 @@ import {
   readEntries,
   type Writable,
 } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { entriesOf, exactDurationOf, integerOf, stringsOf } from "./expect.ts";
 
 type Responses = NonNullable<PermissionOptions["responses"]>;
 

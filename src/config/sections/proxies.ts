@@ -1,12 +1,12 @@
 // The proxies block: by whose signature it is believed that a client came through a trusted proxy.
 
-import { entriesOf, itemsOf, stringOf } from "../expect.ts";
-import { type Diagnostics, WrongType } from "../findings.ts";
-import { isSignerKey } from "../public-key.ts";
-import type { ConfigNode } from "../tree.ts";
-import { wrongKind } from "../wrong-value.ts";
+import { isSignerKey } from "../options/public-key.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
 import { aliases, type BlockKey, type BlockKeys, readBlock, readEntries } from "./block-keys.ts";
+import { type Diagnostics, WrongType } from "./diagnostics.ts";
 import type { Draft } from "./draft.ts";
+import { entriesOf, itemsOf, stringOf } from "./expect.ts";
+import { wrongKind } from "./wrong-value.ts";
 
 interface Reading {
   readonly trusted: readonly string[];

@@ -1,9 +1,9 @@
 // Top-level keys by which a server is known: its name, tags, metadata and feature flags.
 
-import { booleanOf, entriesOf, stringOf, stringsOf, textsOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ConfigNode } from "../tree.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import type { Draft, KeyTable } from "./draft.ts";
+import { booleanOf, entriesOf, stringOf, stringsOf, textsOf } from "./expect.ts";
 
 function readServerName(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const name = stringOf(node);

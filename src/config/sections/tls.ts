@@ -1,13 +1,15 @@
 // The tls block of a listener. Its files are read when the server starts, and at each reload.
 
-import { cipherSuites, curves, laterSuites } from "../cipher-suites.ts";
-import { booleanOf, entriesOf, integerOf, itemsOf, secondsOf, stringOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { DialTlsOptions } from "../link-options.ts";
-import { parseDuration } from "../quantity.ts";
-import { quote } from "../quote.ts";
-import { type CertificateFiles, defaultTlsOptions, type TlsOptions } from "../tls-options.ts";
-import { type ConfigNode, placeOf } from "../tree.ts";
+import { cipherSuites, curves, laterSuites } from "../options/cipher-suites.ts";
+import type { DialTlsOptions } from "../options/link-options.ts";
+import {
+  type CertificateFiles,
+  defaultTlsOptions,
+  type TlsOptions,
+} from "../options/tls-options.ts";
+import { parseDuration } from "../syntax/quantity.ts";
+import { quote } from "../syntax/quote.ts";
+import { type ConfigNode, placeOf } from "../syntax/tree.ts";
 import {
   type BlockKey,
   type BlockKeys,
@@ -16,6 +18,8 @@ import {
   readEntries,
   type Writable,
 } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { booleanOf, entriesOf, integerOf, itemsOf, secondsOf, stringOf } from "./expect.ts";
 import { isOff } from "./unsupported.ts";
 
 /** Who the other side is: clients that come in, servers that come in and are dialled, or servers that only are dialled. */

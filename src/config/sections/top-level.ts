@@ -1,12 +1,11 @@
 // The keys of a whole configuration: which section reads which, and what is left is refused.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { booleanOf, stringOrNull, textsOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ConfigEntries, ConfigNode } from "../tree.ts";
+import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import { readAccounts } from "./accounts.ts";
 import { readAuthorization } from "./authorization.ts";
 import { readCluster } from "./cluster.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import {
   type Draft,
   type KeyReader,
@@ -15,6 +14,7 @@ import {
   named,
   newDraft,
 } from "./draft.ts";
+import { booleanOf, stringOrNull, textsOf } from "./expect.ts";
 import { readGateway } from "./gateway.ts";
 import { readJetStream, readStoreDir } from "./jetstream.ts";
 import { readLeafnodes } from "./leafnodes.ts";

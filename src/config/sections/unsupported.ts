@@ -1,8 +1,8 @@
 // Refuses keys of features that are not built, so that nobody believes them in force; but not where the value switches
 // the feature off anyway.
 
-import type { Diagnostics } from "../findings.ts";
-import type { ConfigEntries, ConfigNode } from "../tree.ts";
+import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
+import type { Diagnostics } from "./diagnostics.ts";
 import type { UnbuiltKey } from "./unbuilt.ts";
 
 const offWord = /^(?:|disabled?)$/i;

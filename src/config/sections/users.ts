@@ -1,10 +1,8 @@
 // The list of users of an account or of the authorization: by name and password, or by nkey.
 
 import type { Gradual } from "../../base/gradual.ts";
-import { booleanOf, choiceOf, entriesOf, itemsOf, publicKeyOf, stringOf } from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import type { ConnectionType, PermissionOptions, UserOptions } from "../options.ts";
-import type { ConfigEntries, ConfigNode } from "../tree.ts";
+import type { ConnectionType, PermissionOptions, UserOptions } from "../options/options.ts";
+import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import {
   aliases,
   type BlockKey,
@@ -12,6 +10,8 @@ import {
   readEntries,
   type Writable,
 } from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import { booleanOf, choiceOf, entriesOf, itemsOf, publicKeyOf, stringOf } from "./expect.ts";
 import { decodePermissions } from "./permissions.ts";
 
 const connectionTypes: readonly ConnectionType[] = [

@@ -1,6 +1,20 @@
 // The websocket block: where browsers and others connect with NATS inside websocket frames, which pages may do so, and
 // how they say who they are.
 
+import { defaultOptions } from "../options/options.ts";
+import { defaultWebsocketOptions, type WebsocketOptions } from "../options/websocket-options.ts";
+import type { ConfigNode } from "../syntax/tree.ts";
+import {
+  aliases,
+  type BlockKey,
+  type BlockKeys,
+  field,
+  readBlock,
+  readEntries,
+  type Writable,
+} from "./block-keys.ts";
+import type { Diagnostics } from "./diagnostics.ts";
+import type { Draft } from "./draft.ts";
 import {
   booleanOf,
   durationOf,
@@ -11,21 +25,7 @@ import {
   stringOrNull,
   stringsOf,
   textsOf,
-} from "../expect.ts";
-import type { Diagnostics } from "../findings.ts";
-import { defaultOptions } from "../options.ts";
-import type { ConfigNode } from "../tree.ts";
-import { defaultWebsocketOptions, type WebsocketOptions } from "../websocket-options.ts";
-import {
-  aliases,
-  type BlockKey,
-  type BlockKeys,
-  field,
-  readBlock,
-  readEntries,
-  type Writable,
-} from "./block-keys.ts";
-import type { Draft } from "./draft.ts";
+} from "./expect.ts";
 import { decodeListen } from "./listen.ts";
 import { decodeTls } from "./tls.ts";
 

@@ -3,8 +3,6 @@
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";
-import type { AccountClient } from "../account-client.ts";
-import { Advisories } from "../advisories.ts";
 import type {
   AccountBytes,
   AccountUsage,
@@ -21,9 +19,11 @@ import { ApiCounts } from "../api/api-counts.ts";
 import type { StreamRestore } from "../api/backup/stream-restore.ts";
 import type { OnChange } from "../api/stream-catalog.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import type { AccountClient } from "../client/account-client.ts";
+import { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import { AccountResources, noAccountLimits } from "../resources.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
-import { AccountResources, noAccountLimits } from "../tenancy.ts";
 import type { Tenant } from "../tenant.ts";
 import {
   changesConsumerLimits,

@@ -5,12 +5,12 @@ import { goJson } from "../../base/go-json.ts";
 import { type Result, refused } from "../../base/result.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import { type AccountResources, resourcesExceeded } from "../resources.ts";
 import type { StreamCheckContext } from "../stream/config/stream-check.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { checkNewStream, checkStreamConfig } from "../stream/config/stream-config-check.ts";
 import { streamConfigJson } from "../stream/config/stream-config-json.ts";
 import { checkStreamUpdate } from "../stream/config/stream-update-check.ts";
-import { type AccountResources, resourcesExceeded } from "../tenancy.ts";
 
 type ConsumerLimits = StreamConfig["consumerLimits"];
 

@@ -2,7 +2,6 @@
 // answered. What a consumer does is its own business.
 
 import { messageOf, ServerError } from "../../base/server-error.ts";
-import type { Advisories } from "../advisories.ts";
 import type {
   AccountUsageLimits,
   ApiConsumer,
@@ -12,6 +11,7 @@ import type {
 } from "../api/api-context.ts";
 import type { RestoredConsumer } from "../api/backup/stream-restore.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { checkConsumerConfig } from "../consumer/config/consumer-config-check.ts";
 import {
@@ -29,18 +29,18 @@ import {
   checkNewOnWorkQueue,
 } from "../consumer/config/work-queue-check.ts";
 import { Consumer, type DeleteReason } from "../consumer/consumer.ts";
+import type { ConsumerSettings } from "../consumer/consumer-deps.ts";
 import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
-import type { ConsumerSettings } from "../consumer/consumer-parts.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import { snapshotOfBackup } from "../consumer/state/consumer-backup.ts";
 import { noConsumerStore, type OpenConsumerStore } from "../consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
 import { LogConsumerStore } from "../consumer/state/log-consumer-store.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
+import { type AccountResources, nothing } from "../resources.ts";
 import { seeded } from "../store/seeded-journal.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import { type AccountResources, nothing } from "../tenancy.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { KeyedQueue } from "./keyed-queue.ts";
 

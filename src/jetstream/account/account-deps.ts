@@ -8,10 +8,10 @@ import type { Timers } from "../../ports/timers.ts";
 import type { InterestWatch } from "../consumer/receive/interest-watch.ts";
 import type { TurnQueue } from "../consumer/turn-queue.ts";
 import type { EngineSettings } from "../engine-settings.ts";
+import type { ServerResources } from "../resources.ts";
 import type { Stores } from "../store/stores.ts";
-import type { FeatureFactory } from "../stream/feature-maker.ts";
-import type { RecorderOf } from "../stream/stream-parts.ts";
-import type { ServerResources } from "../tenancy.ts";
+import type { FeatureFactory } from "../stream/feature-factory.ts";
+import type { RecorderOf } from "../stream/stream-deps.ts";
 
 export interface AssetFailure {
   readonly account: string;

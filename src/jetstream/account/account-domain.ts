@@ -2,7 +2,7 @@
 // streams and consumers listen to theirs themselves; what belongs to key-value and object stores goes on from here.
 
 import type { PassingMessage } from "../../broker/message.ts";
-import type { AccountClient } from "../account-client.ts";
+import type { AccountClient } from "../client/account-client.ts";
 
 const domainQueue = "_midge_domain_";
 

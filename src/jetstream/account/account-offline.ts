@@ -1,8 +1,8 @@
 // Assets that take no part, because they are damaged or want more than this server can: they keep their names, are
 // told of, and can be deleted. Nothing of theirs on disk is touched.
 
-import type { AccountClient } from "../account-client.ts";
 import type { ApiConsumer } from "../api/api-context.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";

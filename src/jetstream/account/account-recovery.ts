@@ -11,7 +11,7 @@ import {
   decodeConsumerDescription,
 } from "../consumer/config/consumer-config-json.ts";
 import { apiLevel } from "../engine-settings.ts";
-import { decodeText, shape, timeNanos } from "../json-kinds.ts";
+import { decodeText, shape, timeNanos } from "../json/json-kinds.ts";
 import type { FoundConsumer, FoundStream } from "../store/stores.ts";
 import {
   decodeStreamDescription,

@@ -4,12 +4,12 @@
 import type { ApiConsumer, ApiStream, OnApiDone, SourceStatus } from "../api/api-context.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
+import type { StreamBudget } from "../resources.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { Stream } from "../stream/stream.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
-import type { StreamBudget } from "../tenancy.ts";
 import { AccountConsumers, type ConsumersDeps } from "./account-consumers.ts";
-import type { LeaderConsumers } from "./led-consumers.ts";
+import type { LeaderConsumers } from "./leader-consumers.ts";
 
 export class AccountStream implements ApiStream {
   readonly access: StreamAccess;

@@ -3,11 +3,12 @@
 // configuration.
 
 import { messageOf } from "../../base/server-error.ts";
-import type { AccountClient } from "../account-client.ts";
-import type { Advisories } from "../advisories.ts";
 import type { OnApiDone } from "../api/api-context.ts";
 import { apiErrors } from "../api-error.ts";
+import type { AccountClient } from "../client/account-client.ts";
+import type { Advisories } from "../client/advisories.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
+import type { AccountResources } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { OnDone, StreamLocation } from "../store/stores.ts";
 import type { CommitTarget, Committer } from "../stream/committer.ts";
@@ -17,12 +18,11 @@ import {
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
 import { Stream } from "../stream/stream.ts";
-import type { AccountResources } from "../tenancy.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { OfflineStream } from "./account-offline.ts";
 import { openStore } from "./account-stores.ts";
 import { AccountStream } from "./account-stream.ts";
-import type { LeaderConsumers } from "./led-consumers.ts";
+import type { LeaderConsumers } from "./leader-consumers.ts";
 import { TakenSubjects } from "./taken-subjects.ts";
 
 export interface HostAccount {

@@ -2,7 +2,7 @@
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { nothing, tierHere } from "../tenancy.ts";
+import { nothing, tierHere } from "../resources.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { AccountUsage, AccountUsageLimits } from "./api-context.ts";
 

@@ -4,7 +4,7 @@
 import { goJson } from "../../base/go-json.ts";
 import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request-info.ts";
 import { headerBlock } from "../../protocol/headers.ts";
-import type { AccountClient } from "../account-client.ts";
+import type { AccountClient } from "../client/account-client.ts";
 
 const shownReply = /^_R_\.\w{22}\.\d+$/;
 

@@ -2,7 +2,7 @@
 
 import type { Result } from "../../base/result.ts";
 import type { ApiError } from "../api-error.ts";
-import type { RescuedQuorum } from "../cluster/meta/rescue.ts";
+import type { RescuedQuorum } from "../meta/rescue.ts";
 import type { Placement } from "../stream/config/stream-config.ts";
 
 /** By its name, or by the short one that infos show; "" is not given. */

@@ -11,7 +11,7 @@ import {
   plainText,
   type Shape,
   shape,
-} from "../json-kinds.ts";
+} from "../json/json-kinds.ts";
 import { placementKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ClusterAdmin, NamedServer } from "./cluster-admin.ts";

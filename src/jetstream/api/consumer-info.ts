@@ -7,7 +7,7 @@ import { reportedMetadata, withDeadLetterStatus } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { consumerConfigJson } from "../consumer/config/consumer-config-json.ts";
 import type { ConsumerPosition, PriorityGroupStatus } from "../consumer/consumer-status.ts";
-import { exactNonZero } from "../exact-json.ts";
+import { exactNonZero } from "../json/exact-json.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api-context.ts";
 import { zeroTime } from "./stream-info.ts";

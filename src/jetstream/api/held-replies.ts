@@ -4,7 +4,7 @@
 
 import { Fields, parseJsonObject } from "../../base/decode.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
-import type { AccountClient } from "../account-client.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
 import type { ApiContext } from "./api-context.ts";
 

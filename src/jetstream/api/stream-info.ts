@@ -6,7 +6,7 @@ import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata } from "../asset-level.ts";
-import { exactInteger } from "../exact-json.ts";
+import { exactInteger } from "../json/exact-json.ts";
 import type { SubjectTotals } from "../store/message-store.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import { externalJson, transformsJson } from "../stream/config/source-config-json.ts";

@@ -3,7 +3,7 @@
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
 import { type Gradual, inTurns } from "../../base/gradual.ts";
-import { integer, shape, subjectText } from "../json-kinds.ts";
+import { integer, shape, subjectText } from "../json/json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
 
 export const namesLimit = 1024;

@@ -13,7 +13,7 @@ import {
   shape,
   subjectText,
   timeNanos,
-} from "../json-kinds.ts";
+} from "../json/json-kinds.ts";
 import {
   attemptRead,
   type ReadResult,

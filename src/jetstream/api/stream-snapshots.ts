@@ -6,7 +6,7 @@ import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import { apiErrors } from "../api-error.ts";
-import type { JsonValue } from "../exact-json.ts";
+import type { JsonValue } from "../json/exact-json.ts";
 import {
   bits64,
   flag,
@@ -17,7 +17,7 @@ import {
   shape,
   subjectText,
   timeNanos,
-} from "../json-kinds.ts";
+} from "../json/json-kinds.ts";
 import { isReservedDestination } from "../reserved-destination.ts";
 import { streamConfigJson, streamConfigKind } from "../stream/config/stream-config-json.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";

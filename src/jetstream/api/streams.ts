@@ -2,7 +2,7 @@
 
 import { apiErrors } from "../api-error.ts";
 import { keptMetadata, levelOfStream } from "../asset-level.ts";
-import { flag, integer, sequence, shape, subjectText } from "../json-kinds.ts";
+import { flag, integer, sequence, shape, subjectText } from "../json/json-kinds.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
 import type { ApiCall } from "./api-call.ts";

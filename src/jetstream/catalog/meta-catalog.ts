@@ -43,15 +43,15 @@ import {
 import { streamInfoJson } from "../api/stream-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { hiddenMetadata } from "../asset-level.ts";
-import type { MetaGroup } from "../cluster/meta/meta-group.ts";
-import type { ClusterAdvisories } from "../cluster-advisories.ts";
-import type { ClusterRestores } from "../cluster-restores.ts";
-import { alternatesOf, type KnownStream, knownStream } from "../cluster-streams.ts";
-import type { ClusterUsage } from "../cluster-usage.ts";
-import type { LocalReplicas } from "../local-replicas.ts";
-import type { RequestRouting } from "../request-routing.ts";
+import type { ClusterAdvisories } from "../cluster/cluster-advisories.ts";
+import type { ClusterRestores } from "../cluster/cluster-restores.ts";
+import { alternatesOf, type KnownStream, knownStream } from "../cluster/cluster-streams.ts";
+import type { ClusterUsage } from "../cluster/cluster-usage.ts";
+import type { LocalReplicas } from "../cluster/local-replicas.ts";
+import type { RequestRouting } from "../cluster/request-routing.ts";
+import type { StreamPlacement } from "../cluster/stream-placement.ts";
+import type { MetaGroup } from "../meta/meta-group.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
-import type { StreamPlacement } from "../stream-placement.ts";
 import { namesWithSubject } from "./local-catalog.ts";
 import { MetaWaits } from "./meta-waits.ts";
 

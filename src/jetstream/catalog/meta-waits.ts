@@ -2,7 +2,7 @@
 // condition. Every wait ends.
 
 import type { Timers } from "../../ports/timers.ts";
-import type { MetaGroup } from "../cluster/meta/meta-group.ts";
+import type { MetaGroup } from "../meta/meta-group.ts";
 
 /** How long a wait lasts on a server that is not the meta leader. */
 const followerWaitMillis = 4000;

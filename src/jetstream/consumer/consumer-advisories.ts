@@ -2,7 +2,7 @@
 // listens, the receiver asks; fields stand in the order in which they are written.
 
 import { goTime } from "../../base/go-time.ts";
-import type { ConsumerEvents } from "./consumer-parts.ts";
+import type { ConsumerEvents } from "./consumer-deps.ts";
 
 const advisorySubject = "$JS.EVENT.ADVISORY.CONSUMER";
 const metricSubject = "$JS.EVENT.METRIC.CONSUMER";

@@ -14,7 +14,7 @@ import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { filtersOf } from "./config/consumer-config-check.ts";
 import { checkConsumerUpdate } from "./config/consumer-update-check.ts";
 import { ConsumerCore, type CoreOwner } from "./consumer-core.ts";
-import type { ConsumerDeps } from "./consumer-parts.ts";
+import type { ConsumerDeps } from "./consumer-deps.ts";
 import type { ConsumerStatus, PriorityGroupStatus } from "./consumer-status.ts";
 import { Delivery } from "./delivery.ts";
 import { Inactivity } from "./inactivity.ts";
@@ -22,7 +22,7 @@ import { Pacing } from "./pacing.ts";
 import { Pause } from "./pause.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
-import { PushLifecycle } from "./receive/push-life.ts";
+import { PushLifecycle } from "./receive/push-lifecycle.ts";
 import { releaseUnwanted, startOfReset } from "./restart.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 

@@ -2,7 +2,7 @@
 // until there is nothing more, nobody takes it, or enough was sent for one turn. Nothing on this path makes an object or
 // a string a message.
 
-import type { AccountClient } from "../account-client.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";

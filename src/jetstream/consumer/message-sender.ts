@@ -2,7 +2,7 @@
 // each kind serves all messages. It does not know who is to get what.
 
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
-import type { AccountClient } from "../account-client.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import type { MessageView } from "../store/message-view.ts";
 import { AckSubject, type AckSubjectParts } from "./ack/ack-subject.ts";
 import { AddedHeader, type AddedKey, messageSizeKey, pinIdKey } from "./receive/status-headers.ts";

@@ -5,7 +5,7 @@ import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
 import { Fields, parseJsonObject } from "../../base/decode.ts";
 import { headerValue } from "../../protocol/headers.ts";
-import type { AccountClient } from "../account-client.ts";
+import type { AccountClient } from "../client/account-client.ts";
 
 /** No more letters are looked at: a few times as many as one consumer has on their way. */
 const maxScanned = 256;

@@ -8,7 +8,7 @@ import { type OwnerBytes, readCheckpoint } from "../../storage/log/checkpoint-fi
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { type LogCheckpoint, LogRecovery } from "../../storage/log/log-recovery.ts";
 import type { RecoveryVisitor } from "../../storage/log/log-walk.ts";
-import { truncateReplayableTail } from "../../storage/log/retold-end.ts";
+import { truncateReplayableTail } from "../../storage/log/replayable-tail.ts";
 import { isBefore, type LogPosition, type RewrittenTail } from "../../storage/log-tail.ts";
 import { SegmentList } from "../../storage/segment/segment-list.ts";
 import { SegmentReader } from "../../storage/segment/segment-reader.ts";

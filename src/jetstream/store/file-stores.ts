@@ -14,7 +14,7 @@ import { keyName } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
 import { asideEnding, type OnReplaced, readWhole } from "../../storage/file/atomic-file.ts";
 import { beginAfter, endAfter } from "../../storage/file/clean-end.ts";
-import { DirectoryRemoval } from "../../storage/file/folder-removal.ts";
+import { DirectoryRemoval } from "../../storage/file/directory-removal.ts";
 import { JournalFile } from "../../storage/file/journal-file.ts";
 import { journalPath } from "../../storage/file/journal-format.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";

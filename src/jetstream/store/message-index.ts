@@ -5,7 +5,7 @@ import { assert } from "../../base/assert.ts";
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { SubjectTree } from "../../subjects/subject-tree.ts";
-import { CountCache } from "./count-memory.ts";
+import { CountCache } from "./count-cache.ts";
 import { type IndexSource, readIndex, writeIndex } from "./index-dump.ts";
 import { IndexState } from "./index-state.ts";
 import {

@@ -3,7 +3,7 @@
 import type { MessageIndex } from "./message-index.ts";
 import type { MessageView } from "./message-view.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
-import { SubjectPositions } from "./subject-places.ts";
+import { SubjectPositions } from "./subject-positions.ts";
 
 export interface MessageSource {
   /** Fills the view with a message that the index has; false when it cannot be read, and then the index lacks it. */

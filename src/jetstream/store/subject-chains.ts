@@ -5,7 +5,7 @@ import { byteTextAt } from "../../base/byte-text.ts";
 import type { Block } from "../../storage/block/block.ts";
 import { fieldOffset } from "../../storage/log/record.ts";
 import { backPointer } from "./record-view.ts";
-import { PositionRing } from "./subject-places.ts";
+import { PositionRing } from "./subject-positions.ts";
 
 export interface ChainSource {
   /** Null when it cannot be had. */

@@ -9,9 +9,9 @@ import { IdHash } from "./publish/id-hash.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import type { Removal } from "./removal.ts";
 import type { StoredView } from "./stored-view.ts";
+import type { StorageBudget } from "./stream-deps.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 import type { OriginFeature, ScheduleFeature } from "./stream-features.ts";
-import type { StorageBudget } from "./stream-parts.ts";
 import type { Visibility } from "./visibility.ts";
 
 export interface ApplyDeps {

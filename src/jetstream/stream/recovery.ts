@@ -3,9 +3,9 @@
 import type { Log } from "../../ports/log.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
 import type { MessageView } from "../store/message-view.ts";
-import type { RemovedId } from "./publish/gone-ids.ts";
 import { IdHash } from "./publish/id-hash.ts";
 import { NatsHeaders, natsHeader } from "./publish/nats-headers.ts";
+import type { RemovedId } from "./publish/removed-ids.ts";
 import type { StoredView } from "./stored-view.ts";
 import type { ScheduleFeature } from "./stream-features.ts";
 

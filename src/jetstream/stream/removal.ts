@@ -6,7 +6,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { FilterGroups } from "./filter-groups.ts";
-import type { RemovedIds } from "./publish/gone-ids.ts";
+import type { RemovedIds } from "./publish/removed-ids.ts";
 import type { ClearEntry, RemoveEntry } from "./stream-entry.ts";
 import type { ScheduleFeature } from "./stream-features.ts";
 

@@ -9,10 +9,10 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import { DuplicateWindow } from "./publish/duplicate-window.ts";
-import { RemovedIds } from "./publish/gone-ids.ts";
 import type { IdHash } from "./publish/id-hash.ts";
 import type { MessageClock } from "./publish/message-clock.ts";
-import type { StreamDeps } from "./stream-parts.ts";
+import { RemovedIds } from "./publish/removed-ids.ts";
+import type { StreamDeps } from "./stream-deps.ts";
 import type { RetentionView } from "./stream-view.ts";
 
 type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers" | "openIds">;

@@ -1,7 +1,7 @@
 // What consumers and the API ask of a stream. The stream itself is in stream.ts.
 
-import type { AccountClient } from "../account-client.ts";
 import type { ApiError } from "../api-error.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { HeldMessages } from "./held-messages.ts";

@@ -12,8 +12,8 @@ import type { StreamConfig } from "./config/stream-config.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import type { OriginStatus } from "./source/source-status.ts";
 import type { OnStreamDone, PurgeRequest, StreamAccess } from "./stream-access.ts";
+import type { StreamEvents, StreamSettings } from "./stream-deps.ts";
 import type { StreamEntry } from "./stream-entry.ts";
-import type { StreamEvents, StreamSettings } from "./stream-parts.ts";
 import type { StreamView } from "./stream-view.ts";
 
 /** What a feature may ask of its stream. */

@@ -5,8 +5,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
-import type { AccountClient } from "../account-client.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import { Apply } from "./apply.ts";
 import {
@@ -36,6 +36,7 @@ import { purgeRequested, removeRequested } from "./requested-removals.ts";
 import { Retention } from "./retention.ts";
 import { StoredView } from "./stored-view.ts";
 import type { OnPurged, OnStreamDone, PurgeRequest } from "./stream-access.ts";
+import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./stream-deps.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import {
   type Admission,
@@ -44,7 +45,6 @@ import {
   type StreamFeatures,
 } from "./stream-features.ts";
 import type { StreamListener } from "./stream-listener.ts";
-import type { StorageBudget, StreamDeps, StreamEvents, StreamSettings } from "./stream-parts.ts";
 import type { StreamView } from "./stream-view.ts";
 import { Visibility } from "./visibility.ts";
 

@@ -1,7 +1,7 @@
 // Which compression two servers agree on, by what each says of itself, and how much effort a round trip is worth.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
-import type { CompressionMode, CompressionOptions } from "../../config/link-options.ts";
+import type { CompressionMode, CompressionOptions } from "../../config/options/link-options.ts";
 
 /** How lines are written. Each side chooses for itself, and reads whatever comes. */
 export type WritingMode = "s2_uncompressed" | "s2_fast" | "s2_better" | "s2_best";

@@ -3,7 +3,7 @@
 
 import { accepted, type Result } from "../../base/result.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
-import type { CompressionOptions } from "../../config/link-options.ts";
+import type { CompressionOptions } from "../../config/options/link-options.ts";
 import type { Host } from "../../ports/host.ts";
 import type { Fabric } from "../../wasm/fabric.ts";
 import { S2Chunks } from "../../wasm/s2-chunks.ts";

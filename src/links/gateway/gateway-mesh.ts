@@ -4,9 +4,9 @@
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
-import type { GatewayOptions } from "../../config/gateway-options.ts";
-import type { DialTlsOptions, LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort } from "../../config/link-url.ts";
+import type { GatewayOptions } from "../../config/options/gateway-options.ts";
+import type { DialTlsOptions, LinkUrl } from "../../config/options/link-options.ts";
+import { hostAndPort } from "../../config/options/link-url.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";

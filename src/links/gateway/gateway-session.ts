@@ -2,7 +2,7 @@
 // told in turn what is wanted. Which connections there are, its keeper knows.
 
 import type { Connection } from "../../broker/connection/connection.ts";
-import type { LinkUrl } from "../../config/link-options.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import { violation } from "../../protocol/violation.ts";

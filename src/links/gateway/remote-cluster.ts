@@ -1,13 +1,13 @@
 // Another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
 // is redialled whenever it ends.
 
-import type { LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
-import type { Options } from "../../config/options.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
+import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
+import type { Options } from "../../config/options/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
-import { dialError } from "../dial-fault.ts";
+import { dialError } from "../dial-error.ts";
 import { Dialler, type DiallerDeps, slowRetryMillis, steadyRetryMillis } from "../dialler.ts";
 import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 import type { GatewaySession } from "./gateway-session.ts";

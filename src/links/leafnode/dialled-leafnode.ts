@@ -3,11 +3,11 @@
 
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
-import type { LeafnodeRemote } from "../../config/leafnode-options.ts";
+import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { violation } from "../../protocol/violation.ts";
 import { calloutSubjects } from "../../subjects/reserved.ts";
-import type { DialSecurity } from "../dial-security.ts";
+import type { DialSecurity } from "../../tls/dial-security.ts";
 import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { type LinkInfo, linkInfoLine } from "../link-info.ts";
 import type { LinkTiming } from "../link-session.ts";

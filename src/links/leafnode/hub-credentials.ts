@@ -4,8 +4,8 @@ import { decodeNkeySeed, encodePublicNkey } from "../../auth/nkey.ts";
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { ServerError } from "../../base/server-error.ts";
-import type { LeafnodeRemote } from "../../config/leafnode-options.ts";
-import type { LinkUrl } from "../../config/link-options.ts";
+import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
 import type { Crypto } from "../../ports/crypto.ts";
 import type { LinkConnect } from "../link-connect.ts";
 

@@ -8,7 +8,7 @@ import { byteTextOf, readableText } from "../../base/byte-text.ts";
 import type { Broker } from "../../broker/broker.ts";
 import { type ImportKind, importKey } from "../../broker/imports/import-key.ts";
 import { shadowsFor } from "../../broker/imports/stream-imports.ts";
-import { sameValue } from "../../config/same-value.ts";
+import { sameValue } from "../../config/diff/same-value.ts";
 import type { SlotIndex, SubscriptionRef } from "../../wasm/fabric.ts";
 import { SharedImports } from "./shared-imports.ts";
 

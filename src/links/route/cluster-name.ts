@@ -1,7 +1,7 @@
 // What the cluster is called. A server that was not told makes a name up, and gives it up for that of another: a configured
 // one, or of two made up the one that sorts later. So all agree, whoever meets whom first.
 
-import type { Options } from "../../config/options.ts";
+import type { Options } from "../../config/options/options.ts";
 import type { Random } from "../../ports/random.ts";
 
 const letters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";

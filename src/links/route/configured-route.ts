@@ -2,13 +2,13 @@
 // Kubernetes headless service does, and its addresses change, so the name is resolved repeatedly.
 
 import type { NetworkError } from "../../base/server-error.ts";
-import type { LinkUrl } from "../../config/link-options.ts";
-import type { Options } from "../../config/options.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
+import type { Options } from "../../config/options/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Network } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
-import { dialError } from "../dial-fault.ts";
-import { isAddress } from "../dial-security.ts";
+import { isAddress } from "../../tls/dial-security.ts";
+import { dialError } from "../dial-error.ts";
 import { type DialUrl, steadyRetryMillis } from "../dialler.ts";
 
 /** How often a name is resolved while all of its servers are connected. */

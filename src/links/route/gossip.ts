@@ -1,8 +1,8 @@
 // How servers tell each other of a new one: whom it is told, with which word on telling others, and where it can be dialled.
 
 import { isAnyAddress } from "../../base/reachable-address.ts";
-import type { LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
+import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { RouteSession } from "./route-session.ts";
 

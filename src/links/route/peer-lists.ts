@@ -1,7 +1,7 @@
 // Midge servers tell each other which servers they have routes to. A server that is on a peer's list, and has no route
 // here, is known to be up and is missing: it is dialled and reported. nats-server and older Midge versions send no lists.
 
-import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
+import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
 import type { AnnouncedServer } from "./route-dials.ts";
 import type { RoutedServer } from "./routed-server.ts";
 

@@ -1,8 +1,8 @@
 // The addresses that this server dials routes at: those of the configuration, and those learned from other servers.
 // After every change of the mesh, `update` makes each target dial the connections that are missing.
 
-import type { LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort } from "../../config/link-url.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
+import { hostAndPort } from "../../config/options/link-url.ts";
 import type { DialUrl } from "../dialler.ts";
 import {
   ConfiguredRoute,

@@ -4,21 +4,25 @@
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { AccountListener } from "../../broker/broker.ts";
-import type { LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort, parseLinkUrl } from "../../config/link-url.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
+import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
+import { isAddress } from "../../tls/dial-security.ts";
 import type { SlotIndex, SlotOptions } from "../../wasm/fabric.ts";
-import { isAddress } from "../dial-security.ts";
 import type { DialUrl } from "../dialler.ts";
 import type { LinkConnect } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
 import type { MissingLink } from "../missing-links.ts";
 import { bothStore, haveOwnStores } from "../store-conflict.ts";
 import type { UndecidedInterest } from "../undecided-interest.ts";
-import { DedicatedAccounts, type DedicatedAccountsDeps, requestToMove } from "./accounts-apart.ts";
+import {
+  DedicatedAccounts,
+  type DedicatedAccountsDeps,
+  requestToMove,
+} from "./dedicated-accounts.ts";
 import { directAddress, gossipMode, gossipOf, isAmong, isGossiped } from "./gossip.ts";
 import { missingServers, readPeerList, writePeerList } from "./peer-lists.ts";
 import type { AnnouncedServer, RouteDials } from "./route-dials.ts";

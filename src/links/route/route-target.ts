@@ -2,12 +2,12 @@
 // dialler for each connection that is missing. RouteDials decides which targets exist.
 
 import type { NetworkError } from "../../base/server-error.ts";
-import type { LinkUrl } from "../../config/link-options.ts";
-import { hostAndPort } from "../../config/link-url.ts";
-import type { Options } from "../../config/options.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
+import { hostAndPort } from "../../config/options/link-url.ts";
+import type { Options } from "../../config/options/options.ts";
 import type { Log } from "../../ports/log.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
-import { dialError } from "../dial-fault.ts";
+import { dialError } from "../dial-error.ts";
 import {
   Dialler,
   type DiallerDeps,

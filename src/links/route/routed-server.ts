@@ -1,7 +1,7 @@
 // Another server of the cluster with the connections that lead to it: some that all accounts share, each in its place, and
 // one for each account that has its own.
 
-import type { LinkUrl } from "../../config/link-options.ts";
+import type { LinkUrl } from "../../config/options/link-options.ts";
 import type { LinkInfo } from "../link-info.ts";
 import type { AnnouncedServer } from "./route-dials.ts";
 import type { RouteSession } from "./route-session.ts";

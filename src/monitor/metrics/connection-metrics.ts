@@ -3,7 +3,7 @@
 import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
 import type { ConnectionRecord } from "../../broker/connection/connection-record.ts";
-import type { AccountTraffic } from "../../system/server-facts.ts";
+import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { GatewayRecord, LeafnodeRecord } from "../server-view.ts";
 import { type Column, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";

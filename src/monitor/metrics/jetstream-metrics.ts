@@ -12,7 +12,7 @@ import { firstSequenceOf } from "../../jetstream/api/stream-info.ts";
 import type { ConsumerStatus } from "../../jetstream/consumer/consumer-status.ts";
 import type { ScrubStatus } from "../../jetstream/store/scrubber.ts";
 import type { IntegrityCounts } from "../../jetstream/store/store-integrity.ts";
-import type { JetStreamStats } from "../../system/jetstream-figures.ts";
+import type { JetStreamStats } from "../../system/jetstream-stats.ts";
 import type { JetStreamView } from "../server-view.ts";
 import { type Column, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";

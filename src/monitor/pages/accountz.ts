@@ -5,7 +5,11 @@ import type { ImportsAndExports, ServiceImport, StreamImport } from "../../accou
 import { omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import { accepted, refused } from "../../base/result.ts";
-import type { LatencyOptions, MappingDestination, MappingOptions } from "../../config/options.ts";
+import type {
+  LatencyOptions,
+  MappingDestination,
+  MappingOptions,
+} from "../../config/options/options.ts";
 import { withPlaceholders } from "../../subjects/transform.ts";
 import type { AccountDetail, ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";

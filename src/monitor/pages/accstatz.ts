@@ -3,7 +3,7 @@
 import { goTime } from "../../base/go-time.ts";
 import { GradualList } from "../../base/gradual-json.ts";
 import { accountCountBody } from "../../system/account-counts.ts";
-import type { AccountTraffic } from "../../system/server-facts.ts";
+import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { ServerView } from "../server-view.ts";
 
 export interface AccstatzOptions {

@@ -1,8 +1,8 @@
 // /healthz: whether the server serves, and whether streams and consumers are there and take what they are given.
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
-import type { LeafnodeRemote } from "../../config/leafnode-options.ts";
-import { hostAndPort } from "../../config/link-url.ts";
+import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
+import { hostAndPort } from "../../config/options/link-url.ts";
 import type { AssetFailure } from "../../jetstream/account/account-deps.ts";
 import type { ApiAccount } from "../../jetstream/api/api-context.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";

@@ -9,15 +9,15 @@ import { accepted, refused } from "../../base/result.ts";
 import type { ApiAccount, ApiConsumer, ApiStream } from "../../jetstream/api/api-context.ts";
 import { consumerInfoJson } from "../../jetstream/api/consumer-info.ts";
 import { sourceStatusJson, stateJson } from "../../jetstream/api/stream-info.ts";
-import { exactInteger } from "../../jetstream/exact-json.ts";
+import { exactInteger } from "../../jetstream/json/exact-json.ts";
 import { streamConfigJson } from "../../jetstream/stream/config/stream-config-json.ts";
 import {
   jetStreamConfigBody,
   jetStreamLimitsBody,
   jetStreamStatsBody,
-} from "../../system/jetstream-figures.ts";
+} from "../../system/jetstream-stats.ts";
+import { formatStats } from "../format-stats.ts";
 import type { JetStreamView, ServerView } from "../server-view.ts";
-import { formatStats } from "../shown-figures.ts";
 import type { PageResult } from "./page-result.ts";
 import { cut, windowOf } from "./window.ts";
 

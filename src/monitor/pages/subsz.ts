@@ -6,7 +6,7 @@ import type { Gradual } from "../../base/gradual.ts";
 import { GradualList, GradualValue } from "../../base/gradual-json.ts";
 import { accepted, refused } from "../../base/result.ts";
 import { isValidLiteral } from "../../subjects/subject.ts";
-import type { InterestStats } from "../../system/server-facts.ts";
+import type { InterestStats } from "../../system/server-stats.ts";
 import type { ServerView, SublistStats } from "../server-view.ts";
 import { subscriptionBody } from "./connz.ts";
 import type { PageResult } from "./page-result.ts";

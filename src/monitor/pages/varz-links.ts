@@ -2,10 +2,10 @@
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
-import { loginTimeoutMillis } from "../../config/auth-timeout.ts";
-import type { LinkUrl, MeshOptions } from "../../config/link-options.ts";
-import { hostAndPort } from "../../config/link-url.ts";
-import { type TlsOptions, tlsTimeoutMillis } from "../../config/tls-options.ts";
+import { loginTimeoutMillis } from "../../config/options/auth-timeout.ts";
+import type { LinkUrl, MeshOptions } from "../../config/options/link-options.ts";
+import { hostAndPort } from "../../config/options/link-url.ts";
+import { type TlsOptions, tlsTimeoutMillis } from "../../config/options/tls-options.ts";
 import type { ServerView } from "../server-view.ts";
 
 export function clusterJson(view: ServerView): object {

@@ -4,13 +4,13 @@
 import { omitEmpty, sortedMap } from "../../base/go-json.ts";
 import { goTime, goUptime } from "../../base/go-time.ts";
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";
-import { authTimeoutMillis } from "../../config/auth-timeout.ts";
-import { tlsTimeoutMillis } from "../../config/tls-options.ts";
-import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-figures.ts";
-import { formatPercent } from "../../system/server-facts.ts";
+import { authTimeoutMillis } from "../../config/options/auth-timeout.ts";
+import { tlsTimeoutMillis } from "../../config/options/tls-options.ts";
+import { type JetStreamStats, jetStreamBody } from "../../system/jetstream-stats.ts";
+import { formatPercent } from "../../system/server-stats.ts";
 import { formatByKind, trafficOfClients } from "../../system/traffic-by-kind.ts";
+import { formatStats } from "../format-stats.ts";
 import type { ServerView } from "../server-view.ts";
-import { formatStats } from "../shown-figures.ts";
 import { clusterJson, gatewayJson, leafnodesJson } from "./varz-links.ts";
 
 /** How often each page was asked for over HTTP, by its path. */

@@ -5,7 +5,7 @@ import { decodeMembers, type Entry, entryKind, noBytes } from "../../raft/entry.
 import { RaftLog } from "../../raft/log.ts";
 import type { SavedMember } from "../../raft/member-store.ts";
 import type { BatchEntry } from "./batch-layout.ts";
-import { GroupPosition } from "./group-place.ts";
+import { GroupPosition } from "./group-position.ts";
 import type { GroupSummary } from "./group-summary.ts";
 
 interface Step {

@@ -5,7 +5,7 @@ import type { RaftLog } from "../../raft/log.ts";
 import type { Changes, SavedState } from "../../raft/member-store.ts";
 import type { MemberId } from "../../raft/members.ts";
 import type { EntryRun, GroupPart } from "./batch-layout.ts";
-import { GroupPosition } from "./group-place.ts";
+import { GroupPosition } from "./group-position.ts";
 
 export class JournalGroup {
   readonly name: string;

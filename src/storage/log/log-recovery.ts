@@ -16,7 +16,7 @@ import { LogWalk, type RecoveryVisitor, type WalkRules } from "./log-walk.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 import { type RecordVisitor, walkRecords } from "./record-walk.ts";
 import { Removals } from "./removals.ts";
-import { TailInspector } from "./tail-judge.ts";
+import { TailInspector } from "./tail-inspector.ts";
 
 /** What was true of a segment when a checkpoint was made. */
 export interface SegmentSummary {

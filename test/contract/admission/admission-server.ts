@@ -8,7 +8,7 @@ import type { Gradual } from "../../../src/base/gradual.ts";
 import type { InternalClient } from "../../../src/broker/internal-client.ts";
 import { applyFlags } from "../../../src/config/flags.ts";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
-import type { Options } from "../../../src/config/options.ts";
+import type { Options } from "../../../src/config/options/options.ts";
 import { validateOptions } from "../../../src/config/validate.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";

@@ -1,8 +1,8 @@
 // Servers of one cluster on simulated machines, each with a client beside it. Whoever starts is told of some of the others.
 
-import { defaultClusterOptions } from "../../../src/config/cluster-options.ts";
-import type { LinkUrl } from "../../../src/config/link-options.ts";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
+import type { LinkUrl } from "../../../src/config/options/link-options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";

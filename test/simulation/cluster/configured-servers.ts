@@ -2,7 +2,7 @@
 
 import { applyFlags } from "../../../src/config/flags.ts";
 import { loadOptionsFromText } from "../../../src/config/load.ts";
-import type { Options } from "../../../src/config/options.ts";
+import type { Options } from "../../../src/config/options/options.ts";
 import { validateOptions } from "../../../src/config/validate.ts";
 import { Server } from "../../../src/server/server.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";

@@ -2,7 +2,7 @@
 // of a partition.
 
 import { describe, expect, test } from "bun:test";
-import { examineServer } from "../../../src/server/doctor/server-examination.ts";
+import { examineServer } from "../../../src/doctor/server-examination.ts";
 import { ConfiguredServers, ip } from "./configured-servers.ts";
 
 const healMillis = 2000;

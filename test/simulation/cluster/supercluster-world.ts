@@ -1,13 +1,13 @@
 // Several clusters on simulated machines, joined by gateways, each server with a client beside it. The first cluster knows of
 // no other; the others know its first server, and sometimes each other.
 
-import { defaultClusterOptions } from "../../../src/config/cluster-options.ts";
+import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import {
   defaultGatewayOptions,
   type RemoteGatewayOptions,
-} from "../../../src/config/gateway-options.ts";
-import type { LinkUrl } from "../../../src/config/link-options.ts";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+} from "../../../src/config/options/gateway-options.ts";
+import type { LinkUrl } from "../../../src/config/options/link-options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";

@@ -13,8 +13,8 @@ import type {
   OnSynced,
 } from "../../../src/ports/disk.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
+import { isDirectory, isFile, SimulatedDirectory } from "./simulated-directory.ts";
 import { SimulatedFile } from "./simulated-file.ts";
-import { isDirectory, isFile, SimulatedDirectory } from "./simulated-folder.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 
 export type FaultyAction = "read" | "write" | "sync" | "rename" | "open";

@@ -1,7 +1,7 @@
 // What a simulated cluster does to its servers: links that take time, are cut one way or both, machines that end.
 
 import { expect, test } from "bun:test";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { Recorder, TestClient } from "../../contract/host/test-client.ts";
 import { get } from "./simulated-http.ts";

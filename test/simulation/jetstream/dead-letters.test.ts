@@ -2,7 +2,7 @@
 // none is lost between the two streams.
 
 import { expect, test } from "bun:test";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { type Received, SimulatedClient } from "../host/simulated-client.ts";
 import { Simulation } from "../host/simulation.ts";

@@ -6,7 +6,7 @@ import {
   defaultOptions,
   type JetStreamOptions,
   type Options,
-} from "../../../src/config/options.ts";
+} from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { isStatus, type SimulatedClient } from "../host/simulated-client.ts";
 import { diskBytes, type SimulatedMachine, Simulation } from "../host/simulation.ts";

@@ -2,7 +2,7 @@
 // servers decide.
 
 import { describe, expect, test } from "bun:test";
-import { emptyAccount, type Options } from "../../../src/config/options.ts";
+import { emptyAccount, type Options } from "../../../src/config/options/options.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { StreamCluster } from "../streams/stream-cluster.ts";
 

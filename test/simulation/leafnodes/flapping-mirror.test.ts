@@ -4,8 +4,8 @@ import { expect, test } from "bun:test";
 import {
   defaultLeafnodeOptions,
   defaultLeafnodeRemote,
-} from "../../../src/config/leafnode-options.ts";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+} from "../../../src/config/options/leafnode-options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";
 import { Simulation } from "../host/simulation.ts";

@@ -1,12 +1,12 @@
 // Hubs in a cluster and leaf nodes below them, some below other leaf nodes, on simulated machines with a client beside each.
 
-import { defaultClusterOptions } from "../../../src/config/cluster-options.ts";
+import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import {
   defaultLeafnodeOptions,
   defaultLeafnodeRemote,
-} from "../../../src/config/leafnode-options.ts";
-import type { LinkUrl } from "../../../src/config/link-options.ts";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+} from "../../../src/config/options/leafnode-options.ts";
+import type { LinkUrl } from "../../../src/config/options/link-options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { addressOf, type World } from "../cluster/cluster-world.ts";
 import { SimulatedClient } from "../host/simulated-client.ts";

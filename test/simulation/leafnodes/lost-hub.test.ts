@@ -1,7 +1,7 @@
 // A cluster of leaf nodes, one of which loses its hub: with `jetstream_cluster_migrate` its streams are led by the others.
 
 import { expect, test } from "bun:test";
-import { defaultLeafnodeOptions } from "../../../src/config/leafnode-options.ts";
+import { defaultLeafnodeOptions } from "../../../src/config/options/leafnode-options.ts";
 import { StreamCluster } from "../streams/stream-cluster.ts";
 
 const regions = ["hub", "leaf", "leaf", "leaf"];

@@ -4,8 +4,8 @@ import { expect, test } from "bun:test";
 import {
   defaultLeafnodeOptions,
   defaultLeafnodeRemote,
-} from "../../../src/config/leafnode-options.ts";
-import type { Options } from "../../../src/config/options.ts";
+} from "../../../src/config/options/leafnode-options.ts";
+import type { Options } from "../../../src/config/options/options.ts";
 import type { Received } from "../host/simulated-client.ts";
 import { StreamCluster } from "../streams/stream-cluster.ts";
 

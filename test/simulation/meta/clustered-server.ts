@@ -1,9 +1,9 @@
 // A server of a simulated cluster that runs what a real one runs for replicated streams. What is replicated is a key-value store of
 // some lines.
 
-import { ClusterService } from "../../../src/jetstream/cluster/cluster-service.ts";
-import { isMetaGroup } from "../../../src/jetstream/cluster/meta/saved-founding.ts";
-import type { ReplicaHost } from "../../../src/jetstream/cluster/placed-replicas.ts";
+import { ClusterService } from "../../../src/jetstream/meta/cluster-service.ts";
+import type { ReplicaHost } from "../../../src/jetstream/meta/placed-replicas.ts";
+import { isMetaGroup } from "../../../src/jetstream/meta/saved-bootstrap.ts";
 import type { ReplicaGroup } from "../../../src/replication/replica-group.ts";
 import type { PeerId } from "../../../src/replication/replica-id.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";

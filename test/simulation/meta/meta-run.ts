@@ -2,8 +2,8 @@
 // has exactly the replicas that it should.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import type { MetaEntry } from "../../../src/jetstream/cluster/meta/meta-entry.ts";
-import { type Candidate, choosePeers } from "../../../src/jetstream/cluster/meta/placement.ts";
+import type { MetaEntry } from "../../../src/jetstream/meta/meta-entry.ts";
+import { type Candidate, choosePeers } from "../../../src/jetstream/meta/placement.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../src/replication/replica-id.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
 import { Simulation } from "../host/simulation.ts";

@@ -4,7 +4,7 @@
 import { unreachable } from "../../../src/base/assert.ts";
 import type { IntegerSource } from "../../../src/base/ids.ts";
 import { VarintWriter } from "../../../src/base/varint-writer.ts";
-import type { Action } from "../../../src/raft/duty.ts";
+import type { Action } from "../../../src/raft/action.ts";
 import { RaftLog } from "../../../src/raft/log.ts";
 import { noState } from "../../../src/raft/member-store.ts";
 import type { MemberId } from "../../../src/raft/members.ts";

@@ -1,7 +1,7 @@
 // One run of a group from a seed: anything may fail for a while, then nothing does, and the group has to go on.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
-import type { Action } from "../../../src/raft/duty.ts";
+import type { Action } from "../../../src/raft/action.ts";
 import { allOf, type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import type { RaftNode } from "../../../src/raft/raft-node.ts";
 import { SimulatedRandom } from "../host/simulated-random.ts";

@@ -16,7 +16,7 @@
 //   break 1                  the disk fails              compact 1        the log gives away what the state has
 
 import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
-import type { Action } from "../../../src/raft/duty.ts";
+import type { Action } from "../../../src/raft/action.ts";
 import { decodeMembers, type Entry, entryKind } from "../../../src/raft/entry.ts";
 import { type MemberId, type Members, noMember } from "../../../src/raft/members.ts";
 import { readMessage } from "../../../src/raft/message-layout.ts";

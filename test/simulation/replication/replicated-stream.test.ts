@@ -1,9 +1,9 @@
-// A stream on three servers, as the committer and the replica of src/jetstream/cluster have it, over a group: whoever publishes on
+// A stream on three servers, as the committer and the replica of src/jetstream/replica have it, over a group: whoever publishes on
 // the leader is answered when a majority has the message, and all have the same.
 
 import { expect, test } from "bun:test";
-import { LogCommitter } from "../../../src/jetstream/cluster/log-committer.ts";
-import { StreamReplica } from "../../../src/jetstream/cluster/stream-replica.ts";
+import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";
+import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { Stream } from "../../../src/jetstream/stream/stream.ts";

@@ -2,12 +2,12 @@
 
 import { describe, expect, test } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
-import { ReplicatedStream } from "../../../src/jetstream/cluster/replicated-stream.ts";
-import { NullAccountClient } from "../../../src/jetstream/null-account-client.ts";
+import { NullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
+import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
 import { Stream } from "../../../src/jetstream/stream/stream.ts";
-import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-parts.ts";
+import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps.ts";
 import type { MemberId } from "../../../src/raft/members.ts";
 import type { LogDeps } from "../../../src/storage/log/log-deps.ts";
 import { streamDifference } from "../../support/jetstream/stream-difference.ts";

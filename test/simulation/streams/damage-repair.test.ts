@@ -3,14 +3,14 @@
 
 import { afterEach, expect, mock, spyOn, test } from "bun:test";
 import { VarintWriter } from "../../../src/base/varint-writer.ts";
-import { readEntry } from "../../../src/jetstream/cluster/entry-reader.ts";
-import { EntryWriter } from "../../../src/jetstream/cluster/entry-writer.ts";
+import { readEntry } from "../../../src/jetstream/replica/entry-reader.ts";
+import { EntryWriter } from "../../../src/jetstream/replica/entry-writer.ts";
 import {
   eachEntry,
   recordKind,
   StreamSnapshot,
   snapshotTag,
-} from "../../../src/jetstream/cluster/stream-copy.ts";
+} from "../../../src/jetstream/replica/stream-snapshot.ts";
 import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import type { Received } from "../host/simulated-client.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";

@@ -1,7 +1,7 @@
 // The Raft journal holds a second copy of every replicated message. Erasing a message and configuring a key must cover that copy too.
 
 import { expect, test } from "bun:test";
-import type { Options } from "../../../src/config/options.ts";
+import type { Options } from "../../../src/config/options/options.ts";
 import { untilHealthy } from "./server-health.ts";
 import {
   createStream,

@@ -1,7 +1,11 @@
 // An account that is taken out of the configuration while servers run, and comes back.
 
 import { expect, test } from "bun:test";
-import { emptyAccount, type Options, unlimitedJetStream } from "../../../src/config/options.ts";
+import {
+  emptyAccount,
+  type Options,
+  unlimitedJetStream,
+} from "../../../src/config/options/options.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 

@@ -1,7 +1,7 @@
 // Limits of storage hold for messages that are judged before those in front of them are stored.
 
 import { expect, test } from "bun:test";
-import { emptyAccount, unlimitedJetStream } from "../../../src/config/options.ts";
+import { emptyAccount, unlimitedJetStream } from "../../../src/config/options/options.ts";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 

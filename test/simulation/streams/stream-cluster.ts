@@ -2,14 +2,14 @@
 // also in other clusters, which gateways join to the first, or which are leaf nodes of it.
 
 import type { Gradual } from "../../../src/base/gradual.ts";
-import { defaultClusterOptions } from "../../../src/config/cluster-options.ts";
-import { defaultGatewayOptions } from "../../../src/config/gateway-options.ts";
+import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
+import { defaultGatewayOptions } from "../../../src/config/options/gateway-options.ts";
 import {
   defaultLeafnodeOptions,
   defaultLeafnodeRemote,
-} from "../../../src/config/leafnode-options.ts";
-import type { LinkUrl } from "../../../src/config/link-options.ts";
-import { defaultOptions, emptyAccount, type Options } from "../../../src/config/options.ts";
+} from "../../../src/config/options/leafnode-options.ts";
+import type { LinkUrl } from "../../../src/config/options/link-options.ts";
+import { defaultOptions, emptyAccount, type Options } from "../../../src/config/options/options.ts";
 import { Server } from "../../../src/server/server.ts";
 import { type Received, SimulatedClient } from "../host/simulated-client.ts";
 import { type SimulatedMachine, Simulation } from "../host/simulation.ts";

@@ -1,12 +1,12 @@
 // What a consumer and its replica do not have in common, of all that clients can see.
 
-import type { ConsumerReplica } from "../../../src/jetstream/cluster/consumer-replica.ts";
 import type { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import {
   backupOf,
   type ConsumerBackup,
 } from "../../../src/jetstream/consumer/state/consumer-backup.ts";
 import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-state.ts";
+import type { ConsumerReplica } from "../../../src/jetstream/replica/consumer-replica.ts";
 import { stringOf, textDifference } from "./stream-difference.ts";
 
 /** Deliveries of so many milliseconds are written with one time. */

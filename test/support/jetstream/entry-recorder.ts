@@ -1,7 +1,7 @@
 // Records everything that happens to an unreplicated stream and its consumers as the log entries that a replica would follow.
 
-import { ConsumerRecorder } from "../../../src/jetstream/cluster/consumer-recorder.ts";
-import { EntryWriter } from "../../../src/jetstream/cluster/entry-writer.ts";
+import { ConsumerRecorder } from "../../../src/jetstream/replica/consumer-recorder.ts";
+import { EntryWriter } from "../../../src/jetstream/replica/entry-writer.ts";
 import type { EntryLog } from "../../../src/jetstream/stream/committer.ts";
 import type { StreamEntry } from "../../../src/jetstream/stream/stream-entry.ts";
 

@@ -5,7 +5,7 @@ import type { Answers } from "../../../src/base/answers.ts";
 import type { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
 import { PassingMessage } from "../../../src/broker/message.ts";
 import type { Subscriber } from "../../../src/broker/subscriber.ts";
-import type { AccountClient } from "../../../src/jetstream/account-client.ts";
+import type { AccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { PlainAnswers } from "../../reference/plain-answers.ts";
 

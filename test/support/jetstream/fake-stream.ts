@@ -1,7 +1,7 @@
 // A stream of nothing but a store in memory and its listeners: what is stored is durable and visible when the turn ends,
 // or when it is said so.
 
-import type { AccountClient } from "../../../src/jetstream/account-client.ts";
+import type { AccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";

@@ -5,15 +5,15 @@
 import { onTestFinished } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
 import type { AccountStream } from "../../../src/jetstream/account/account-stream.ts";
-import type { ConsumerRecorder } from "../../../src/jetstream/cluster/consumer-recorder.ts";
-import { StreamReplica } from "../../../src/jetstream/cluster/stream-replica.ts";
+import { NullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
-import type { ConsumerDeps } from "../../../src/jetstream/consumer/consumer-parts.ts";
+import type { ConsumerDeps } from "../../../src/jetstream/consumer/consumer-deps.ts";
 import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-state.ts";
 import type { OpenConsumerStore } from "../../../src/jetstream/consumer/state/consumer-store.ts";
 import { JournalConsumerStore } from "../../../src/jetstream/consumer/state/journal-consumer-store.ts";
 import type { Engine } from "../../../src/jetstream/engine.ts";
-import { NullAccountClient } from "../../../src/jetstream/null-account-client.ts";
+import type { ConsumerRecorder } from "../../../src/jetstream/replica/consumer-recorder.ts";
+import { StreamReplica } from "../../../src/jetstream/replica/stream-replica.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { type MessageStore, messageTag } from "../../../src/jetstream/store/message-store.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
@@ -25,7 +25,7 @@ import {
   defaultStreamSettings,
   type RecorderOf,
   type StreamDeps,
-} from "../../../src/jetstream/stream/stream-parts.ts";
+} from "../../../src/jetstream/stream/stream-deps.ts";
 import type { Clock } from "../../../src/ports/clock.ts";
 import { consumerDifference } from "./consumer-difference.ts";
 import { EntryRecorder } from "./entry-recorder.ts";

@@ -8,7 +8,7 @@ import {
   emptyAccount,
   type ImportOptions,
   type Options,
-} from "../../../src/config/options.ts";
+} from "../../../src/config/options/options.ts";
 import type { Random } from "../../../src/ports/random.ts";
 
 export function account(name: string, parts: Partial<AccountOptions> = {}): AccountOptions {

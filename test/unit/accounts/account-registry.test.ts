@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { AccountRegistry } from "../../../src/accounts/account-registry.ts";
-import type { AccountOptions, Options } from "../../../src/config/options.ts";
+import type { AccountOptions, Options } from "../../../src/config/options/options.ts";
 import {
   account,
   names,

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { lost, Mappings } from "../../../src/accounts/mappings.ts";
-import type { MappingDestination, MappingOptions } from "../../../src/config/options.ts";
+import type { MappingDestination, MappingOptions } from "../../../src/config/options/options.ts";
 import type { Random } from "../../../src/ports/random.ts";
 import { seededRandom } from "./account-options.ts";
 

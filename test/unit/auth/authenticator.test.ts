@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import type { AuthResult } from "../../../src/auth/auth-result.ts";
 import { Authenticator, makeNonce } from "../../../src/auth/authenticator.ts";
 import { encodePublicNkey } from "../../../src/auth/nkey.ts";
-import type { TransportInfo } from "../../../src/auth/transport-facts.ts";
+import type { TransportInfo } from "../../../src/auth/transport-info.ts";
 import {
   type AccountOptions,
   type AuthorizationOptions,
@@ -11,7 +11,7 @@ import {
   type Options,
   type PermissionOptions,
   type UserOptions,
-} from "../../../src/config/options.ts";
+} from "../../../src/config/options/options.ts";
 import { type ConnectOptions, connectDefaults } from "../../../src/protocol/connect-options.ts";
 import { TestCrypto } from "./test-crypto.ts";
 

@@ -6,7 +6,7 @@ import { AccountImports } from "../../../src/broker/imports/account-imports.ts";
 import type { Publisher, Requester, Requesters } from "../../../src/broker/imports/request-info.ts";
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { Router } from "../../../src/broker/router.ts";
-import type { AccountOptions, Options } from "../../../src/config/options.ts";
+import type { AccountOptions, Options } from "../../../src/config/options/options.ts";
 import {
   type Fabric,
   noPermissions,

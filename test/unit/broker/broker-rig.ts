@@ -7,7 +7,7 @@ import { Authenticator } from "../../../src/auth/authenticator.ts";
 import { Broker } from "../../../src/broker/broker.ts";
 import type { ConnectionOrigin } from "../../../src/broker/connection/connection-origin.ts";
 import { brokerLimitsOf } from "../../../src/broker/session/session-deps.ts";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import type { Crypto } from "../../../src/ports/crypto.ts";
 import type { Log } from "../../../src/ports/log.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";

@@ -13,7 +13,7 @@ import {
   type Options,
   type PermissionOptions,
   type UserOptions,
-} from "../../../src/config/options.ts";
+} from "../../../src/config/options/options.ts";
 import { stream, takesStream } from "../accounts/account-options.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "./broker-rig.ts";
 

@@ -1,11 +1,15 @@
 import { describe, expect, test } from "bun:test";
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { ConnectionOrigin } from "../../../src/broker/connection/connection-origin.ts";
-import { defaultOptions, type Options, type UserOptions } from "../../../src/config/options.ts";
+import {
+  defaultOptions,
+  type Options,
+  type UserOptions,
+} from "../../../src/config/options/options.ts";
 import {
   defaultWebsocketOptions,
   type WebsocketOptions,
-} from "../../../src/config/websocket-options.ts";
+} from "../../../src/config/options/websocket-options.ts";
 import { closedReason } from "../../../src/protocol/closed-reason.ts";
 import { fabrics, openRig } from "./broker-rig.ts";
 

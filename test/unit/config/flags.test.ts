@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { applyFlags, type Flags, flagDefinitions } from "../../../src/config/flags.ts";
-import { defaultOptions } from "../../../src/config/options.ts";
+import { defaultOptions } from "../../../src/config/options/options.ts";
 import { configured, messageOf } from "./loading.ts";
 
 describe("the command line", () => {

@@ -3,14 +3,14 @@
 import { DiskError } from "../../../src/base/server-error.ts";
 import { ConfigError } from "../../../src/config/config-error.ts";
 import type { Flags } from "../../../src/config/flags.ts";
-import type { ConfigDisk } from "../../../src/config/include.ts";
 import {
   type ConfigPorts,
   configure,
   type LoadedOptions,
   loadOptions,
 } from "../../../src/config/load.ts";
-import type { Options } from "../../../src/config/options.ts";
+import type { Options } from "../../../src/config/options/options.ts";
+import type { ConfigDisk } from "../../../src/config/syntax/include.ts";
 
 export const fileName = "t.conf";
 

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { decodeText } from "../../../src/base/decode-text.ts";
-import type { Options } from "../../../src/config/options.ts";
+import type { Options } from "../../../src/config/options/options.ts";
 import { optionsOf } from "./loading.ts";
 
 const conf = `# A comment

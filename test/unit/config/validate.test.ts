@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { validateOptions } from "../../../src/config/validate.ts";
 import { configured, messageOf } from "./loading.ts";
 

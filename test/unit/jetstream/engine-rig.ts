@@ -13,15 +13,15 @@ import type {
   ConsumerAction,
 } from "../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../src/jetstream/api-error.ts";
-import { BrokerAccountClient } from "../../../src/jetstream/broker-account-client.ts";
+import { BrokerAccountClient } from "../../../src/jetstream/client/broker-account-client.ts";
 import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Engine } from "../../../src/jetstream/engine.ts";
 import type { EngineSettings } from "../../../src/jetstream/engine-settings.ts";
+import { noAccountLimits } from "../../../src/jetstream/resources.ts";
 import { MemoryStores } from "../../../src/jetstream/store/memory-stores.ts";
 import type { OnDone, StreamLocation } from "../../../src/jetstream/store/stores.ts";
 import type { StreamConfig } from "../../../src/jetstream/stream/config/stream-config.ts";
-import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-parts.ts";
-import { noAccountLimits } from "../../../src/jetstream/tenancy.ts";
+import { defaultStreamSettings } from "../../../src/jetstream/stream/stream-deps.ts";
 import type { Tenant } from "../../../src/jetstream/tenant.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/consumer-config.ts";
+import { noAccountLimits } from "../../../src/jetstream/resources.ts";
 import type { StateJournal } from "../../../src/jetstream/store/state-journal.ts";
 import { encodeStreamDescription } from "../../../src/jetstream/stream/config/stream-config-json.ts";
-import { noAccountLimits } from "../../../src/jetstream/tenancy.ts";
 import { EngineRig } from "./engine-rig.ts";
 import { plainConfig } from "./stream/stream-rig.ts";
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { DialTlsOptions, LinkUrl } from "../../../src/config/link-options.ts";
-import { defaultTlsOptions } from "../../../src/config/tls-options.ts";
+import type { DialTlsOptions, LinkUrl } from "../../../src/config/options/link-options.ts";
+import { defaultTlsOptions } from "../../../src/config/options/tls-options.ts";
 import { isKnownCertificate } from "../../../src/links/known-certificate.ts";
 import type { PeerCertificate } from "../../../src/ports/tls.ts";
 

@@ -1,8 +1,8 @@
 // The keys that the cluster, gateway and leafnodes blocks share have the same effect on each kind of link.
 
 import { describe, expect, test } from "bun:test";
-import { defaultGatewayOptions } from "../../../src/config/gateway-options.ts";
-import { defaultOptions } from "../../../src/config/options.ts";
+import { defaultGatewayOptions } from "../../../src/config/options/gateway-options.ts";
+import { defaultOptions } from "../../../src/config/options/options.ts";
 import { LinkListener } from "../../../src/links/link-listener.ts";
 import { ConfiguredServers, ip } from "../../simulation/cluster/configured-servers.ts";
 import type { SimulatedClient } from "../../simulation/host/simulated-client.ts";

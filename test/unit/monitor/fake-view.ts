@@ -5,8 +5,8 @@ import type {
   ConnectionRecord,
   SubscriptionRecord,
 } from "../../../src/broker/connection/connection-record.ts";
-import type { LeafnodeRemote } from "../../../src/config/leafnode-options.ts";
-import { defaultOptions, type Options } from "../../../src/config/options.ts";
+import type { LeafnodeRemote } from "../../../src/config/options/leafnode-options.ts";
+import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
 import { noStats } from "../../../src/monitor/pages/subsz.ts";
 import type {
   AccountDetail,
@@ -18,7 +18,7 @@ import type {
   ServerView,
   SublistStats,
 } from "../../../src/monitor/server-view.ts";
-import type { JetStreamStats } from "../../../src/system/jetstream-figures.ts";
+import type { JetStreamStats } from "../../../src/system/jetstream-stats.ts";
 import type {
   AccountTraffic,
   InterestStats,
@@ -26,7 +26,7 @@ import type {
   RequesterDetails,
   ServerIdentity,
   TrafficStats,
-} from "../../../src/system/server-facts.ts";
+} from "../../../src/system/server-stats.ts";
 
 export const second: bigint = 1_000_000_000n;
 /** 2026-11-22T23:32:20Z */

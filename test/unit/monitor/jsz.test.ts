@@ -5,7 +5,7 @@ import { type JszOptions, jsz, jszOfAccount } from "../../../src/monitor/pages/j
 import { varz } from "../../../src/monitor/pages/varz.ts";
 import { EngineRig } from "../jetstream/engine-rig.ts";
 import { FakeView } from "./fake-view.ts";
-import { jetStreamStats as figures } from "./jetstream-facts.ts";
+import { jetStreamStats as figures } from "./jetstream-status.ts";
 
 const plain: JszOptions = {
   account: "",

@@ -4,7 +4,7 @@ import { type FamilyRead, readMetrics, type Sample } from "../../support/metrics
 import { KeptLog } from "../broker/broker-rig.ts";
 import { EngineRig } from "../jetstream/engine-rig.ts";
 import { connectionOf, FakeView, second } from "./fake-view.ts";
-import { jetStreamStats } from "./jetstream-facts.ts";
+import { jetStreamStats } from "./jetstream-status.ts";
 
 const openMetrics =
   "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,*/*;q=0.2";

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test } from "bun:test";
-import { defaultLeafnodeRemote } from "../../../src/config/leafnode-options.ts";
-import { defaultOptions } from "../../../src/config/options.ts";
+import { defaultLeafnodeRemote } from "../../../src/config/options/leafnode-options.ts";
+import { defaultOptions } from "../../../src/config/options/options.ts";
 import { MonitorServer } from "../../../src/monitor/monitor-server.ts";
 import type { HttpResponse } from "../../../src/ports/http.ts";
 import type { Log } from "../../../src/ports/log.ts";

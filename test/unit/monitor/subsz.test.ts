@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from "bun:test";
 import { byteTextOf } from "../../../src/base/byte-text.ts";
 import { type SubszOptions, subsz } from "../../../src/monitor/pages/subsz.ts";
-import type { InterestStats } from "../../../src/system/server-facts.ts";
+import type { InterestStats } from "../../../src/system/server-stats.ts";
 import { FakeView, nowText, subscriptionOf } from "./fake-view.ts";
 
 const plain: SubszOptions = { subscriptions: false, offset: 0, limit: 0, account: "", test: "" };

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import { defaultOptions } from "../../../src/config/options.ts";
-import { defaultWebsocketOptions } from "../../../src/config/websocket-options.ts";
+import { defaultOptions } from "../../../src/config/options/options.ts";
+import { defaultWebsocketOptions } from "../../../src/config/options/websocket-options.ts";
 import { varz } from "../../../src/monitor/pages/varz.ts";
 import { FakeView, nowText } from "./fake-view.ts";
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { defaultOptions } from "../../../src/config/options.ts";
+import { defaultOptions } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, spyOn, test } from "bun:test";
 import type { Gradual } from "../../../src/base/gradual.ts";
 import { AccountImports } from "../../../src/broker/imports/account-imports.ts";
-import type { Options } from "../../../src/config/options.ts";
+import type { Options } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
-import { defaultOptions } from "../../../src/config/options.ts";
+import { defaultOptions } from "../../../src/config/options/options.ts";
 import { BunHost } from "../../../src/host/bun-host.ts";
 import { SilentLog } from "../../../src/host/silent-log.ts";
 import type { Host } from "../../../src/ports/host.ts";

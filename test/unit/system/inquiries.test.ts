@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "bun:test";
 import { headerBlock } from "../../../src/protocol/headers.ts";
 import { Inquiries } from "../../../src/system/inquiries.ts";
-import type { InterestStats } from "../../../src/system/server-facts.ts";
+import type { InterestStats } from "../../../src/system/server-stats.ts";
 import { SystemRig, stampOf, trafficOf } from "./system-rig.ts";
 
 let rig: SystemRig;

@@ -15,7 +15,7 @@ import type {
   RequesterDetails,
   ServerIdentity,
   TrafficStats,
-} from "../../../src/system/server-facts.ts";
+} from "../../../src/system/server-stats.ts";
 import { ServerStatistics } from "../../../src/system/statistics.ts";
 import type { SystemChannel } from "../../../src/system/system-channel.ts";
 import type { SystemView } from "../../../src/system/system-view.ts";

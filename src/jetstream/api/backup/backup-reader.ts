@@ -4,7 +4,7 @@ import { byteTextAt, byteTextOf } from "../../../base/byte-text.ts";
 import { utf8Text } from "../../../base/bytes.ts";
 import { S2Error } from "../../../storage/block/s2-block.ts";
 import { S2StreamReader } from "../../../storage/block/s2-stream.ts";
-import { decodeText, integer, sequence, shape } from "../../json-kinds.ts";
+import { decodeText, integer, sequence, shape } from "../../json/json-kinds.ts";
 import { type ArchiveEntry, ArchiveReader, archiveMagic } from "./archive.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";

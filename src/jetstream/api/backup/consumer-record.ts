@@ -11,7 +11,7 @@ import {
   consumerConfigKind,
 } from "../../consumer/config/consumer-config-json.ts";
 import type { BackedUpPending, ConsumerBackup } from "../../consumer/state/consumer-backup.ts";
-import { exactInteger, type JsonValue, parseJsonText } from "../../exact-json.ts";
+import { exactInteger, type JsonValue, parseJsonText } from "../../json/exact-json.ts";
 import {
   bits64,
   decodeText,
@@ -20,7 +20,7 @@ import {
   sequence,
   shape,
   timeNanos,
-} from "../../json-kinds.ts";
+} from "../../json/json-kinds.ts";
 import { BackupError } from "./backup-error.ts";
 import { fromZigzag, readVarint } from "./wide-varint.ts";
 

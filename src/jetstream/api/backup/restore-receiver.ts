@@ -4,9 +4,9 @@
 import { containedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
-import type { AccountClient } from "../../account-client.ts";
 import type { ApiError } from "../../api-error.ts";
 import { apiErrors } from "../../api-error.ts";
+import type { AccountClient } from "../../client/account-client.ts";
 import type { ApiStream } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
 import { BackupReader } from "./backup-reader.ts";

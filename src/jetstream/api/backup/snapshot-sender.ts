@@ -4,7 +4,7 @@
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { messageOf } from "../../../base/server-error.ts";
 import type { Timers } from "../../../ports/timers.ts";
-import type { AccountClient } from "../../account-client.ts";
+import type { AccountClient } from "../../client/account-client.ts";
 import type { BackupWriter } from "./backup-writer.ts";
 
 /** Without an acknowledgement for so long the receiver is given up. */

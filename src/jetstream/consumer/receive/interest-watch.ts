@@ -1,7 +1,7 @@
 // Whether anybody listens on subjects, by name and in the right group: push consumers are active only then. Looked at when
 // the account tells that interest in the subject changed.
 
-import type { AccountClient } from "../../account-client.ts";
+import type { AccountClient } from "../../client/account-client.ts";
 
 interface Watch {
   readonly queue: string;

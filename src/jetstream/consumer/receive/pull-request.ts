@@ -11,7 +11,7 @@ import {
   type Kind,
   plainText,
   shape,
-} from "../../json-kinds.ts";
+} from "../../json/json-kinds.ts";
 
 export interface PullSpec {
   readonly batch: number;

@@ -3,7 +3,7 @@
 import { readableText } from "../../../base/byte-text.ts";
 import { omitEmpty } from "../../../base/go-json.ts";
 import { goTime } from "../../../base/go-time.ts";
-import { exactNonZero } from "../../exact-json.ts";
+import { exactNonZero } from "../../json/exact-json.ts";
 import {
   bits64,
   type Kind,
@@ -14,7 +14,7 @@ import {
   shape,
   subjectText,
   timeNanos,
-} from "../../json-kinds.ts";
+} from "../../json/json-kinds.ts";
 import type { StreamSourceConfig, SubjectTransformConfig } from "./source-config.ts";
 
 export const transformKind: Kind<SubjectTransformConfig> = shape("server.SubjectTransformConfig", {

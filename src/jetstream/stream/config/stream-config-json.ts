@@ -5,7 +5,7 @@ import { readableText } from "../../../base/byte-text.ts";
 import { goJson, omitEmpty, sortedMap } from "../../../base/go-json.ts";
 import { goTime } from "../../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
-import { exactInteger, exactNonZero } from "../../exact-json.ts";
+import { exactInteger, exactNonZero } from "../../json/exact-json.ts";
 import {
   bits64,
   count,
@@ -26,7 +26,7 @@ import {
   textMap,
   timeNanos,
   word,
-} from "../../json-kinds.ts";
+} from "../../json/json-kinds.ts";
 import { sourceJson, sourceKind, transformJson, transformKind } from "./source-config-json.ts";
 import type { Placement, StreamConfig } from "./stream-config.ts";
 

@@ -8,7 +8,7 @@ import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
 import { collide, matches } from "../../../subjects/overlap.ts";
 import { calloutSubjects } from "../../../subjects/reserved.ts";
-import type { AccountClient } from "../../account-client.ts";
+import type { AccountClient } from "../../client/account-client.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { natsHeader, natsHeaderNames } from "./nats-headers.ts";
 import type { PublishRuns } from "./publish-runs.ts";

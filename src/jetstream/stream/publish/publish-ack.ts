@@ -6,8 +6,8 @@ import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goJson } from "../../../base/go-json.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
-import type { AccountClient } from "../../account-client.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
+import type { AccountClient } from "../../client/account-client.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 /** The one refusal that says it in a status, too. */

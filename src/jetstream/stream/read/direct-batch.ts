@@ -6,7 +6,7 @@ import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
-import type { MessageMetadata, MetadataPurpose } from "./message-facts.ts";
+import type { MessageMetadata, MetadataPurpose } from "./message-metadata.ts";
 import { sequenceAtNanos } from "./sequence-at.ts";
 
 /** As many last messages are sent at most. */

@@ -14,7 +14,7 @@ import {
   shape,
   subjectText,
   timeNanos,
-} from "../../json-kinds.ts";
+} from "../../json/json-kinds.ts";
 
 /** Named as on the wire. */
 export interface DirectGetRequest {

@@ -8,7 +8,7 @@ import type { Subscriber } from "../../../broker/subscriber.ts";
 import type { Log } from "../../../ports/log.ts";
 import { reservedQueue } from "../../../subjects/reserved.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
-import type { AccountClient } from "../../account-client.ts";
+import type { AccountClient } from "../../client/account-client.ts";
 import { apiLevel } from "../../engine-settings.ts";
 import {
   type ReadResult,
@@ -22,7 +22,7 @@ import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
-import type { StreamSettings } from "../stream-parts.ts";
+import type { StreamSettings } from "../stream-deps.ts";
 import {
   BatchRead,
   beginMetadata,
@@ -37,7 +37,7 @@ import {
   readLastRequest,
   readRequest,
 } from "./direct-get-request.ts";
-import { MessageMetadata } from "./message-facts.ts";
+import { MessageMetadata } from "./message-metadata.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 const requiredLevel = "412 Required Api Level";

@@ -1,5 +1,5 @@
 // The schedules of one stream (ADR-51): messages that wait on a subject of their own until their time comes. Whether a
-// publish may be one, or end one, is judged here; when they are due stands in schedule-book.ts.
+// publish may be one, or end one, is judged here; when they are due stands in schedule-table.ts.
 
 import { withHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -10,7 +10,6 @@ import type { MessageDraft } from "../publish/message-draft.ts";
 import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
 import type { FeatureLifecycle, ScheduleFeature, StreamCore } from "../stream-features.ts";
 import type { StreamView } from "../stream-view.ts";
-import { ScheduleTable } from "./schedule-book.ts";
 import {
   endsSchedule,
   isSpec,
@@ -18,6 +17,7 @@ import {
   scheduleRefusal,
   schedulerRefusal,
 } from "./schedule-rules.ts";
+import { ScheduleTable } from "./schedule-table.ts";
 
 export class Schedules implements ScheduleFeature, FeatureLifecycle {
   readonly #core: StreamCore;

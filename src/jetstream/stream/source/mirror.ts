@@ -9,7 +9,7 @@ import type { StreamConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 import type { FeatureLifecycle, StreamCore } from "../stream-features.ts";
-import { MirrorPosition } from "./mirror-place.ts";
+import { MirrorPosition } from "./mirror-position.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import type { HashOf } from "./source-header.ts";

@@ -9,7 +9,7 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamEntry } from "../stream-entry.ts";
 import type { FeatureLifecycle, OriginFeature, StreamCore } from "../stream-features.ts";
 import { Mirror } from "./mirror.ts";
-import { isCopyIn } from "./mirror-place.ts";
+import { isCopyIn } from "./mirror-position.ts";
 import { OriginJournal } from "./origin-journal.ts";
 import { type HashOf, parseSourceHeader } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";

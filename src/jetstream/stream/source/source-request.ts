@@ -8,7 +8,7 @@ import { nanosPerSecond } from "../../../base/time-units.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
 import { isValidSubject } from "../../../subjects/subject.ts";
 import type { ApiError } from "../../api-error.ts";
-import { exactInteger } from "../../exact-json.ts";
+import { exactInteger } from "../../json/exact-json.ts";
 import { isReservedExceptApi } from "../../reserved-destination.ts";
 import type { StreamSourceConfig } from "../config/source-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";

@@ -3,9 +3,9 @@ import {
   type CalloutRequest,
   CalloutService,
 } from "../../../../src/auth/callout/callout-service.ts";
-import { decodeJwtOf } from "../../../../src/auth/jwt/token.ts";
+import { decodeJwtOf } from "../../../../src/auth/jwt/jwt.ts";
 import { makeServerIdentity } from "../../../../src/auth/server-identity.ts";
-import type { TransportInfo } from "../../../../src/auth/transport-facts.ts";
+import type { TransportInfo } from "../../../../src/auth/transport-info.ts";
 import { BunBoxes } from "../../../../src/host/bun-boxes.ts";
 import { connectDefaults } from "../../../../src/protocol/connect-options.ts";
 import { seededRandom } from "../../accounts/account-options.ts";

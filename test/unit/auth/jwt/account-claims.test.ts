@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount, createUser } from "@nats-io/nkeys";
 import { readAccountClaims } from "../../../../src/auth/jwt/account-claims.ts";
-import { decodeJwt, type Jwt } from "../../../../src/auth/jwt/token.ts";
+import { decodeJwt, type Jwt } from "../../../../src/auth/jwt/jwt.ts";
 import { readUserClaims } from "../../../../src/auth/jwt/user-claims.ts";
 import { signToken } from "../../../support/tokens.ts";
 import { TestCrypto } from "../test-crypto.ts";

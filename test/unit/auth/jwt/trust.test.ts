@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount, createOperator } from "@nats-io/nkeys";
 import { Trust } from "../../../../src/auth/jwt/trust.ts";
-import { defaultOperatorMode } from "../../../../src/config/operator-mode-options.ts";
+import { defaultOperatorMode } from "../../../../src/config/options/operator-mode-options.ts";
 import { signToken } from "../../../support/tokens.ts";
 import { TestCrypto } from "../test-crypto.ts";
 

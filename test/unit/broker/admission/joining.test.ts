@@ -1,8 +1,12 @@
 import { describe, expect, test } from "bun:test";
 import { Authenticator } from "../../../../src/auth/authenticator.ts";
 import { type Inquiry, Joining } from "../../../../src/broker/admission/joining.ts";
-import { authTimeoutMillis } from "../../../../src/config/auth-timeout.ts";
-import { defaultOptions, type Options, type UserOptions } from "../../../../src/config/options.ts";
+import { authTimeoutMillis } from "../../../../src/config/options/auth-timeout.ts";
+import {
+  defaultOptions,
+  type Options,
+  type UserOptions,
+} from "../../../../src/config/options/options.ts";
 import {
   bytesOf,
   type FakeClient,

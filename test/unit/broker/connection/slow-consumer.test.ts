@@ -6,7 +6,7 @@ import {
   recoveryMillis,
   stuckGraceMillis,
 } from "../../../../src/broker/connection/slow-consumer.ts";
-import type { Options } from "../../../../src/config/options.ts";
+import type { Options } from "../../../../src/config/options/options.ts";
 import type { SlotIndex } from "../../../../src/wasm/fabric.ts";
 import { type FakeClient, fabrics, openRig, type Rig } from "../broker-rig.ts";
 

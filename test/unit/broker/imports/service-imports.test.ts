@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { AccountOptions } from "../../../../src/config/options.ts";
+import type { AccountOptions } from "../../../../src/config/options/options.ts";
 import { type AccountIndex, noSlot } from "../../../../src/wasm/fabric.ts";
 import { describeFabrics } from "../../../contract/fabric/fabric-implementations.ts";
 import {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { AccountRegistry } from "../../../../src/accounts/account-registry.ts";
 import type { StreamImport } from "../../../../src/accounts/imports.ts";
 import { shadowsFor, shownSubject } from "../../../../src/broker/imports/stream-imports.ts";
-import type { ImportOptions } from "../../../../src/config/options.ts";
+import type { ImportOptions } from "../../../../src/config/options/options.ts";
 import {
   account,
   seededRandom,

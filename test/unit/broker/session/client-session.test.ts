@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
-import type { Options } from "../../../../src/config/options.ts";
-import { defaultOptions, noLimits } from "../../../../src/config/options.ts";
+import type { Options } from "../../../../src/config/options/options.ts";
+import { defaultOptions, noLimits } from "../../../../src/config/options/options.ts";
 import {
   type FakeClient,
   fabrics,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { defaultOptions, type Options } from "../../../../src/config/options.ts";
+import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
 import { LameDuck } from "../../../../src/server/lame-duck.ts";
 import { lineSessions } from "../../../support/line-protocol.ts";
 import { account } from "../../accounts/account-options.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { AccountOptions, UserOptions } from "../../../../src/config/options.ts";
+import type { AccountOptions, UserOptions } from "../../../../src/config/options/options.ts";
 import type { Fabric } from "../../../../src/wasm/fabric.ts";
 import {
   account,

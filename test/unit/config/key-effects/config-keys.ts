@@ -2,11 +2,11 @@
 
 import { createAccount, createCurve, createUser } from "@nats-io/nkeys";
 import { atOnce } from "../../../../src/base/gradual.ts";
-import { Diagnostics } from "../../../../src/config/findings.ts";
-import { ConfigSources } from "../../../../src/config/include.ts";
-import { parseText } from "../../../../src/config/parser.ts";
 import { configSchema, type Schema } from "../../../../src/config/report/schema.ts";
+import { Diagnostics } from "../../../../src/config/sections/diagnostics.ts";
 import { decodeTopLevel } from "../../../../src/config/sections/top-level.ts";
+import { ConfigSources } from "../../../../src/config/syntax/include.ts";
+import { parseText } from "../../../../src/config/syntax/parser.ts";
 import { memoryPorts } from "../loading.ts";
 
 const accountKey = "ADMHMDX2LEUJRZQHGVSVRWZEJ2CPNHYO6TB4ZCZ37LXAX5SYNEW252GF";

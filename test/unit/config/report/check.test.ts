@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { checkConfig } from "../../../../src/config/report/check.ts";
-import { diagnosticText } from "../../../../src/config/report/remark.ts";
+import { diagnosticText } from "../../../../src/config/report/diagnostic.ts";
 import { fileName, memoryPorts } from "../loading.ts";
 
 function diagnosticsFor(

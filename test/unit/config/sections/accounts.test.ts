@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { AccountOptions } from "../../../../src/config/options.ts";
+import type { AccountOptions } from "../../../../src/config/options/options.ts";
 import { errorOf, load, optionsOf } from "../loading.ts";
 
 const accountKey = "ACY3HU6ZITXDJRK22BYW5ITVF7BISGS6YKXLPD4HRR4RX5JN3XACPA2K";

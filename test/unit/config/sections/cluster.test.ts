@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import {
   type ClusterOptions,
   defaultClusterOptions,
-} from "../../../../src/config/cluster-options.ts";
+} from "../../../../src/config/options/cluster-options.ts";
 import { configured, errorOf, load, messageOf, optionsOf } from "../loading.ts";
 
 const plain = { ...defaultClusterOptions, listen: { host: "0.0.0.0", port: 6222 } };

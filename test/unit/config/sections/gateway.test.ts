@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import {
   defaultGatewayOptions,
   type GatewayOptions,
-} from "../../../../src/config/gateway-options.ts";
+} from "../../../../src/config/options/gateway-options.ts";
 import { configured, errorOf, messageOf, optionsOf } from "../loading.ts";
 
 const enough = "name: A, port: 7222";

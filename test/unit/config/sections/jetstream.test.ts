@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { unlimitedJetStream } from "../../../../src/config/options.ts";
+import { unlimitedJetStream } from "../../../../src/config/options/options.ts";
 import { errorOf, optionsOf } from "../loading.ts";
 
 describe("the jetstream block", () => {

@@ -4,7 +4,7 @@ import {
   defaultLeafnodeRemote,
   type LeafnodeOptions,
   type LeafnodeRemote,
-} from "../../../../src/config/leafnode-options.ts";
+} from "../../../../src/config/options/leafnode-options.ts";
 import { configured, errorOf, load, messageOf, optionsOf } from "../loading.ts";
 
 const seed = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY";

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { createAccount, createOperator } from "@nats-io/nkeys";
 import { loadOptions } from "../../../../src/config/load.ts";
-import type { OperatorModeOptions } from "../../../../src/config/operator-mode-options.ts";
+import type { OperatorModeOptions } from "../../../../src/config/options/operator-mode-options.ts";
 import { errorOf, fileName, load, memoryPorts, optionsOf } from "../loading.ts";
 
 function modeOf(text: string): OperatorModeOptions | null {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import type { Flags } from "../../../../src/config/flags.ts";
-import { defaultTlsOptions, type TlsOptions } from "../../../../src/config/tls-options.ts";
+import { defaultTlsOptions, type TlsOptions } from "../../../../src/config/options/tls-options.ts";
 import { configured, errorOf, messageOf, optionsOf } from "../loading.ts";
 
 const files = "cert_file: a.pem, key_file: a.key";

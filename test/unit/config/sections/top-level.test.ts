@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { defaultOptions } from "../../../../src/config/options.ts";
+import { defaultOptions } from "../../../../src/config/options/options.ts";
 import { errorOf, load, optionsOf } from "../loading.ts";
 
 describe("log keys", () => {

@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
-import type { Options } from "../../../../src/config/options.ts";
+import type { Options } from "../../../../src/config/options/options.ts";
 import {
   defaultWebsocketOptions,
   type WebsocketOptions,
-} from "../../../../src/config/websocket-options.ts";
+} from "../../../../src/config/options/websocket-options.ts";
 import { configured, errorOf, messageOf, optionsOf } from "../loading.ts";
 
 const enough = "port: 80, no_tls: true";

@@ -4,12 +4,12 @@ import {
   validateUpdate,
 } from "../../../../src/jetstream/account/account-checks.ts";
 import type { AccountUsageLimits } from "../../../../src/jetstream/api/api-context.ts";
-import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import {
   AccountResources,
   noAccountLimits,
   ServerResources,
-} from "../../../../src/jetstream/tenancy.ts";
+} from "../../../../src/jetstream/resources.ts";
+import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { KeptLog } from "../../broker/broker-rig.ts";
 import { plainConfig } from "../stream/stream-rig.ts";

@@ -3,9 +3,6 @@
 
 import { expect, test } from "bun:test";
 import { nanosPerMilli } from "../../../../src/base/time-units.ts";
-import { ConsumerRecorder } from "../../../../src/jetstream/cluster/consumer-recorder.ts";
-import { ConsumerReplica } from "../../../../src/jetstream/cluster/consumer-replica.ts";
-import { readEntry } from "../../../../src/jetstream/cluster/entry-reader.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import {
   noConsumerLimits,
@@ -15,6 +12,9 @@ import { Consumer } from "../../../../src/jetstream/consumer/consumer.ts";
 import { InterestWatch } from "../../../../src/jetstream/consumer/receive/interest-watch.ts";
 import type { StateClock } from "../../../../src/jetstream/consumer/state/consumer-state.ts";
 import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
+import { ConsumerRecorder } from "../../../../src/jetstream/replica/consumer-recorder.ts";
+import { ConsumerReplica } from "../../../../src/jetstream/replica/consumer-replica.ts";
+import { readEntry } from "../../../../src/jetstream/replica/entry-reader.ts";
 import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { consumerDifference } from "../../../support/jetstream/consumer-difference.ts";

@@ -8,17 +8,17 @@ import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
 import { Router } from "../../../../src/broker/router.ts";
-import { BrokerAccountClient } from "../../../../src/jetstream/broker-account-client.ts";
+import { BrokerAccountClient } from "../../../../src/jetstream/client/broker-account-client.ts";
 import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
-import { FeatureFactory } from "../../../../src/jetstream/stream/feature-maker.ts";
+import { FeatureFactory } from "../../../../src/jetstream/stream/feature-factory.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
 import {
   defaultStreamSettings,
   type StreamDeps,
   type StreamSettings,
-} from "../../../../src/jetstream/stream/stream-parts.ts";
+} from "../../../../src/jetstream/stream/stream-deps.ts";
 import { headerBlock, headerEntries } from "../../../../src/protocol/headers.ts";
 import { PlainAnswers } from "../../../reference/plain-answers.ts";
 import { PlainFabric } from "../../../reference/plain-fabric.ts";

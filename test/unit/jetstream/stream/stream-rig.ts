@@ -10,18 +10,18 @@ import { InternalClient } from "../../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
 import { Router } from "../../../../src/broker/router.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
-import { BrokerAccountClient } from "../../../../src/jetstream/broker-account-client.ts";
+import { BrokerAccountClient } from "../../../../src/jetstream/client/broker-account-client.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../src/jetstream/stream/stream.ts";
-import type { StreamListener } from "../../../../src/jetstream/stream/stream-listener.ts";
 import {
   defaultStreamSettings,
   type StreamDeps,
   type StreamSettings,
-} from "../../../../src/jetstream/stream/stream-parts.ts";
+} from "../../../../src/jetstream/stream/stream-deps.ts";
+import type { StreamListener } from "../../../../src/jetstream/stream/stream-listener.ts";
 import { headerBlock, headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
 import { noSlot } from "../../../../src/wasm/fabric.ts";
 import { PlainAnswers } from "../../../reference/plain-answers.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import type { CompressionMode } from "../../../../src/config/link-options.ts";
+import type { CompressionMode } from "../../../../src/config/options/link-options.ts";
 import {
   modeByRoundTrip,
   selectCompression,

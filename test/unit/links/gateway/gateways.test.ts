@@ -4,7 +4,7 @@ import { describe, expect, test } from "bun:test";
 import {
   defaultGatewayOptions,
   type GatewayOptions,
-} from "../../../../src/config/gateway-options.ts";
+} from "../../../../src/config/options/gateway-options.ts";
 import type { LinkInfo } from "../../../../src/links/link-info.ts";
 import { PlayedPeer } from "../route/played-peer.ts";
 import { peerUrl, RouteRig } from "../route/route-rig.ts";

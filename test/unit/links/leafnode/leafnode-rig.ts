@@ -5,8 +5,8 @@ import {
   defaultLeafnodeRemote,
   type LeafnodeOptions,
   type LeafnodeRemote,
-} from "../../../../src/config/leafnode-options.ts";
-import { defaultOptions, type Options } from "../../../../src/config/options.ts";
+} from "../../../../src/config/options/leafnode-options.ts";
+import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
 import {
   emptyLinkConnect,
   type LinkConnect,

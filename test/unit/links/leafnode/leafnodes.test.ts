@@ -1,7 +1,7 @@
 // A server among played leaf nodes and hubs: who comes in, who is left, and when it comes back.
 
 import { describe, expect, test } from "bun:test";
-import { emptyAccount } from "../../../../src/config/options.ts";
+import { emptyAccount } from "../../../../src/config/options/options.ts";
 import type { LinkConnect } from "../../../../src/links/link-connect.ts";
 import { interesting, LeafnodeRig, remoteAt } from "./leafnode-rig.ts";
 

@@ -4,9 +4,9 @@ import type { Gradual } from "../../../../src/base/gradual.ts";
 import {
   type ClusterOptions,
   defaultClusterOptions,
-} from "../../../../src/config/cluster-options.ts";
-import type { LinkUrl } from "../../../../src/config/link-options.ts";
-import { defaultOptions, type Options } from "../../../../src/config/options.ts";
+} from "../../../../src/config/options/cluster-options.ts";
+import type { LinkUrl } from "../../../../src/config/options/link-options.ts";
+import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
 import { Server } from "../../../../src/server/server.ts";
 import { SimulatedClient } from "../../../simulation/host/simulated-client.ts";
 import type { SimulatedHost } from "../../../simulation/host/simulated-host.ts";

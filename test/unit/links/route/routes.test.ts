@@ -1,7 +1,7 @@
 // A server of a cluster among played ones: who is let in, who is told of whom, what is wanted where.
 
 import { describe, expect, test } from "bun:test";
-import { defaultOptions, emptyAccount } from "../../../../src/config/options.ts";
+import { defaultOptions, emptyAccount } from "../../../../src/config/options/options.ts";
 import { PlayedPeer } from "./played-peer.ts";
 import { peerUrl, RouteRig } from "./route-rig.ts";
 

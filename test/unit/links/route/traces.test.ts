@@ -2,7 +2,7 @@
 // told of messages that come from one.
 
 import { expect, test } from "bun:test";
-import type { AccountOptions, Options } from "../../../../src/config/options.ts";
+import type { AccountOptions, Options } from "../../../../src/config/options/options.ts";
 import { account, service, takesService } from "../../accounts/account-options.ts";
 import { PlayedPeer } from "./played-peer.ts";
 import { RouteRig } from "./route-rig.ts";

@@ -3,7 +3,7 @@ import { messageTag } from "../../../../../src/jetstream/store/message-store.ts"
 import { MessageView } from "../../../../../src/jetstream/store/message-view.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
-import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-parts.ts";
+import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
 import { FeatureRig, type Headers } from "../feature-rig.ts";
 
 class BatchRig extends FeatureRig {

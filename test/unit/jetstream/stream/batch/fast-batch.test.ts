@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { parseFastBatchReply } from "../../../../../src/jetstream/stream/batch/fast-batch-reply.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
 import type { Stream } from "../../../../../src/jetstream/stream/stream.ts";
-import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-parts.ts";
+import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
 import { FeatureRig, type Headers } from "../feature-rig.ts";
 
 const operations = { start: 0, append: 1, commit: 2, endOfBatch: 3, ping: 4 } as const;

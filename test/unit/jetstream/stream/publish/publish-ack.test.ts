@@ -1,8 +1,8 @@
 import { describe, expect, test } from "bun:test";
 import type { Answers } from "../../../../../src/base/answers.ts";
 import type { OutgoingMessage } from "../../../../../src/base/outgoing-message.ts";
-import type { AccountClient } from "../../../../../src/jetstream/account-client.ts";
 import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
+import type { AccountClient } from "../../../../../src/jetstream/client/account-client.ts";
 import { AckQueue } from "../../../../../src/jetstream/stream/publish/publish-ack.ts";
 import { PlainAnswers } from "../../../../reference/plain-answers.ts";
 

@@ -7,11 +7,11 @@ import type { KeptMessage } from "../../../../../src/broker/message.ts";
 import { apiErrors } from "../../../../../src/jetstream/api-error.ts";
 import { Batches } from "../../../../../src/jetstream/stream/batch/batch.ts";
 import type { StreamConfig } from "../../../../../src/jetstream/stream/config/stream-config.ts";
+import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-deps.ts";
 import type {
   StreamCore,
   StreamFeatures,
 } from "../../../../../src/jetstream/stream/stream-features.ts";
-import type { StreamSettings } from "../../../../../src/jetstream/stream/stream-parts.ts";
 import { StreamRig, TestListener, type TogetherPublished } from "../stream-rig.ts";
 
 interface Case {

@@ -1,0 +1,106 @@
+// From what a token grants to who a connection is, if it may be here now, from there, and in this way.
+
+import { isInRange, parseAddressRange } from "../../base/address-range.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
+import type { ConnectionType, PermissionOptions } from "../../config/options/options.ts";
+import type { ConnectOptions } from "../../protocol/connect-options.ts";
+import { type Claim, displayUser } from "../claim.ts";
+import { type Identity, isConnectionTypeAllowed, type Proof } from "../identity.ts";
+import type { TransportInfo } from "../transport-info.ts";
+import { proxyRequired } from "../trusted-proxies.ts";
+import { allowedFor } from "./connect-times.ts";
+import type { UserClaims } from "./user-claims.ts";
+import { permissionsOf, type UserGrants } from "./user-grants.ts";
+
+export interface GrantedUser {
+  readonly user: UserClaims;
+  readonly grants: UserGrants;
+  readonly claim: Claim;
+  readonly account: string;
+  readonly accountName: string;
+  readonly defaultPermissions: PermissionOptions | null;
+  /** A service said so, and its tokens need not say what has no limit. */
+  readonly isByCallout: boolean;
+  readonly proof: Proof;
+}
+
+const knownTypes: ReadonlySet<string> = new Set<ConnectionType>([
+  "STANDARD",
+  "WEBSOCKET",
+  "LEAFNODE",
+  "LEAFNODE_WS",
+  "MQTT",
+  "MQTT_WS",
+  "IN_PROCESS",
+]);
+
+/** The refusal is for debug lines. */
+export function identityOfJwt(
+  granted: GrantedUser,
+  client: TransportInfo,
+  nowMillis: number,
+): Result<Identity, string> {
+  const { user, grants, claim, isByCallout } = granted;
+  if (grants.needsProxy && !client.proxy) {
+    return refused(proxyRequired);
+  }
+  const types = allowedTypes(grants.connectionTypes);
+  if (types === null || !isConnectionTypeAllowed(types, client.connectionType)) {
+    return refused("Connection type not allowed");
+  }
+  if (!isFromAllowed(grants.sources, client.host)) {
+    return refused(`Bad src Ip ${client.host}`);
+  }
+  const left = allowedFor(grants.times, grants.timeZone, nowMillis);
+  if (left === 0) {
+    return refused("Outside connect times");
+  }
+  const expires = user.expires === 0 ? Number.POSITIVE_INFINITY : user.expires * 1000;
+  const until = Math.min(expires, nowMillis + left);
+  const limitOf = (limit: number): number => (isByCallout && limit === 0 ? -1 : limit);
+  return accepted({
+    account: granted.account,
+    proof: granted.proof,
+    claim,
+    user: displayUser(claim),
+    nkey: isByCallout ? null : user.subject,
+    permissions: permissionsOf(grants) ?? granted.defaultPermissions,
+    allowedConnectionTypes: types,
+    limits: {
+      maxSubscriptions: limitOf(grants.maxSubscriptions),
+      maxPayload: limitOf(grants.maxPayload),
+    },
+    expiresAtMillis: Number.isFinite(until) ? until : 0,
+    needsProxy: grants.needsProxy,
+    token: { user, isByCallout, accountName: granted.accountName },
+  });
+}
+
+/** Only the service knows what it checked. A login counts as anonymous if it contained nothing that could be a secret. */
+export function calloutProof({
+  password,
+  token: parsedJwt,
+  signature,
+  jwt,
+}: ConnectOptions): Proof {
+  return password || parsedJwt || signature || jwt ? "secret" : "default";
+}
+
+/** Null when all that are named are unknown: nobody may come then, while an empty list lets everybody come. */
+function allowedTypes(named: readonly string[]): readonly ConnectionType[] | null {
+  const types = named.map((name) => name.toUpperCase()).filter(isConnectionType);
+  return named.length > 0 && types.length === 0 ? null : types;
+}
+
+function isConnectionType(name: string): name is ConnectionType {
+  return knownTypes.has(name);
+}
+
+/** A malformed entry, which only the template of a scoped signing key can still contain, allows no address. */
+function isFromAllowed(sources: readonly string[], host: string): boolean {
+  const ranges = sources.map(parseAddressRange).filter((range) => range !== null);
+  return (
+    ranges.length === sources.length &&
+    (ranges.length === 0 || ranges.some((range) => isInRange(host, range)))
+  );
+}

@@ -1,0 +1,346 @@
+// Judges clients that say who they are by the token of a user: signed for an account that an operator signed, proven by a
+// signature over the nonce, within the times and places that it allows. Where accounts come from it does not know.
+
+import { accepted, type Result, refused } from "../../base/result.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Crypto } from "../../ports/crypto.ts";
+import type { ConnectOptions } from "../../protocol/connect-options.ts";
+import { type ClosingViolation, violation } from "../../protocol/violation.ts";
+import type { CalloutResponse, CalloutService } from "../callout/callout-service.ts";
+import { withoutAsking } from "../callout/callout-subject.ts";
+import { type Claim, claimOf } from "../claim.ts";
+import type { Identity, Proof } from "../identity.ts";
+import { signatureError } from "../nkey.ts";
+import type { TransportInfo } from "../transport-info.ts";
+import type { AccountClaims, ExternalAuthorization } from "./account-claims.ts";
+import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
+import { JwtCache } from "./jwt-cache.ts";
+import { calloutProof, identityOfJwt } from "./jwt-identity.ts";
+import { filledIn } from "./permission-template.ts";
+import { readUserClaims, type UserClaims } from "./user-claims.ts";
+import { isUnspecified, type UserGrants } from "./user-grants.ts";
+
+/** An account that may be used now. */
+export interface TrustedAccount {
+  readonly claims: AccountClaims;
+  /** Its own key signs no users, only its signing keys do. */
+  readonly isStrict: boolean;
+}
+
+export interface TrustedAccounts {
+  /** The refusal is for debug lines. A promise when it must be fetched first. */
+  find(
+    publicKey: string,
+    signal?: AbortSignal,
+  ): Result<TrustedAccount, string> | Promise<Result<TrustedAccount, string>>;
+  /** The account if it is in use, even if it has expired. Fetches nothing. */
+  loaded(publicKey: string): TrustedAccount | null;
+  /** Why nobody new comes into accounts signed with this key: its operator has run out. Null while it holds. */
+  expiryError(issuer: string): string | null;
+}
+
+export interface JwtRefusal {
+  readonly violation: ClosingViolation;
+  readonly detail: string;
+}
+
+export type JwtAuthResult = Result<Identity, JwtRefusal>;
+
+export interface JwtUsersDeps {
+  readonly accounts: TrustedAccounts;
+  readonly crypto: Crypto;
+  readonly clock: Pick<Clock, "wallMillis">;
+  readonly callout: CalloutService;
+  /** Of who brings no token of this kind; null refuses them. */
+  readonly defaultSentinel: () => string | null;
+  /** For what a token says to no effect. */
+  readonly warn: (text: string) => void;
+}
+
+export class JwtUsers {
+  readonly #deps: JwtUsersDeps;
+  readonly #recent: JwtCache = new JwtCache();
+
+  constructor(deps: JwtUsersDeps) {
+    this.#deps = deps;
+  }
+
+  authenticate(
+    request: ConnectOptions,
+    client: TransportInfo,
+    signal?: AbortSignal,
+  ): JwtAuthResult | Promise<JwtAuthResult> {
+    const sentinel = this.#deps.defaultSentinel();
+    const isOwn = sentinel === null || this.#decode(request.jwt).ok;
+    if (!isOwn) {
+      const proofs = { own: "default", ofCallout: calloutProof({ ...request, jwt: "" }) } as const;
+      return this.#validateJwt({ ...request, jwt: sentinel }, client, proofs, signal);
+    }
+    return request.jwt === ""
+      ? denied("Authentication requires a user JWT")
+      : this.#validateJwt(request, client, { own: "secret", ofCallout: "secret" }, signal);
+  }
+
+  hasCalloutIn(account: string): boolean {
+    return (this.#deps.accounts.loaded(account)?.claims.authorization ?? null) !== null;
+  }
+
+  hasExpired(account: string): boolean {
+    const expires = this.#deps.accounts.loaded(account)?.claims.expires ?? 0;
+    return expires > 0 && this.#nowSeconds >= expires;
+  }
+
+  #validateJwt(
+    request: ConnectOptions,
+    client: TransportInfo,
+    proofs: { readonly own: Proof; readonly ofCallout: Proof },
+    signal?: AbortSignal,
+  ): JwtAuthResult | Promise<JwtAuthResult> {
+    const user = this.#readUser(request.jwt);
+    if (!user.ok) {
+      return denied(`User JWT not valid: ${user.refusal}`);
+    }
+    const { subject, grants } = user.value;
+    const prove = (validated: JwtAuthResult, isBearer: boolean): JwtAuthResult => {
+      if (!validated.ok) {
+        // That it is revoked is told only to who was let in before.
+        return denied(validated.refusal.detail);
+      }
+      const { crypto } = this.#deps;
+      const error = isBearer
+        ? null
+        : signatureError(crypto, subject, client.nonce, request.signature);
+      return error === null ? validated : denied(error);
+    };
+    const claim = claimOf(request);
+    const shown: Claim = claim.kind === "jwt" ? { kind: "jwt", name: subject } : claim;
+    const authenticate = (found: Result<TrustedAccount, string>): JwtAuthResult => {
+      if (!found.ok) {
+        return denied(`Account JWT lookup error: ${found.refusal}`);
+      }
+      const template = found.value.claims.signingKeys.get(user.value.issuer);
+      return prove(
+        this.#validateInAccount(
+          found.value,
+          user.value,
+          { claim: shown, proof: proofs.own },
+          client,
+        ),
+        (template ?? grants).isBearer,
+      );
+    };
+    const decide = (
+      found: Result<TrustedAccount, string>,
+    ): JwtAuthResult | Promise<JwtAuthResult> => {
+      const result = authenticate(found);
+      const service = found.ok ? found.value.claims.authorization : null;
+      return !found.ok || !result.ok || service === null || service.users.includes(subject)
+        ? result
+        : this.#askService(found.value, service, {
+            request,
+            client,
+            user: user.value,
+            proof: proofs.ofCallout,
+          });
+    };
+    const account = this.#deps.accounts.find(user.value.account, signal);
+    return account instanceof Promise
+      ? account.then((found) => decide(this.#forNewLogins(found)))
+      : decide(this.#forNewLogins(account));
+  }
+
+  /** Who is in stays when the operator runs out; nobody else comes. */
+  #forNewLogins(found: Result<TrustedAccount, string>): Result<TrustedAccount, string> {
+    const error = found.ok ? this.#deps.accounts.expiryError(found.value.claims.issuer) : null;
+    if (error === null) {
+      return found;
+    }
+    this.#deps.warn(`Logins are rejected: ${error}`);
+    return refused(error);
+  }
+
+  /** The account has a service of its own that says who its users are; the token only leads there. */
+  async #askService(
+    home: TrustedAccount,
+    service: ExternalAuthorization,
+    { request, client, user, proof }: Asked,
+  ): Promise<JwtAuthResult> {
+    const { claims } = home;
+    const answer = await this.#deps.callout.ask({
+      account: claims.subject,
+      issuer: claims.subject,
+      xkey: service.xkey,
+      request,
+      client,
+      user: user.subject,
+      userName: user.name,
+      userTags: user.tags,
+    });
+    const error = answer.ok ? answerError(answer.value, home, service) : answer.refusal;
+    if (error !== null || !answer.ok) {
+      this.#deps.warn(error ?? "");
+      return denied(error ?? "");
+    }
+    const granted = answer.value.user;
+    const target = this.#forNewLogins(await this.#deps.accounts.find(granted.account));
+    if (!target.ok) {
+      return denied(`no valid account for auth callout response: ${target.refusal}`);
+    }
+    const claim: Claim =
+      granted.name === ""
+        ? { kind: "jwt", name: user.subject }
+        : { kind: "user", name: granted.name };
+    const result = this.#validateInAccount(target.value, granted, { claim, proof }, client, true);
+    if (!result.ok) {
+      this.#deps.warn(
+        `Auth callout response on account "${claims.subject}": ${result.refusal.detail}`,
+      );
+    }
+    return result;
+  }
+
+  /** What becomes of somebody who was let in, its account being perhaps another now, or gone. */
+  renewed(identity: Identity, user: UserClaims, client: TransportInfo): JwtAuthResult {
+    const account = this.#deps.accounts.find(user.account);
+    if (account instanceof Promise || !account.ok) {
+      return refused({
+        violation: violation.accountExpired,
+        detail: "the account no longer exists",
+      });
+    }
+    return this.#validateInAccount(
+      account.value,
+      user,
+      identity,
+      client,
+      identity.token?.isByCallout ?? false,
+    );
+  }
+
+  #readUser(text: string): Result<UserClaims, string> {
+    const jwt = this.#decode(text);
+    if (!jwt.ok) {
+      return jwt;
+    }
+    const error = timeError(jwt.value, this.#nowSeconds);
+    return error === null ? readUserClaims(jwt.value) : refused(error);
+  }
+
+  #decode(text: string): Result<Jwt, string> {
+    const recent = this.#recent.find(text);
+    if (recent !== null) {
+      return accepted(recent);
+    }
+    const jwt = decodeJwtOf("user", text, this.#deps.crypto);
+    if (jwt.ok) {
+      this.#recent.keep(text, jwt.value);
+    }
+    return jwt;
+  }
+
+  get #nowSeconds(): number {
+    return Math.floor(this.#deps.clock.wallMillis() / 1000);
+  }
+
+  /** Everything but the signature over the nonce. */
+  #validateInAccount(
+    { claims, isStrict }: TrustedAccount,
+    user: UserClaims,
+    { claim, proof }: Pick<Identity, "claim" | "proof">,
+    client: TransportInfo,
+    isByCallout = false,
+  ): JwtAuthResult {
+    const granting = grantedTo(user, claims, isStrict);
+    if (!granting.ok) {
+      return denied(granting.refusal);
+    }
+    const grants = granting.value;
+    if (isRevoked(claims.revocations, user)) {
+      return refused({ violation: violation.userRevoked, detail: "User authentication revoked" });
+    }
+    if (grants.isBearer && claims.refusesBearers) {
+      return denied("Account does not allow bearer tokens");
+    }
+    this.#warnOf(user, grants);
+    const granted = {
+      user,
+      grants,
+      claim,
+      proof,
+      account: claims.subject,
+      accountName: claims.name,
+      defaultPermissions: claims.fixed.defaultPermissions,
+      isByCallout,
+    };
+    const identity = identityOfJwt(granted, client, this.#deps.clock.wallMillis());
+    if (!identity.ok) {
+      return denied(identity.refusal);
+    }
+    const { authorization } = claims;
+    if (authorization === null) {
+      return accepted(identity.value);
+    }
+    const isService = !isByCallout && authorization.users.includes(user.subject);
+    return accepted(withoutAsking(identity.value, isService));
+  }
+
+  #warnOf({ subject, unknown }: UserClaims, { maxData }: UserGrants): void {
+    const without = maxData > 0 ? [...unknown, "data"] : unknown;
+    if (without.length > 0) {
+      this.#deps.warn(
+        `The JWT of user ${subject} contains fields that have no effect: ${without.join(", ")}`,
+      );
+    }
+  }
+}
+
+interface Asked {
+  readonly request: ConnectOptions;
+  readonly client: TransportInfo;
+  readonly user: UserClaims;
+  readonly proof: Proof;
+}
+
+/** Whether the service may say this: only for accounts that its own allows, and signed by its own. */
+function answerError(
+  { token: jwt, isSealed, user }: CalloutResponse,
+  { claims }: TrustedAccount,
+  { accounts }: ExternalAuthorization,
+): string | null {
+  const signer = jwt.issuerAccount || jwt.issuer;
+  if (!isSealed && signer !== claims.subject && !claims.signingKeys.has(signer)) {
+    return "auth callout signing key is unknown";
+  }
+  const isAllowed =
+    user.account === claims.subject || accounts[0] === "*" || accounts.includes(user.account);
+  return isAllowed
+    ? null
+    : `account "${user.account}" not permitted as valid account option for auth callout for account "${claims.subject}"`;
+}
+
+/** Its own grants, or those of the key that signed it. */
+function grantedTo(
+  user: UserClaims,
+  account: AccountClaims,
+  isStrict: boolean,
+): Result<UserGrants, string> {
+  const template = account.signingKeys.get(user.issuer);
+  const isKnown = user.issuer === account.subject ? !isStrict : template !== undefined;
+  if (!isKnown) {
+    return refused("User JWT issuer is not known");
+  }
+  if (template === undefined || template === null) {
+    return accepted(user.grants);
+  }
+  return isUnspecified(user.grants)
+    ? filledIn(template, user, account)
+    : refused("scoped users require no permissions or limits set");
+}
+
+function isRevoked(revocations: AccountClaims["revocations"], user: UserClaims): boolean {
+  return [user.subject, "*"].some((key) => (revocations.get(key) ?? -1) >= user.issuedAt);
+}
+
+function denied(detail: string): { readonly ok: false; readonly refusal: JwtRefusal } {
+  return refused({ violation: violation.authorization, detail });
+}

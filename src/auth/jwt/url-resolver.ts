@@ -1,0 +1,42 @@
+// Tokens of accounts from an account server: one GET for each, the account's public key behind the address.
+
+import { messageOf } from "../../base/server-error.ts";
+import { withoutLogin } from "../../config/options/link-url.ts";
+import type { HttpClient } from "../../ports/http-client.ts";
+import type { TlsSettings } from "../../ports/tls.ts";
+import type { AccountResolver } from "./account-resolver.ts";
+import { maxJwtBytes } from "./jwt.ts";
+
+const timeoutMillis = 1900;
+const found = 200;
+
+export class UrlResolver implements AccountResolver {
+  readonly #client: HttpClient;
+  readonly #url: string;
+  readonly #tls: () => TlsSettings | null;
+
+  /** `tls` is asked at each request, for certificates are renewed. */
+  constructor(client: HttpClient, url: string, tls: () => TlsSettings | null) {
+    this.#client = client;
+    this.#tls = tls;
+    this.#url = url.endsWith("/") ? url : `${url}/`;
+  }
+
+  async fetch(publicKey: string): Promise<string> {
+    const options = { timeoutMillis, maxBytes: maxJwtBytes, tls: this.#tls() };
+    const { status, body } = await this.#client
+      .get(`${this.#url}${publicKey}`, options)
+      .catch((cause: unknown) => {
+        throw new Error(`could not fetch ${this.#shown}: ${messageOf(cause)}`, { cause });
+      });
+    if (status !== found) {
+      throw new Error(`could not fetch ${this.#shown}: status ${status}`);
+    }
+    return body.trim();
+  }
+
+  /** Without a user or password. */
+  get #shown(): string {
+    return withoutLogin(this.#url);
+  }
+}

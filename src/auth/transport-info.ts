@@ -1,0 +1,22 @@
+// What the server knows about a connection apart from its credentials. Every kind of session supplies the same facts.
+
+import type { ConnectionType } from "../config/options/options.ts";
+import type { PeerCertificate, TlsSession } from "../ports/tls.ts";
+
+export interface TransportInfo {
+  readonly id: number;
+  readonly host: string;
+  readonly nonce: string;
+  readonly connectionType: ConnectionType;
+  readonly tls: Pick<TlsSession, "version" | "cipher" | "verifiedChain"> | null;
+  /** The verified client certificate, if the listener asked for one. */
+  readonly certificate: PeerCertificate | null;
+  /** The key of the trusted proxy that signed the nonce. Absent or "": no proxy. Null: a proxy that is not trusted. */
+  readonly proxy?: string | null;
+  /** The connection is accepted only with a secret, even where the configuration allows anonymous clients. */
+  readonly requiresSecret?: boolean;
+}
+
+export function isLeafnode(type: ConnectionType): boolean {
+  return type === "LEAFNODE" || type === "LEAFNODE_WS";
+}

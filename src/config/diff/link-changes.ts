@@ -1,0 +1,233 @@
+// What differs in the links between servers: changes for a running server to carry out, and those that need a restart.
+// Files of certificates are read anew by every reload, whatever the configuration says.
+
+import type { ClusterOptions } from "../options/cluster-options.ts";
+import type { GatewayOptions } from "../options/gateway-options.ts";
+import type { LeafnodeOptions, LeafnodeRemote } from "../options/leafnode-options.ts";
+import type { CompressionOptions, LinkUrl } from "../options/link-options.ts";
+import type { ListenOptions, Options } from "../options/options.ts";
+import { remoteIdentity, remoteName } from "../options/remote-name.ts";
+import type { TlsOptions } from "../options/tls-options.ts";
+import { formatDuration } from "../syntax/quantity.ts";
+import { sameValue } from "./same-value.ts";
+
+/** With the line for the log; null where the reference says nothing. */
+export type LinkChange = { readonly text: string | null } & (
+  | {
+      /** Anything of the cluster but its listener and routes, its name among it. */
+      readonly kind: "cluster";
+      readonly old: ClusterOptions;
+    }
+  | {
+      readonly kind: "routes";
+      readonly added: readonly LinkUrl[];
+      readonly removed: readonly LinkUrl[];
+    }
+  /** TLS or compression of leaf nodes that come in. */
+  | { readonly kind: "leafnodes" }
+  | {
+      readonly kind: "leafnode-remote";
+      readonly what: "added" | "removed" | "tls" | "compression" | "disabled";
+      /** As it is now; as it was, if it was removed. */
+      readonly remote: LeafnodeRemote;
+    }
+  /** Of the listener and of remotes. */
+  | { readonly kind: "gateway-tls" }
+);
+
+export interface LinkChanges {
+  readonly changes: readonly LinkChange[];
+  readonly unsupported: readonly string[];
+}
+
+export function linkChanges(old: Options, next: Options): LinkChanges {
+  const parts = [clusterChanges(old, next), leafnodeChanges(old, next), gatewayChanges(old, next)];
+  return {
+    changes: parts.flatMap(({ changes }) => changes),
+    unsupported: parts
+      .flatMap(({ unsupported }) => unsupported)
+      .map((what) => `config reload not supported for ${what}`),
+  };
+}
+
+function clusterChanges(old: Options, next: Options): LinkChanges {
+  const before = old.cluster;
+  const after = next.cluster;
+  const address = addressChange(before?.listen ?? null, after?.listen ?? null);
+  if (before === null || after === null || address !== null) {
+    return { changes: [], unsupported: address === null ? [] : [`cluster ${address}`] };
+  }
+  const changes: LinkChange[] = [];
+  const rest = (cluster: ClusterOptions, { clusterName }: Options): unknown => ({
+    ...cluster,
+    clusterName,
+    listen: null,
+    routes: null,
+    tls: withoutLocation(cluster.tls),
+  });
+  if (!sameValue(rest(before, old), rest(after, next))) {
+    changes.push({ kind: "cluster", old: before, text: "Reloaded: cluster" });
+  }
+  const added = missingIn(before.routes, after.routes);
+  const removed = missingIn(after.routes, before.routes);
+  if (added.length + removed.length > 0) {
+    changes.push({ kind: "routes", added, removed, text: "Reloaded: cluster routes" });
+  }
+  return { changes, unsupported: [] };
+}
+
+/** Those of the second list that the first has not. */
+function missingIn(known: readonly LinkUrl[], urls: readonly LinkUrl[]): readonly LinkUrl[] {
+  return urls.filter((url) => !known.some((other) => sameValue(url, other)));
+}
+
+function leafnodeChanges(
+  { leafnodes: before }: Options,
+  { leafnodes: after }: Options,
+): LinkChanges {
+  const remotes = remoteChanges(before?.remotes ?? [], after?.remotes ?? []);
+  const address = addressChange(before?.listen ?? null, after?.listen ?? null);
+  if (address !== null) {
+    return { changes: [], unsupported: [`LeafNode ${address}`] };
+  }
+  if (before === null || after === null) {
+    return remotes;
+  }
+  const field = changedField(fixedLeafnodeParts(before), fixedLeafnodeParts(after));
+  const changes: LinkChange[] = [];
+  const of = (what: string): LinkChange => ({
+    kind: "leafnodes",
+    text: `Reloaded: LeafNode ${what}`,
+  });
+  if (!sameValue(withoutLocation(before.tls), withoutLocation(after.tls))) {
+    changes.push(of(`TLS HandshakeFirst value is: ${after.tls?.handshakeFirst ?? false}`));
+  }
+  if (!sameValue(before.compression, after.compression)) {
+    changes.push(of(`Compression value is: ${shown(after.compression)}`));
+  }
+  return {
+    changes: [...changes, ...remotes.changes],
+    unsupported: [
+      ...(field === null ? [] : [`LeafNode: field "${field}"`]),
+      ...remotes.unsupported,
+    ],
+  };
+}
+
+/** The order of users means nothing. */
+function fixedLeafnodeParts(leafnodes: LeafnodeOptions): Readonly<Record<string, unknown>> {
+  const { authorization, tls, compression: _, ...rest } = leafnodes;
+  const users = authorization?.users ?? [];
+  return {
+    ...rest,
+    listen: null,
+    remotes: null,
+    tls: tls !== null,
+    user: authorization?.user ?? null,
+    users: Object.fromEntries(users.map((user) => [user.name, user])),
+  };
+}
+
+function remoteChanges(
+  before: readonly LeafnodeRemote[],
+  after: readonly LeafnodeRemote[],
+): LinkChanges {
+  const known = new Map(before.map((remote) => [remoteIdentity(remote), remote]));
+  const changes: LinkChange[] = [];
+  const unsupported: string[] = [];
+  for (const remote of after) {
+    const identity = remoteIdentity(remote);
+    const old = known.get(identity);
+    known.delete(identity);
+    if (old === undefined) {
+      changes.push({ kind: "leafnode-remote", what: "added", remote, text: null });
+      continue;
+    }
+    const field = changedField(fixedRemoteParts(old), fixedRemoteParts(remote));
+    if (field !== null) {
+      unsupported.push(`LeafNode: remote ${remoteName(remote)}: field "${field}"`);
+    }
+    changes.push(...changesOfRemote(old, remote));
+  }
+  for (const remote of known.values()) {
+    const text = `Reloaded: LeafNode Remote ${remoteName(remote)} removed`;
+    changes.push({ kind: "leafnode-remote", what: "removed", remote, text });
+  }
+  return { changes, unsupported };
+}
+
+function changesOfRemote(old: LeafnodeRemote, remote: LeafnodeRemote): readonly LinkChange[] {
+  const rows: readonly (readonly [boolean, "tls" | "compression" | "disabled", string])[] = [
+    [
+      !sameValue(withoutLocation(old.tls), withoutLocation(remote.tls)),
+      "tls",
+      `TLS HandshakeFirst value is: ${remote.tls?.handshakeFirst ?? false}`,
+    ],
+    [
+      !sameValue(old.compression, remote.compression),
+      "compression",
+      `Compression value is: ${shown(remote.compression)}`,
+    ],
+    [old.isDisabled !== remote.isDisabled, "disabled", `Disabled value is: ${remote.isDisabled}`],
+  ];
+  return rows
+    .filter(([isChanged]) => isChanged)
+    .map(([, what, says]) => {
+      const text = `Reloaded: LeafNode Remote ${remoteName(remote)} ${says}`;
+      return { kind: "leafnode-remote", what, remote, text };
+    });
+}
+
+function fixedRemoteParts(remote: LeafnodeRemote): Readonly<Record<string, unknown>> {
+  const { tls: _, compression: _compression, isDisabled: _disabled, ...rest } = remote;
+  return rest;
+}
+
+function gatewayChanges({ gateway: before }: Options, { gateway: after }: Options): LinkChanges {
+  const fixed = (gateway: GatewayOptions | null): unknown =>
+    gateway && {
+      ...gateway,
+      listen: null,
+      tls: gateway.tls !== null,
+      gateways: gateway.gateways.map(({ name, urls }) => ({ name, urls })),
+    };
+  const secured = (gateway: GatewayOptions | null): unknown =>
+    gateway && [gateway, ...gateway.gateways].map(({ tls }) => withoutLocation(tls));
+  const address = addressChange(before?.listen ?? null, after?.listen ?? null);
+  if (address !== null || !sameValue(fixed(before), fixed(after))) {
+    return { changes: [], unsupported: ["Gateway"] };
+  }
+  return {
+    changes: sameValue(secured(before), secured(after))
+      ? []
+      : [{ kind: "gateway-tls", text: "Reloaded: gateway tls" }],
+    unsupported: [],
+  };
+}
+
+/** Where any port will do, the one at hand does. */
+function addressChange(before: ListenOptions | null, after: ListenOptions | null): string | null {
+  const [old, next] = [before, after].map((listen) => listen?.port ?? "none");
+  if (before !== null && after !== null && before.host !== after.host) {
+    return `host: old=${before.host}, new=${after.host}`;
+  }
+  return old === next || (before !== null && next === 0)
+    ? null
+    : `port: old=${old}, new=${next || "any"}`;
+}
+
+function changedField(
+  before: Readonly<Record<string, unknown>>,
+  after: Readonly<Record<string, unknown>>,
+): string | null {
+  return Object.keys(after).find((name) => !sameValue(before[name], after[name])) ?? null;
+}
+
+/** Where a block stands in the file means nothing. */
+function withoutLocation(tls: TlsOptions | null): TlsOptions | null {
+  return tls && { ...tls, place: null };
+}
+
+function shown({ mode, thresholdsMillis }: CompressionOptions): string {
+  return `{${mode} [${thresholdsMillis.map(formatDuration).join(" ")}]}`;
+}

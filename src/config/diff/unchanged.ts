@@ -1,0 +1,63 @@
+// What new options say as the old ones said it becomes the same objects: whoever compares the two afterwards sees at a
+// glance what differs, however many accounts and users there are.
+
+import { type Gradual, mapBy } from "../../base/gradual.ts";
+import type { AccountOptions, Options, UserOptions } from "../options/options.ts";
+import { sameValue } from "./same-value.ts";
+
+/** The next options, sharing with the old ones what is alike in accounts and users. */
+export function* sharingUnchanged(old: Options, next: Options): Gradual<Options> {
+  return {
+    ...next,
+    accounts: yield* sharedList(old.accounts, next.accounts, ({ name }) => name, sharedAccount),
+    authorization: {
+      ...next.authorization,
+      users: yield* sharedUsers(old.authorization.users, next.authorization.users),
+    },
+  };
+}
+
+function* sharedAccount(old: AccountOptions, next: AccountOptions): Gradual<AccountOptions> {
+  const shared: AccountOptions = {
+    ...next,
+    users: yield* sharedUsers(old.users, next.users),
+    exports: sameOr(old.exports, next.exports),
+    imports: sameOr(old.imports, next.imports),
+    mappings: sameOr(old.mappings, next.mappings),
+  };
+  yield;
+  return sameOr(old, shared);
+}
+
+function sharedUsers(
+  old: readonly UserOptions[],
+  next: readonly UserOptions[],
+): Gradual<readonly UserOptions[]> {
+  return sharedList(old, next, ({ nkey, name }) => nkey ?? name ?? "", sharedUser);
+}
+
+function* sharedUser(old: UserOptions, next: UserOptions): Gradual<UserOptions> {
+  yield;
+  return sameOr(old, next);
+}
+
+/** The old list itself when all members are alike, in the same order. */
+function* sharedList<T>(
+  old: readonly T[],
+  next: readonly T[],
+  nameOf: (member: T) => string,
+  shared: (old: T, next: T) => Gradual<T>,
+): Gradual<readonly T[]> {
+  const known = yield* mapBy(old, nameOf);
+  const members: T[] = [];
+  for (const member of next) {
+    const former = known.get(nameOf(member));
+    members.push(former === undefined ? member : yield* shared(former, member));
+  }
+  const isAlike = members.length === old.length && members.every((one, at) => one === old[at]);
+  return isAlike ? old : members;
+}
+
+function sameOr<T>(old: T, next: T): T {
+  return sameValue(old, next) ? old : next;
+}

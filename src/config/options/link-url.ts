@@ -1,0 +1,59 @@
+// Addresses of other servers, as configurations and the command line write them. They may hold a password, so what is wrong
+// with one is told without showing it.
+
+import { trim } from "../../base/trim.ts";
+import type { LinkUrl } from "./link-options.ts";
+
+/** scheme://user:password@host:port/path; every part may be missing. */
+const urlForm =
+  /^(?:([a-z][a-z0-9+.-]*):\/\/)?(?:([^/?#]*)@)?(?:\[([^[\]/?#@]+)\]|([^[\]:/?#@\s]*))(?::([0-9]+))?(?:\/([^?#]*))?(?:[?#].*)?$/i;
+const highestPort = 65_535;
+
+/** Null when it is none. An empty host is anywhere here, and nowhere to dial. */
+export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null {
+  const parts = urlForm.exec(text.trim());
+  if (parts === null) {
+    return null;
+  }
+  const [, scheme = "nats", login = "", address, name, port, path = ""] = parts;
+  const cut = login.indexOf(":");
+  const user = decoded(cut < 0 ? login : login.slice(0, cut));
+  const password = decoded(cut < 0 ? "" : login.slice(cut + 1));
+  const number = port ? Number(port) : defaultPort;
+  const directory = trim(path, "/");
+  return user === null || password === null || number > highestPort
+    ? null
+    : {
+        scheme: scheme.toLowerCase(),
+        host: address ?? name ?? "",
+        port: number,
+        user,
+        password,
+        ...(directory === "" ? {} : { path: directory }),
+      };
+}
+
+/** An IPv6 address stands in brackets. */
+export function hostAndPort({ host, port }: Pick<LinkUrl, "host" | "port">): string {
+  return `${host.includes(":") ? `[${host}]` : host}:${port}`;
+}
+
+/**
+ * Removes the user and password from every URL in a text that will be shown. A password may contain any character if the URL is
+ * malformed, so everything between the scheme and the last "@" of each URL is removed.
+ */
+export function withoutLogin(text: string): string {
+  const [first = "", ...urls] = text.split("://");
+  const afterLogin = (part: string): string => part.slice(part.lastIndexOf("@") + 1);
+  // Without a scheme, only "user:password@" is a login: "ann@example.com" is a user name.
+  const hasLogin = first.slice(0, Math.max(0, first.lastIndexOf("@"))).includes(":");
+  return [hasLogin ? afterLogin(first) : first, ...urls.map(afterLogin)].join("://");
+}
+
+function decoded(text: string): string | null {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return null;
+  }
+}

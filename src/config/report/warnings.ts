@@ -1,0 +1,224 @@
+// What a configuration may say, and whoever wrote it hardly meant: doors left open, rules that never count, values that work
+// otherwise than they look.
+
+import { isSubset } from "../../subjects/overlap.ts";
+import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
+import type {
+  AccountOptions,
+  ListenOptions,
+  Options,
+  SubjectLists,
+  UserOptions,
+} from "../options/options.ts";
+import { quote } from "../syntax/quote.ts";
+import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
+import { type ConfigDiagnostic, diagnosticAt } from "./diagnostic.ts";
+import { nodeOf } from "./nodes.ts";
+
+const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
+const loopback = /^(?:127\.|::1$|localhost$)/i;
+const advisedPayload = 8 * 1024 * 1024;
+/** What follows `$JS.` in subjects that are not those of a domain. */
+const reservedDomains: readonly string[] = ["ACK", "FC", "SNAPSHOT", "EVENT"];
+
+type ConfigWarning = readonly [node: ConfigNode | null, reason: string];
+
+/** The keys that they look at, and what looks. */
+const looks: readonly (readonly [
+  keys: string,
+  look: (options: Options, entries: ConfigEntries) => Iterable<ConfigWarning>,
+])[] = [
+  [
+    "listen host net port http https http_port https_port authorization accounts operator tls cluster",
+    openPorts,
+  ],
+  ["listen port http https http_port https_port websocket cluster gateway leafnodes", samePorts],
+  ["accounts authorization leafnodes operator system_account", ofAccounts],
+  ["authorization accounts", ofUsers],
+  ["jetstream store_dir max_payload", ofSizes],
+  ["jetstream", ofDomain],
+];
+
+/** But of keys that could not be read. */
+export function* warningsIn(
+  options: Options,
+  entries: ConfigEntries,
+  unread: ReadonlySet<string>,
+): Iterable<ConfigDiagnostic> {
+  for (const [keys, look] of looks) {
+    const isRead = keys.split(" ").every((key) => !unread.has(key));
+    for (const [node, reason] of isRead ? look(options, entries) : []) {
+      yield diagnosticAt("warning", node, reason);
+    }
+  }
+}
+
+function isOpen(listen: ListenOptions | null): boolean {
+  return listen !== null && !loopback.test(listen.host);
+}
+
+function* openPorts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  const { authorization, accounts, client, cluster, http, https } = options;
+  const hasLogin =
+    authorization.user !== null ||
+    authorization.token !== null ||
+    authorization.users.length > 0 ||
+    accounts.some(({ users }) => users.length > 0) ||
+    options.operatorMode !== null ||
+    options.tls?.verifiesClients === true;
+  if (!hasLogin && isOpen(client)) {
+    const node = nodeOf(entries, "listen host net port");
+    yield [
+      node,
+      `no authentication is configured: any client that can reach port ${client.port} has full access`,
+    ];
+  }
+  if (isOpen(http ?? https) && options.httpAuth === null) {
+    const node = nodeOf(entries, "http https http_port https_port monitor_port");
+    const reason =
+      "the monitoring port is exposed without authentication: set http_auth, or listen on 127.0.0.1";
+    yield [node, reason];
+  }
+  if (
+    cluster !== null &&
+    isOpen(cluster.listen) &&
+    cluster.login === null &&
+    cluster.tls === null
+  ) {
+    const reason =
+      "any server that can reach this port can join the cluster: configure authorization or tls";
+    yield [nodeOf(entries, "cluster"), reason];
+  }
+}
+
+/** The second one to open it would fail. */
+function* samePorts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  const { client, http, https, websocket, cluster, gateway, leafnodes } = options;
+  const listeners = [
+    ["port listen", client],
+    ["http http_port monitor_port", http],
+    ["https https_port", https],
+    ["websocket ws", websocket],
+    ["cluster", cluster?.listen],
+    ["gateway", gateway?.listen],
+    ["leafnodes leaf", leafnodes?.listen],
+  ] as const;
+  const taken = new Set<number>();
+  for (const [keys, listen] of listeners) {
+    const port = listen?.port ?? 0;
+    if (port !== 0 && taken.has(port)) {
+      yield [
+        nodeOf(entries, keys),
+        `port ${port} is already used by another listener in this configuration`,
+      ];
+    }
+    taken.add(port);
+  }
+}
+
+function* ofAccounts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  const { accounts, authorization, leafnodes, operatorMode } = options;
+  const system = options.systemAccount ?? "$SYS";
+  const node = nodeOf(entries, "accounts");
+  if (accounts.length > 0 && authorization.users.length > 0) {
+    const [first] = authorization.users;
+    const who = quote(first?.name ?? first?.nkey ?? "");
+    const reason = `${who} and any other users listed here belong to no configured account: they are placed in $G, isolated from the other accounts`;
+    yield [nodeOf(entries, "authorization", "users"), reason];
+  }
+  const linked = new Set([
+    ...(leafnodes?.remotes ?? []).map(({ account }) => account),
+    ...(leafnodes?.authorization?.users ?? []).map(({ account }) => account),
+    leafnodes?.authorization?.user?.account,
+  ]);
+  const isElsewhere = authorization.callout !== null || operatorMode !== null;
+  const isUnused = ({ name, users, exports, imports }: AccountOptions): boolean =>
+    users.length + exports.length + imports.length === 0 && name !== system && !linked.has(name);
+  for (const { name } of isElsewhere ? [] : accounts.filter(isUnused)) {
+    yield [nodeOf(node, name), `account ${quote(name)} cannot be used: it has no users`];
+  }
+}
+
+function* ofUsers(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  const { authorization, accounts } = options;
+  const single = nodeOf(entries, "authorization", "password pass");
+  if (isPlain(authorization.password)) {
+    yield [single, plainReason(1, authorization.user ?? "")];
+  }
+  yield* ofList(authorization.users, nodeOf(entries, "authorization", "users"));
+  for (const { name, users } of accounts) {
+    yield* ofList(users, nodeOf(entries, "accounts", name, "users"));
+  }
+}
+
+function* ofList(users: readonly UserOptions[], list: ConfigNode | null): Iterable<ConfigWarning> {
+  const plain = users.filter(({ password }) => isPlain(password));
+  if (plain.length > 0) {
+    yield [list, plainReason(plain.length, plain[0]?.name ?? "")];
+  }
+  const items = list?.content.kind === "array" ? list.content.items : [];
+  for (const [index, user] of users.entries()) {
+    const node = nodeOf(items[index] ?? null, "permissions permission authorization") ?? list;
+    const { publish, subscribe } = user.permissions ?? {};
+    for (const reason of [
+      ...ineffectiveEntries("publish", publish),
+      ...ineffectiveEntries("subscribe", subscribe),
+    ]) {
+      yield [node, reason];
+    }
+  }
+}
+
+function isPlain(password: string | null): boolean {
+  return password !== null && password !== "" && !bcryptForm.test(password);
+}
+
+function plainReason(count: number, name: string): string {
+  const what = count === 1 ? "password" : `passwords (${count}), starting with that`;
+  return `plaintext ${what} of ${quote(name)}: use a bcrypt hash instead`;
+}
+
+/** Entries that never count, or look like patterns and are none. */
+function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Iterable<string> {
+  const { allow, deny } = lists ?? { allow: null, deny: [] };
+  for (const entry of [...(allow ?? []), ...deny]) {
+    const [subject = ""] = entry.split(/\s/);
+    const token = tokensOf(subject).find((one) => /[*>]/.test(one) && one.length > 1);
+    if (token !== undefined) {
+      yield `${what}: ${quote(subject)} is matched literally: ${anyToken} and ${anyTail} are wildcards only as a whole token`;
+    }
+  }
+  for (const entry of allow ?? []) {
+    const denied = deny.find(
+      (other) => !/\s/.test(other) && isSubset(entry.split(/\s/)[0] ?? "", other),
+    );
+    if (denied !== undefined) {
+      yield `${what}: allowing ${quote(entry)} has no effect: ${quote(denied)} is denied`;
+    }
+  }
+}
+
+function* ofSizes(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
+  const { jetStream, maxPayload } = options;
+  if (jetStream.isEnabled && jetStream.storeDir === null) {
+    const reason =
+      "streams are stored in the temporary directory, which the system may clear: set store_dir";
+    yield [nodeOf(entries, "jetstream"), reason];
+  }
+  if (maxPayload > advisedPayload) {
+    yield [
+      nodeOf(entries, "max_payload"),
+      "messages larger than 8 MB delay all other traffic: use an object store for large payloads",
+    ];
+  }
+}
+
+function* ofDomain(
+  { jetStream: { domain } }: Options,
+  entries: ConfigEntries,
+): Iterable<ConfigWarning> {
+  if (domain !== null && reservedDomains.includes(domain)) {
+    const reason = `the domain ${quote(domain)} is reserved: subjects under $JS.${domain} have another purpose, choose a different name`;
+    yield [nodeOf(entries, "jetstream", "domain"), reason];
+  }
+}

@@ -1,0 +1,227 @@
+// Takes a value of the tree as the type its key needs, whatever it looks like, or throws WrongType.
+
+import { isPort, portForm } from "../options/port.ts";
+import { isPublicKey, type PublicKeyRole } from "../options/public-key.ts";
+import { parseDuration } from "../syntax/quantity.ts";
+import { type ConfigEntries, type ConfigNode, takeText } from "../syntax/tree.ts";
+import { type Diagnostics, WrongType } from "./diagnostics.ts";
+import { alternatives, wrongKind, wrongValue } from "./wrong-value.ts";
+
+export const durationForm = 'a duration like "30s" or "1h30m"';
+
+/** Digits, dates and booleans are text here, spelt as they were written. */
+export function stringOf(node: ConfigNode): string {
+  const text = takeText(node);
+  if (text !== null) {
+    return text;
+  }
+  const isCommented = "written" in node.content;
+  const takes = isCommented ? "a string (quote it if it contains a comment marker)" : "a string";
+  throw new WrongType(node, wrongKind(node, takes));
+}
+
+/** Empty counts as not given. */
+export function stringOrNull(node: ConfigNode): string | null {
+  const text = stringOf(node);
+  return text === "" ? null : text;
+}
+
+const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
+  account: "an account public key (A...)",
+  curve: "a public xkey (X...)",
+  operator: "an operator public key (O...)",
+  user: "a user public key (U...)",
+};
+
+/** It is not shown when it is wrong: it may be the secret key. */
+export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
+  const text = stringOf(node);
+  if (!isPublicKey(text, role)) {
+    throw new WrongType(node, wrongKind(node, publicKeyForms[role]));
+  }
+  return text;
+}
+
+/** One of these words; upper and lower case are the same. */
+export function choiceOf<Word extends string>(node: ConfigNode, words: readonly Word[]): Word {
+  const text = textOf(node)?.toLowerCase();
+  const found = words.find((word) => word.toLowerCase() === text);
+  if (found === undefined) {
+    const known = words.filter((word) => word !== "");
+    throw new WrongType(node, wrongValue(node, alternatives(known)), {
+      written: text ?? "",
+      known,
+    });
+  }
+  return found;
+}
+
+export function booleanOf(node: ConfigNode): boolean {
+  if (node.content.kind !== "boolean") {
+    throw new WrongType(node, wrongValue(node, "true or false"));
+  }
+  return node.content.value;
+}
+
+export function integerOf(node: ConfigNode, takes = "an integer"): number {
+  const { content } = node;
+  // Programs that write JSON may write 1000000 as 1e+06 or 1000000.0.
+  const isWhole =
+    content.kind === "integer" || (content.kind === "float" && Number.isInteger(content.value));
+  if (!isWhole) {
+    throw new WrongType(node, wrongValue(node, takes));
+  }
+  return Number(content.value);
+}
+
+export function integerBetween(
+  node: ConfigNode,
+  min: number,
+  max: number,
+  takes: string = `a number from ${min} to ${max}`,
+): number {
+  const value = integerOf(node, takes);
+  if (value < min || value > max) {
+    throw new WrongType(node, wrongValue(node, takes));
+  }
+  return value;
+}
+
+/** As written: -1 is any free port. */
+export function portOf(node: ConfigNode): number {
+  const port = integerOf(node, portForm);
+  if (!isPort(port)) {
+    throw new WrongType(node, wrongValue(node, portForm));
+  }
+  return port;
+}
+
+export function itemsOf(node: ConfigNode, takes = "a list"): readonly ConfigNode[] {
+  if (node.content.kind !== "array") {
+    throw new WrongType(node, wrongKind(node, takes));
+  }
+  return node.content.items;
+}
+
+export function entriesOf(node: ConfigNode, takes = "a block"): ConfigEntries {
+  if (node.content.kind !== "map") {
+    throw new WrongType(node, wrongKind(node, takes));
+  }
+  return node.content.entries;
+}
+
+/** One text, or a list of them. */
+export function stringsOf(node: ConfigNode): readonly string[] {
+  if (node.content.kind === "map") {
+    throw new WrongType(node, wrongKind(node, "a string or a list of strings"));
+  }
+  return node.content.kind === "array"
+    ? node.content.items.map((item) => stringOf(item))
+    : [stringOf(node)];
+}
+
+/** A text under each key. */
+export function textsOf(
+  node: ConfigNode,
+  diagnostics: Diagnostics,
+): Readonly<Record<string, string>> {
+  const texts = entriesOf(node, "a block of strings").flatMap((value) => {
+    const text = diagnostics.guard(() => stringOf(value));
+    return text === null ? [] : [[value.key, text]];
+  });
+  return Object.fromEntries(texts);
+}
+
+/** A plain integer counts seconds, and is warned of. */
+export function durationOf(
+  node: ConfigNode,
+  field: string,
+  diagnostics: Diagnostics,
+  takes: string = durationForm,
+): number {
+  const millis = durationIn(node);
+  if (millis !== null) {
+    return millis;
+  }
+  const seconds = integerOf(node, takes);
+  diagnostics.warnAboutUse(node, field, `${field} should be converted to a duration`);
+  return seconds * 1000;
+}
+
+/** Up to 100, with or without the sign. */
+export function percentOf(
+  node: ConfigNode,
+  min: 0 | 1,
+  takes = `a percentage from ${min} to 100`,
+): number {
+  const text = textOf(node)?.replace(/%$/, "") ?? "";
+  const percent = /^\+?[0-9]+$/.test(text) ? Number(text) : -1;
+  if (percent < min || percent > 100) {
+    throw new WrongType(node, wrongValue(node, takes));
+  }
+  return percent;
+}
+
+/** Only with a unit, not a number of seconds. */
+export function exactDurationOf(node: ConfigNode): number {
+  const millis = durationIn(node);
+  if (millis === null) {
+    throw new WrongType(node, wrongValue(node, durationForm));
+  }
+  return millis;
+}
+
+/** Seconds as a number, also with a fraction, or a duration. */
+export function secondsOf(node: ConfigNode): number {
+  const { content } = node;
+  const millis = durationIn(node);
+  if (millis !== null) {
+    return millis / 1000;
+  }
+  if (content.kind !== "integer" && content.kind !== "float") {
+    throw new WrongType(node, wrongValue(node, `seconds, or ${durationForm}`));
+  }
+  return Number(content.value);
+}
+
+/** In milliseconds. `2m` without quotes is two minutes here, and two million where a size is wanted. */
+function durationIn(node: ConfigNode): number | null {
+  const text = textOf(node);
+  if (text === null || (node.content.kind !== "string" && !/[a-z]/i.test(text))) {
+    return null;
+  }
+  const duration = parseDuration(text);
+  return duration.ok ? duration.value : null;
+}
+
+/** For a look at it: it stays what it is. */
+function textOf({ content }: ConfigNode): string | null {
+  switch (content.kind) {
+    case "null":
+    case "array":
+    case "map":
+      return null;
+    case "string":
+      return content.text;
+    default:
+      return content.written;
+  }
+}
+
+/** The value as a person would write it, for texts that repeat it. */
+export function formatValue(node: ConfigNode): string {
+  const content = node.content;
+  switch (content.kind) {
+    case "string":
+    case "date":
+      return content.text;
+    case "null":
+      return content.kind;
+    case "array":
+      return `[${content.items.map(formatValue).join(" ")}]`;
+    case "map":
+      return `map[${content.entries.map(({ key }) => key).join(" ")}]`;
+    default:
+      return content.written ?? String(content.value);
+  }
+}

@@ -1,0 +1,63 @@
+// The one text for a value that its key does not take: which key, what it takes, what it got.
+
+import { withoutLogin } from "../options/link-url.ts";
+import { parseInteger } from "../syntax/quantity.ts";
+import { quote } from "../syntax/quote.ts";
+import type { ConfigContent, ConfigNode } from "../syntax/tree.ts";
+
+const kinds: Readonly<Record<ConfigContent["kind"], string>> = {
+  string: "a string",
+  integer: "a number",
+  float: "a number",
+  boolean: "a boolean",
+  date: "a date",
+  null: "null",
+  array: "a list",
+  map: "a block",
+};
+const longestShown = 60;
+const booleanWord = /^(?:true|false|on|off|yes|no)$/i;
+
+/** `takes` ends the sentence: `"port" takes ...`. The value is shown: not for keys that may hold a secret. */
+export function wrongValue(node: ConfigNode, takes: string): string {
+  return sentence(node, takes, valueIn(node.content));
+}
+
+/** The same where a list, a block or a key was wanted: text in its place may be a secret, and is not shown. */
+export function wrongKind(node: ConfigNode, takes: string): string {
+  return sentence(node, takes, kinds[node.content.kind]);
+}
+
+/** "a, b or c" */
+export function alternatives(words: readonly string[]): string {
+  return words.length < 2
+    ? words.join("")
+    : `${words.slice(0, -1).join(", ")} or ${words.at(-1) ?? ""}`;
+}
+
+function sentence(node: ConfigNode, takes: string, got: string): string {
+  const subject = node.isItem ? `an entry of ${quote(node.key)}` : quote(node.key);
+  return `${subject} takes ${takes}, got ${got}`;
+}
+
+function valueIn(content: ConfigContent): string {
+  switch (content.kind) {
+    case "null":
+    case "array":
+    case "map":
+      return kinds[content.kind];
+    case "string":
+      return textOf(withoutLogin(content.text));
+    default:
+      return content.written ?? kinds[content.kind];
+  }
+}
+
+/** Text that looks like a number or a boolean can only have been in quotes. */
+function textOf(text: string): string {
+  if (text.length > longestShown) {
+    return `${quote(text.slice(0, longestShown).toWellFormed())}...`;
+  }
+  const isQuoted = booleanWord.test(text) || parseInteger(text).ok || /^-?[0-9.]+$/.test(text);
+  return isQuoted ? `${quote(text)} in quotes: remove the quotes` : quote(text);
+}

@@ -1,0 +1,138 @@
+// A cursor over configuration text: characters, and the tokens cut from it. It knows kinds of characters, and no
+// grammar. Line ends of every system read as one line feed.
+
+import { ConfigError } from "../config-error.ts";
+import { SourceLines, type Token, type TokenKind } from "./token.ts";
+
+/** The end of the text reads as NUL, and a NUL in the text ends things like the end does. */
+export const nothing = "\0";
+
+const wideSpace = /^\p{White_Space}$/u;
+const firstWide = 0x80;
+const firstSurrogate = 0xd800;
+
+/** Spaces of every kind, line breaks too. */
+const spaces = /[\s\x85]*/y;
+const whitespace = /[ \t]*/y;
+const comment = /(?:#|\/\/)[^\n\0]*/y;
+
+export class Cursor {
+  readonly #text: string;
+  readonly lines: SourceLines;
+  #at = 0;
+
+  constructor(source: string) {
+    this.#text = plainText(source);
+    this.lines = new SourceLines(this.#text);
+  }
+
+  /** Throws the error that names the current line. */
+  fail(reason: string): never {
+    throw new ConfigError(`Parse error on line ${this.lines.lineOf(this.#at)}: '${reason}'`);
+  }
+
+  peek(): string {
+    const unit = this.#text[this.#at];
+    if (unit === undefined) {
+      return nothing;
+    }
+    return unit.charCodeAt(0) < firstSurrogate
+      ? unit
+      : String.fromCodePoint(this.#text.codePointAt(this.#at) ?? 0);
+  }
+
+  /** The UTF-16 unit so far from the next one; negative looks back. */
+  unitAt(distance: number): string {
+    return this.#text[this.#at + distance] ?? nothing;
+  }
+
+  take(): string {
+    const char = this.peek();
+    if (this.#at < this.#text.length) {
+      this.#at += char.length;
+    }
+    return char;
+  }
+
+  skipSpace(): void {
+    this.skip(spaces);
+  }
+
+  skipWhitespace(): void {
+    this.skip(whitespace);
+  }
+
+  /** Takes what the sticky pattern matches here; "" when it does not. */
+  takeMatch(pattern: RegExp): string {
+    const start = this.#at;
+    this.skip(pattern);
+    return this.#text.slice(start, this.#at);
+  }
+
+  /** Over what the sticky pattern matches. Patterns are fast at once, loops only when most of a file is read. */
+  skip(pattern: RegExp): void {
+    pattern.lastIndex = this.#at;
+    if (pattern.test(this.#text)) {
+      this.#at = pattern.lastIndex;
+    }
+  }
+
+  /** Over what was taken last, which holds no line break. */
+  goBack(units: number): void {
+    this.#at -= units;
+  }
+
+  /** Over a comment up to its line break, if one stands here. */
+  skipComment(): boolean {
+    const char = this.#text[this.#at];
+    return (char === "#" || char === "/") && this.takeMatch(comment) !== "";
+  }
+
+  mark(): number {
+    return this.#at;
+  }
+
+  hasMovedSince(start: number): boolean {
+    return this.#at > start;
+  }
+
+  since(start: number): string {
+    return this.#text.slice(start, this.#at);
+  }
+
+  token(kind: TokenKind, text: string, start: number, isCommented = false): Token {
+    return { kind, text, start, end: this.#at, isCommented };
+  }
+}
+
+/** How a character stands in an error text. */
+export function shown(char: string): string {
+  return char === "\n" ? "\\n" : char;
+}
+
+export function isSpace(char: string): boolean {
+  const code = char.charCodeAt(0);
+  return code < firstWide ? isAsciiSpace(code) : isWideSpace(code);
+}
+
+export function isBreak(char: string): boolean {
+  return char === "\n";
+}
+
+export function isDigit(char: string): boolean {
+  return char >= "0" && char <= "9";
+}
+
+function isAsciiSpace(code: number): boolean {
+  return code === 0x20 || (code >= 9 && code <= 13);
+}
+
+function isWideSpace(code: number): boolean {
+  return wideSpace.test(String.fromCharCode(code));
+}
+
+/** As one editor would have saved it: no byte-order mark, and line feeds alone. */
+function plainText(source: string): string {
+  const text = source.startsWith("\ufeff") ? source.slice(1) : source;
+  return text.includes("\r") ? text.replace(/\r\n?/g, "\n") : text;
+}

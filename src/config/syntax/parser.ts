@@ -1,0 +1,307 @@
+// Tokens to the tree: maps, arrays, variables and included files. Which keys exist, and what type their values should
+// have, is decided by the sections.
+
+import { atOnce, type Gradual } from "../../base/gradual.ts";
+import { ConfigError } from "../config-error.ts";
+import { BlockBuilder } from "./block-builder.ts";
+import type { ConfigSources, SourceFile } from "./include.ts";
+import { Lexer } from "./lexer.ts";
+import { parseInteger } from "./quantity.ts";
+import { readWhole } from "./scalars.ts";
+import type { Token } from "./token.ts";
+import {
+  type ConfigContent,
+  type ConfigEntries,
+  type ConfigNode,
+  nodeOf,
+  placeOf,
+  type Source,
+  valueUnder,
+} from "./tree.ts";
+
+interface MapFrame {
+  readonly kind: "map";
+  readonly block: BlockBuilder;
+}
+
+interface ArrayFrame {
+  readonly kind: "array";
+  readonly items: ConfigNode[];
+}
+
+/** An unquoted password hash looks like a variable, and is not. */
+const bcryptHash = /^2[abxy]\$/;
+/** What stands for bytes that are no text. */
+const undecodable = "\ufffd";
+const sizeLimit = 1_000_000;
+/** Tokens read in one go: some tenths of a millisecond. */
+const tokenBatchSize = 128;
+/** Under this key the text of an environment variable is parsed. */
+const variableKey = "pk";
+/** A variable's text that begins a list, a block, quotes or another variable is configuration; any other is one value. */
+const structured = /^[[{("'$]/;
+const zuluDate = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)Z$/;
+/** Blocks whose keys are the user's own, so that "include" may be one. */
+const freeBlocks: ReadonlySet<string> = new Set([
+  "feature_flags",
+  "headers",
+  "mappings",
+  "maps",
+  "server_metadata",
+]);
+
+/** Throws ConfigError with the text that shall be shown. */
+export function parseFile(path: string, sources: ConfigSources): Gradual<ConfigEntries> {
+  return sources.withFile(path, (file) => parseText(file, sources));
+}
+
+export function parseText(file: SourceFile, sources: ConfigSources): Gradual<ConfigEntries> {
+  return new Parser(file, sources).parse();
+}
+
+class Parser {
+  readonly #file: SourceFile;
+  readonly #sources: ConfigSources;
+  readonly #lexer: Lexer;
+  readonly #source: Source;
+  readonly #isDamaged: boolean;
+  readonly #top: MapFrame = { kind: "map", block: new BlockBuilder() };
+  readonly #frames: (MapFrame | ArrayFrame)[] = [this.#top];
+  /** Keys whose value is not there yet, the innermost last. */
+  readonly #keys: Token[] = [];
+
+  constructor(file: SourceFile, sources: ConfigSources) {
+    this.#file = file;
+    this.#sources = sources;
+    this.#lexer = new Lexer(file.text);
+    this.#source = { path: file.path, lines: this.#lexer.lines };
+    this.#isDamaged = file.text.includes(undecodable);
+  }
+
+  *parse(): Gradual<ConfigEntries> {
+    let count = 0;
+    for (let token = this.#lexer.next(); token.kind !== "end"; token = this.#lexer.next()) {
+      if (this.#isDamaged && token.text.includes(undecodable)) {
+        this.#refuseEncoding(token);
+      }
+      const included = this.#add(token);
+      if (included !== null) {
+        yield* this.#include(included);
+      }
+      count++;
+      if (count % tokenBatchSize === 0) {
+        yield;
+      }
+    }
+    this.#refuseLeftOverKey();
+    return this.#top.block.entries();
+  }
+
+  #lineOf(token: Token): number {
+    return this.#source.lines.positionOf(token).line;
+  }
+
+  /** In comments such characters do no harm. The text is not shown: it may be a secret. */
+  #refuseEncoding(token: Token): never {
+    const place = placeOf({ source: this.#source, token });
+    throw new ConfigError(`${place}: invalid UTF-8: save the file with UTF-8 encoding`);
+  }
+
+  /** A closing brace behind everything reads as a key; files that end so are taken. */
+  #refuseLeftOverKey(): void {
+    const key = this.#keys.at(-1);
+    if (key !== undefined && key.text !== "}") {
+      const place = placeOf({ source: this.#source, token: this.#lexer.next() });
+      throw new ConfigError(`config is invalid (${place})`);
+    }
+  }
+
+  /** Gives the name of a file that is to be read here; null for anything else. */
+  #add(token: Token): Token | null {
+    switch (token.kind) {
+      case "key":
+        this.#keys.push(token);
+        return null;
+      case "map start":
+        this.#frames.push({ kind: "map", block: new BlockBuilder() });
+        return null;
+      case "array start":
+        this.#frames.push({ kind: "array", items: [] });
+        return null;
+      case "map end":
+      case "array end":
+        return this.#close(token);
+      case "include":
+        return token;
+      case "variable":
+        return this.#put(token, this.#variable(token));
+      default:
+        return this.#put(token, contentOf(token));
+    }
+  }
+
+  #close(token: Token): Token | null {
+    const frame = this.#frames.pop();
+    if (frame?.kind === "map") {
+      return this.#put(token, { kind: "map", entries: frame.block.entries() });
+    }
+    return frame === undefined ? null : this.#put(token, frame);
+  }
+
+  #put(token: Token, content: ConfigContent): Token | null {
+    const frame = this.#frames.at(-1) ?? this.#top;
+    if (frame.kind === "array") {
+      frame.items.push(this.#node(token, content, this.#keys.at(-1)?.text ?? "", true));
+      return null;
+    }
+    const key = this.#keys.pop();
+    if (key === undefined) {
+      return null;
+    }
+    const included = isInclude(key.text) ? this.#included(key, content) : null;
+    if (included === null) {
+      const node = this.#node(key, content, key.text, false);
+      this.#sources.onValue?.(node, frame.block.get(key.text));
+      frame.block.set(node);
+    }
+    return included;
+  }
+
+  /** `"include": "file"`, as JSON wants every key; null where it is a key like any other. */
+  #included(key: Token, content: ConfigContent): Token | null {
+    const deps = this.#keys.at(-1)?.text.toLowerCase() ?? "";
+    return content.kind !== "string" || freeBlocks.has(deps)
+      ? null
+      : { ...key, text: content.text };
+  }
+
+  /** A few variables that each hold the one before twice would otherwise fill all memory. */
+  #node(token: Token, content: ConfigContent, key: string, isItem: boolean): ConfigNode {
+    const node = nodeOf(content, this.#source, token, key, isItem);
+    if (node.size > sizeLimit) {
+      throw new ConfigError(
+        `Parse error on line ${this.#lineOf(token)}: 'More than ${sizeLimit} values.'`,
+      );
+    }
+    return node;
+  }
+
+  #variable(token: Token): ConfigContent {
+    if (bcryptHash.test(token.text)) {
+      return { kind: "string", text: `$${token.text}` };
+    }
+    const node = this.#lookUp(token.text);
+    if (node !== undefined) {
+      node.isUsedVariable = true;
+    }
+    const content = node?.content ?? this.#fromEnvironment(token);
+    if (node === undefined && content !== null) {
+      this.#sources.onVariable?.(content, token.text);
+    }
+    if (content === null) {
+      throw new ConfigError(
+        `variable reference for '${token.text}' on line ${this.#lineOf(token)} can not be found`,
+      );
+    }
+    return content;
+  }
+
+  /** From the innermost map outwards. */
+  #lookUp(name: string): ConfigNode | undefined {
+    for (let index = this.#frames.length - 1; index >= 0; index--) {
+      const frame = this.#frames[index];
+      const node = frame?.kind === "map" ? frame.block.get(name) : undefined;
+      if (node !== undefined) {
+        return node;
+      }
+    }
+    return undefined;
+  }
+
+  #fromEnvironment(token: Token): ConfigContent | null {
+    try {
+      return this.#sources.withVariable(token.text, (text) => {
+        const trimmed = text.trim();
+        if (!structured.test(trimmed)) {
+          return contentOf(readWhole(trimmed));
+        }
+        const file = { path: "", text: `${variableKey}=${text}` };
+        return valueUnder(variableKey, atOnce(parseText(file, this.#sources)))?.content ?? null;
+      });
+    } catch (error) {
+      throw wrapped(
+        error,
+        `variable reference for '${token.text}' on line ${this.#lineOf(token)} could not be parsed: `,
+      );
+    }
+  }
+
+  *#include(token: Token): Gradual<void> {
+    const frame = this.#frames.at(-1);
+    try {
+      const path = this.#sources.pathOf(token.text, this.#file.path);
+      for (const node of yield* parseFile(path, this.#sources)) {
+        (frame?.kind === "map" ? frame : this.#top).block.set(node);
+      }
+    } catch (error) {
+      throw wrapped(error, `error parsing include file '${token.text}', `);
+    }
+  }
+}
+
+function isInclude(key: string): boolean {
+  return key.length === "include".length && key.toLowerCase() === "include";
+}
+
+function wrapped(error: unknown, before: string): unknown {
+  return error instanceof ConfigError
+    ? new ConfigError(before + error.message, { cause: error })
+    : error;
+}
+
+/** A number too large, or a day that no calendar has, is text like other words. */
+function contentOf({ kind, text, isCommented }: Token): ConfigContent {
+  const written = isCommented ? null : text;
+  switch (kind) {
+    case "boolean":
+      return { kind, value: /^(?:true|yes|on)$/i.test(text), written };
+    case "integer": {
+      const value = parseInteger(text);
+      return value.ok ? { kind, value: value.value, written } : { kind: "string", text };
+    }
+    case "float": {
+      const value = Number(text);
+      return Number.isFinite(value) ? { kind, value, written } : { kind: "string", text };
+    }
+    case "null":
+      return { kind };
+    case "date":
+      return isDate(text) ? { kind, text, written } : { kind: "string", text };
+    default:
+      return { kind: "string", text };
+  }
+}
+
+function isDate(text: string): boolean {
+  const parts = zuluDate.exec(text)?.slice(1).map(Number);
+  if (parts === undefined) {
+    return false;
+  }
+  const [year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0] = parts;
+  return (
+    month >= 1 &&
+    month <= 12 &&
+    day >= 1 &&
+    day <= daysOf(year, month) &&
+    hour < 24 &&
+    minute < 60 &&
+    second < 60
+  );
+}
+
+function daysOf(year: number, month: number): number {
+  if (month === 2) {
+    return (year % 4 === 0 && year % 100 !== 0) || year % 400 === 0 ? 29 : 28;
+  }
+  return [4, 6, 9, 11].includes(month) ? 30 : 31;
+}

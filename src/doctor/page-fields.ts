@@ -1,0 +1,23 @@
+// Blocks and lists of blocks in pages of the monitoring port; what is missing is empty.
+
+import { Fields, isJsonObject } from "../base/decode.ts";
+import { parseGoTime } from "../base/parse-go-time.ts";
+import { bigNanosPerMilli } from "../base/time-units.ts";
+
+export function* objectsIn(fields: Fields, name: string): Iterable<Fields> {
+  for (const one of fields.array(name)) {
+    if (isJsonObject(one)) {
+      yield new Fields(one);
+    }
+  }
+}
+
+export function inside(fields: Fields, name: string): Fields {
+  return new Fields(fields.object(name) ?? {});
+}
+
+/** In milliseconds; null is no time. */
+export function timeIn(fields: Fields, name: string): number | null {
+  const nanos = parseGoTime(fields.string(name, ""));
+  return nanos === null ? null : Number(nanos / bigNanosPerMilli);
+}

@@ -1,0 +1,242 @@
+// Looks at the folder of a store as a start would, on a disk that keeps nothing: what could not be read, what is lost, and what
+// can be done. The files stay as they are.
+
+import { DiskError, failureOf } from "../base/server-error.ts";
+import type { JetStreamOptions } from "../config/options/options.ts";
+import { friendlyBytes } from "../config/syntax/quantity.ts";
+import { openStore } from "../jetstream/account/account-stores.ts";
+import { decodeConsumerDescription } from "../jetstream/consumer/config/consumer-config-json.ts";
+import type { MessageStore } from "../jetstream/store/message-store.ts";
+import { MessageView } from "../jetstream/store/message-view.ts";
+import { natsServerStoreProblem } from "../jetstream/store/nats-server-store.ts";
+import type { FoundStream, Stores } from "../jetstream/store/stores.ts";
+import { SubjectFilter } from "../jetstream/store/subject-filter.ts";
+import type { StreamConfig } from "../jetstream/stream/config/stream-config.ts";
+import { decodeStreamDescription } from "../jetstream/stream/config/stream-config-json.ts";
+import type { Host } from "../ports/host.ts";
+import type { AdjustableLog } from "../ports/log.ts";
+import { openStores } from "../server/jetstream-stores.ts";
+import { UntouchedDisk } from "../storage/file/untouched-disk.ts";
+import { type Diagnostic, formatRanges } from "./diagnostic.ts";
+
+/** Every store has this file. */
+const lockName = ".lock";
+const cleanName = ".clean";
+const fullShare = 0.95;
+const restoreAdvice =
+  "restore them from a backup (nats stream restore), a mirror, or this stream's origin stream";
+
+export interface StoreToExamine {
+  /** That of JetStream. */
+  readonly directory: string;
+  /** How its files are encrypted. */
+  readonly options: JetStreamOptions;
+  /** Every message is read, not only what a start reads. */
+  readonly isThorough: boolean;
+}
+
+/** Throws DiskError unless the directory holds a Midge store. */
+export function requireOwnStore({ disk }: Host, directory: string): void {
+  const problem = natsServerStoreProblem(disk, directory);
+  if (problem !== null) {
+    throw new DiskError("EINVAL", problem);
+  }
+  if (!disk.exists(`${directory}/${lockName}`)) {
+    throw new DiskError("ENOENT", "no Midge store found");
+  }
+}
+
+/** Throws DiskError when the folder cannot be used, or a server uses it. */
+export async function* examineStore(
+  host: Host,
+  { directory, options, isThorough }: StoreToExamine,
+): AsyncGenerator<Diagnostic> {
+  const { clock, timers, random, checksumModule, ciphers, memory } = host;
+  const disk = new UntouchedDisk(host.disk);
+  const said: Diagnostic[] = [];
+  const log = noting(said);
+  const opened: { stores: Stores | null } = { stores: null };
+  const stores = openStores({
+    host: { clock, timers, random, checksumModule, ciphers, memory, disk, log },
+    options: { ...options, isInMemory: false, scrubRate: 0 },
+    directory,
+    wake: () => timers.endOfTurn(() => opened.stores?.commitTurn()),
+  });
+  opened.stores = stores;
+  yield* examineVolume(host, directory);
+  for (const found of stores.find()) {
+    const own = await Array.fromAsync(examineStream(stores, found, isThorough));
+    yield* own;
+    // What was said on the way is a detail of what was found.
+    const isReported = own.some(({ severity }) => severity === "error");
+    const { account, stream } = found.place;
+    for (const line of said.splice(0)) {
+      const severity = isReported ? "note" : line.severity;
+      yield { ...line, severity, subject: `stream '${account} > ${stream}'` };
+    }
+    // What waits for a sync hears that it is done.
+    await new Promise<void>((resolve) => timers.endOfTurn(resolve));
+  }
+  yield* said.splice(0);
+  await stores.close();
+}
+
+function* examineVolume({ disk }: Host, directory: string): Iterable<Diagnostic> {
+  const { free, total } = disk.space(directory);
+  if (free < total * (1 - fullShare)) {
+    yield {
+      severity: "warning",
+      subject: "disk",
+      problem: `only ${friendlyBytes(free)} of ${friendlyBytes(total)} are free`,
+      advice:
+        "free disk space, or set stream limits: streams reject new messages when the disk is full",
+    };
+  }
+  if (!disk.exists(`${directory}/${cleanName}`)) {
+    yield {
+      severity: "note",
+      subject: "store",
+      problem: "the last shutdown was not clean: the server was killed or lost power",
+      advice: "",
+    };
+  }
+}
+
+async function* examineStream(
+  stores: Stores,
+  found: FoundStream,
+  isThorough: boolean,
+): AsyncGenerator<Diagnostic> {
+  const { place, description } = found;
+  const subject = `stream '${place.account} > ${place.stream}'`;
+  const read = description === null ? null : decodeStreamDescription(description);
+  if (!read?.ok) {
+    yield {
+      severity: "error",
+      subject,
+      problem: `its stored configuration cannot be read${read ? `: ${read.refusal}` : ""}`,
+      advice:
+        "if the store is encrypted, pass the server configuration with -c; otherwise restore `meta` from a backup of the stream's directory",
+    };
+    return;
+  }
+  if (read.value.config.storage === "file") {
+    yield* examineMessages(stores, found, read.value.config, subject, isThorough);
+  }
+  for (const consumer of found.consumers) {
+    const about = `consumer '${place.account} > ${place.stream} > ${consumer.name}'`;
+    yield* examineConsumer(stores, found, consumer, about);
+  }
+}
+
+async function* examineMessages(
+  stores: Stores,
+  { place }: FoundStream,
+  config: StreamConfig,
+  subject: string,
+  isThorough: boolean,
+): AsyncGenerator<Diagnostic> {
+  const opened: { store: MessageStore | null } = { store: null };
+  const failure = failureOf(() => {
+    opened.store = openStore(stores, place.account, config);
+  });
+  const { store } = opened;
+  if (store === null) {
+    yield unreadable(subject, failure?.message ?? "");
+    return;
+  }
+  const unread = isThorough ? readAll(store) : [];
+  const gone = [...new Set([...(store.lost?.sequences ?? []), ...unread])].sort((a, b) => a - b);
+  if (gone.length > 0) {
+    yield {
+      severity: "error",
+      subject,
+      problem: `${gone.length} of its messages are lost to damaged files: ${formatRanges(gone)}`,
+      advice: restoreAdvice,
+    };
+  }
+  if (store.failure !== null || store.failedReads > 0) {
+    yield unreadable(subject, store.failure ?? "the disk returned read errors");
+  }
+  await store.close();
+}
+
+function unreadable(subject: string, reason: string): Diagnostic {
+  return {
+    severity: "error",
+    subject,
+    problem: `its messages cannot be read: ${reason}`,
+    advice: "copy the directory while it is still readable, and check the disk (dmesg, smartctl)",
+  };
+}
+
+/** Gives the sequences that are in the index and cannot be read. */
+function readAll(store: MessageStore): readonly number[] {
+  const view = new MessageView();
+  const missing: number[] = [];
+  let next = store.state.firstSequence;
+  while (store.next(SubjectFilter.all, next, view)) {
+    for (; next < view.sequence; next++) {
+      if (store.isPresent(next)) {
+        missing.push(next);
+      }
+    }
+    next = view.sequence + 1;
+  }
+  for (; next <= store.state.lastSequence; next++) {
+    if (store.isPresent(next)) {
+      missing.push(next);
+    }
+  }
+  return missing;
+}
+
+async function* examineConsumer(
+  stores: Stores,
+  { place }: FoundStream,
+  { name, description }: FoundStream["consumers"][number],
+  subject: string,
+): AsyncGenerator<Diagnostic> {
+  const read = description === null ? null : decodeConsumerDescription(description);
+  if (!read?.ok) {
+    yield {
+      severity: "error",
+      subject,
+      problem: `its stored configuration cannot be read${read ? `: ${read.refusal}` : ""}`,
+      advice: "delete and recreate the consumer; the stream keeps its messages",
+    };
+    return;
+  }
+  const journal = stores.openConsumer(place, name, "file");
+  if (journal.isDamaged || journal.failure !== null) {
+    yield {
+      severity: "warning",
+      subject,
+      problem: `part of its state cannot be read${journal.failure ? `: ${journal.failure}` : ""}`,
+      advice:
+        "the consumer keeps working, but redelivers some messages that were already acknowledged",
+    };
+  }
+  await journal.close();
+}
+
+function noting(said: Diagnostic[]): AdjustableLog {
+  const ignore = (): void => undefined;
+  const note =
+    (severity: Diagnostic["severity"]) =>
+    (text: string): void => {
+      said.push({ severity, subject: "store", problem: text, advice: "" });
+    };
+  return {
+    isDebug: false,
+    isTrace: false,
+    debug: ignore,
+    trace: ignore,
+    notice: ignore,
+    configure: ignore,
+    reopen: () => false,
+    warn: note("warning"),
+    error: note("error"),
+    fatal: note("error"),
+  };
+}

@@ -1,0 +1,66 @@
+// A consumer that is led elsewhere, as pages show it: where it stands by what the log has of it, and nothing can be asked of it.
+
+import { bigNanosPerMilli } from "../../base/time-units.ts";
+import type { ApiConsumer } from "../api/api-context.ts";
+import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import type { ConsumerStatus } from "../consumer/consumer-status.ts";
+import { backupOf, type ConsumerBackup } from "../consumer/state/consumer-backup.ts";
+import type { StateClock } from "../consumer/state/consumer-state.ts";
+import type { ConsumerReplica } from "../replica/consumer-replica.ts";
+
+export class FollowerConsumer implements ApiConsumer {
+  readonly name: string;
+  readonly config: ConsumerConfig;
+  readonly offlineReason: string = "";
+  readonly #replica: ConsumerReplica;
+  readonly #clock: StateClock;
+
+  constructor(name: string, config: ConsumerConfig, replica: ConsumerReplica, clock: StateClock) {
+    this.name = name;
+    this.config = config;
+    this.#replica = replica;
+    this.#clock = clock;
+  }
+
+  get createdNanos(): bigint {
+    return this.#replica.createdNanos;
+  }
+
+  status(): ConsumerStatus {
+    const { ledger, pending } = this.#replica;
+    const { maxDeliver, pauseUntilNanos } = this.config;
+    const now = BigInt(Math.round(this.#clock.wallMillis)) * bigNanosPerMilli;
+    const left = (pauseUntilNanos ?? now) - now;
+    return {
+      delivered: {
+        consumerSequence: ledger.deliveredConsumer,
+        streamSequence: ledger.deliveredStream,
+        lastActiveNanos: null,
+      },
+      ackFloor: {
+        consumerSequence: ledger.floorConsumer,
+        streamSequence: ledger.floorStream,
+        lastActiveNanos: null,
+      },
+      ackPending: ledger.pending.size,
+      redelivered: maxDeliver === 1 ? 0 : ledger.redelivered,
+      waiting: 0,
+      pending,
+      isPushBound: false,
+      pauseRemainingNanos: left > 0n ? left : 0n,
+      priorityGroups: [],
+    };
+  }
+
+  backup(lastSequence: number): ConsumerBackup {
+    return backupOf(this.#replica.ledger, this.#clock, lastSequence);
+  }
+
+  unpin(): boolean {
+    return false;
+  }
+
+  reset(_sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void {
+    onDone("this server is not the stream leader", 0);
+  }
+}

@@ -1,0 +1,81 @@
+// The consumers of a stream with replicas, while it is led here. Each leadership has its own: they go on where the replicas have them,
+// and end with it.
+
+import type { ConsumerLog } from "../consumer/consumer-log.ts";
+import { LeadershipLog } from "../replica/leadership-log.ts";
+import type { ConsumerHost } from "../replica/replicated-stream.ts";
+import type { StreamReplica } from "../replica/stream-replica.ts";
+import type { AccountConsumers } from "./account-consumers.ts";
+import { FollowerConsumer } from "./follower-consumer.ts";
+
+export interface LeaderConsumersDeps {
+  /** None is in them yet. */
+  readonly make: (log: ConsumerLog) => AccountConsumers;
+  /** Consumers did something in this turn: it goes into the log at its end. */
+  readonly onTurnEnded: () => void;
+}
+
+interface Leadership {
+  readonly log: LeadershipLog;
+  readonly consumers: AccountConsumers;
+}
+
+export class LeaderConsumers implements ConsumerHost {
+  readonly #deps: LeaderConsumersDeps;
+  #leadership: Leadership | null = null;
+  /** What follows the log. */
+  replica: StreamReplica | null = null;
+
+  constructor(deps: LeaderConsumersDeps) {
+    this.#deps = deps;
+  }
+
+  /** Null: the stream is led elsewhere. */
+  get current(): AccountConsumers | null {
+    return this.#leadership?.consumers ?? null;
+  }
+
+  /** Those that clients see, as the log has them; null: they run here. */
+  get followed(): readonly FollowerConsumer[] | null {
+    const { replica } = this;
+    return this.#leadership !== null || replica === null
+      ? null
+      : [...replica.consumers].flatMap(([name, consumer]) => {
+          const { config } = consumer;
+          return config === null || config.direct
+            ? []
+            : new FollowerConsumer(name, config, consumer, replica.clock);
+        });
+  }
+
+  /** How many those are: asked for often. */
+  get followedCount(): number | null {
+    if (this.#leadership !== null || this.replica === null) {
+      return null;
+    }
+    let count = 0;
+    for (const { config } of this.replica.consumers.values()) {
+      count += config === null || config.direct ? 0 : 1;
+    }
+    return count;
+  }
+
+  lead(replica: StreamReplica, entries: ConsumerLog): void {
+    const log = new LeadershipLog(entries, this.#deps.onTurnEnded);
+    const consumers = this.#deps.make(log);
+    this.#leadership = { log, consumers };
+    for (const [name, consumer] of replica.consumers) {
+      const { config, createdNanos } = consumer;
+      if (config !== null) {
+        consumers.adopt({ name, config, createdNanos }, consumer.snapshot());
+      }
+    }
+  }
+
+  stopLeading(): void {
+    const leadership = this.#leadership;
+    this.#leadership = null;
+    leadership?.log.end();
+    void leadership?.consumers.stop("leadership");
+  }
+}

@@ -1,0 +1,91 @@
+// A replica of a stream as its account has it: among the others, and in the hands of a group.
+
+import { assert } from "../../base/assert.ts";
+import type { CopyBytes } from "../../base/bytes.ts";
+import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
+import { ReplicatedStream } from "../replica/replicated-stream.ts";
+import type { StreamLocation } from "../store/stores.ts";
+import type { StreamDescription } from "../stream/config/stream-config-json.ts";
+import type { AccountAssets } from "./account-assets.ts";
+import type { AccountDeps } from "./account-deps.ts";
+import type { AccountStream } from "./account-stream.ts";
+import { LeaderConsumers } from "./leader-consumers.ts";
+
+export interface ReplicaToHost {
+  readonly description: StreamDescription;
+  /** Where its files are: a replica has its own, whatever its stream is called. */
+  readonly files: StreamLocation;
+  /** They are to be described next, as the stream is now. */
+  readonly isNew: boolean;
+  readonly openFile: (content: () => Uint8Array) => ReplacedFile;
+  /** It leads from now on, and takes messages at the end of this turn. */
+  readonly onLead: () => void;
+  /** Consumers did something in this turn. */
+  readonly onTurnEnded: () => void;
+  readonly onHalted: (reason: string) => void;
+  readonly copyBytes: CopyBytes;
+}
+
+export interface LocalReplica {
+  readonly local: AccountStream;
+  readonly replicated: ReplicatedStream;
+}
+
+/** Throws when its store cannot be opened. */
+export function hostReplica(
+  assets: AccountAssets,
+  deps: AccountDeps,
+  { description, files, isNew, openFile, onLead, onTurnEnded, onHalted, copyBytes }: ReplicaToHost,
+): LocalReplica {
+  const { config, createdNanos } = description;
+  const { storage, compression, firstSequence } = config;
+  // What is replicated is on disk in the journal anyway: replicas of memory streams survive a restart, too, and what is written here
+  // is synced when the journal is to let go of it.
+  const store = deps.stores.openMessages(files, {
+    storage: "file",
+    cost: storage,
+    compression,
+    isAsync: true,
+    isReplayable: true,
+    isNew,
+    firstSequence: Math.max(firstSequence, 1),
+  });
+  const made: { local: AccountStream | null } = { local: null };
+  const consumers = new LeaderConsumers({
+    make: (log) => {
+      assert(made.local !== null, "a replica cannot become leader without its stream");
+      return made.local.consumersWith(log);
+    },
+    onTurnEnded,
+  });
+  const replicated = new ReplicatedStream({
+    makeStream: (makeCommitter) => {
+      made.local = assets.host.open(description, store, { makeCommitter, consumers, files });
+      assert(made.local.stream !== null, "the stream is unexpectedly offline");
+      return made.local.stream;
+    },
+    createdNanos,
+    clock: {
+      get now(): number {
+        return deps.clock.monotonicMillis();
+      },
+      get wallMillis(): number {
+        return deps.clock.wallMillis();
+      },
+    },
+    consumers: {
+      lead: (replica, log) => {
+        made.local?.forgetUpdate();
+        consumers.lead(replica, log);
+        onLead();
+      },
+      stopLeading: () => consumers.stopLeading(),
+    },
+    openFile,
+    onHalted,
+    copyBytes,
+  });
+  consumers.replica = replicated.replica;
+  assert(made.local !== null, "the stream was not created");
+  return { local: made.local, replicated };
+}

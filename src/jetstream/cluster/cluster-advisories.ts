@@ -1,0 +1,223 @@
+// What servers of a cluster announce, each thing once: who leads from now on, which streams stand still for want of a majority, and who
+// was taken out. Leaders speak for their group, and without one the first of those that are left.
+
+import type { Log } from "../../ports/log.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import type { AccountStream } from "../account/account-stream.ts";
+import type { Advisories } from "../client/advisories.ts";
+import type { MetaGroup } from "../meta/meta-group.ts";
+import type { RescuedQuorum } from "../meta/rescue.ts";
+import type { ClusterView } from "./cluster-view.ts";
+
+const prefix = "$JS.EVENT.ADVISORY";
+const typePrefix = "io.nats.jetstream.advisory.v1";
+const lookMillis = 1000;
+/** Ticks without a leader until the quorum counts as lost, and looks until that is said again. */
+const lostTicks = 100;
+const againLooks = 13;
+
+export interface ClusterAdvisoriesDeps {
+  readonly log: Log;
+  readonly timers: Timers;
+  readonly serverName: string;
+  readonly serverId: string;
+  readonly clusterName: () => string;
+  readonly domain: () => string;
+  readonly meta: MetaGroup;
+  readonly replicator: Replicator;
+  readonly view: ClusterView;
+  /** In the system account. */
+  readonly system: Advisories;
+  readonly ofAccount: (name: string) => Advisories | null;
+  /** Streams with a log here. */
+  readonly replicas: () => Iterable<AnnouncedReplica>;
+}
+
+export interface AnnouncedReplica {
+  readonly local: AccountStream;
+  readonly replicated: { readonly group: ReplicaGroup | null; readonly isLeading: boolean };
+}
+
+export class ClusterAdvisories implements Disposable {
+  readonly #deps: ClusterAdvisoriesDeps;
+  readonly #ticker: Disposable;
+  /** In which term each group was led here when that was announced. */
+  readonly #announcedTerms: WeakMap<ReplicaGroup, number> = new WeakMap();
+  /** Looks since it was said that the quorum is lost. */
+  readonly #lost: Map<ReplicaGroup, number> = new Map();
+  #metaLeader = "";
+
+  constructor(deps: ClusterAdvisoriesDeps) {
+    this.#deps = deps;
+    this.#ticker = deps.timers.every(lookMillis, () => this.#lookForLost());
+  }
+
+  [Symbol.dispose](): void {
+    this.#ticker[Symbol.dispose]();
+  }
+
+  /** These may lead since a moment, or somebody else all servers. */
+  look(replicas: Iterable<AnnouncedReplica>): void {
+    this.#lookAtMeta();
+    for (const { local, replicated } of replicas) {
+      const { group, isLeading } = replicated;
+      if (group !== null && isLeading && this.#announcedTerms.get(group) !== group.term) {
+        this.#announcedTerms.set(group, group.term);
+        this.#announceStreamLeader(group, local);
+      }
+    }
+  }
+
+  /** Of this server, by an administrator. */
+  removed(): void {
+    const { serverName: server, serverId, clusterName, system } = this.#deps;
+    const event = { server, server_id: serverId, cluster: clusterName(), domain: this.#domain };
+    system.send(`${prefix}.SERVER.REMOVED`, `${typePrefix}.server_removed`, event);
+  }
+
+  rescued({ before, now }: RescuedQuorum): void {
+    const { serverName: server, serverId, clusterName, system, log } = this.#deps;
+    log.warn(`JetStream meta quorum lowered from ${before} to ${now} by an operator`);
+    system.send(`${prefix}.SERVER.META_RESCUE`, `${typePrefix}.meta_rescue`, {
+      server,
+      server_id: serverId,
+      prev_quorum: before,
+      new_quorum: now,
+      cluster: clusterName(),
+      domain: this.#domain,
+    });
+  }
+
+  get #domain(): string | undefined {
+    return this.#deps.domain() || undefined;
+  }
+
+  #lookAtMeta(): void {
+    const { meta, view, log, clusterName, system } = this.#deps;
+    const { group } = meta;
+    const leader = group?.leader ?? ("" as ReplicaId);
+    const isKnown = leader === "" || meta.state?.servers.has(peerOf(leader)) === true;
+    const isBeginning = leader === group?.id && !meta.isLeading;
+    if (group === null || leader === this.#metaLeader || !isKnown || isBeginning) {
+      return;
+    }
+    this.#metaLeader = leader;
+    if (leader === "") {
+      log.notice("JetStream cluster no metadata leader");
+    } else if (meta.isLeading) {
+      log.notice("Self is new JetStream cluster metadata leader");
+      system.send(`${prefix}.DOMAIN.LEADER_ELECTED`, `${typePrefix}.domain_leader_elected`, {
+        leader: view.shortOf(group.id),
+        replicas: view.membersOf(group),
+        cluster: clusterName(),
+        domain: this.#domain,
+      });
+    } else {
+      const where = `${view.nameOf(group.leader)}/${view.clusterOf(group.leader)}`;
+      log.notice(`JetStream cluster new metadata leader: ${where}`);
+    }
+  }
+
+  #announceStreamLeader(group: ReplicaGroup, local: AccountStream): void {
+    const { serverName: leader, view, ofAccount } = this.#deps;
+    const { account, name: stream } = local.access;
+    const members = { leader, replicas: view.membersOf(group), domain: this.#domain };
+    this.#send(account, `STREAM.LEADER_ELECTED.${stream}`, "stream_leader_elected", {
+      stream,
+      ...members,
+    });
+    for (const { name: consumer } of local.consumers()) {
+      this.#announceConsumerLeader(group, account, stream, consumer);
+    }
+    const { log, term } = group;
+    if (log.marker.index === 0 && log.termAt(1) === term) {
+      ofAccount(account)?.stream(stream, "create");
+    } else if (log.marker.index === 1 && log.termAt(2) === term) {
+      // Until now it had one replica, and no log.
+      ofAccount(account)?.stream(stream, "modify");
+    }
+  }
+
+  consumerCreated(account: string, stream: string, consumer: string): void {
+    const { meta, replicator } = this.#deps;
+    const group = replicator.group(meta.state?.find(account, stream)?.stream.group ?? "");
+    if (group !== undefined) {
+      this.#announceConsumerLeader(group, account, stream, consumer);
+    }
+  }
+
+  /** A consumer's leader is its stream's leader. */
+  #announceConsumerLeader(
+    group: ReplicaGroup,
+    account: string,
+    stream: string,
+    consumer: string,
+  ): void {
+    const { serverName: leader, view, system, ofAccount } = this.#deps;
+    const subject = `CONSUMER.LEADER_ELECTED.${stream}.${consumer}`;
+    const hasInterest = [system, ofAccount(account)].some((one) =>
+      one?.hasInterest(`${prefix}.${subject}`),
+    );
+    if (!hasInterest) {
+      return;
+    }
+    const members = { leader, replicas: view.membersOf(group), domain: this.#domain };
+    this.#send(account, subject, "consumer_leader_elected", { stream, consumer, ...members });
+  }
+
+  /** In the account, and in that of the system, which is told whose it is. */
+  #send(account: string, subject: string, type: string, event: object): void {
+    const { system, ofAccount } = this.#deps;
+    ofAccount(account)?.send(`${prefix}.${subject}`, `${typePrefix}.${type}`, { ...event });
+    system.send(`${prefix}.${subject}`, `${typePrefix}.${type}`, { account, ...event });
+  }
+
+  // --- without a leader
+
+  #lookForLost(): void {
+    this.#lookAtMeta();
+    if (this.#deps.replicator.isAtRest) {
+      this.#lost.clear();
+      return;
+    }
+    for (const { local, replicated } of this.#deps.replicas()) {
+      const { group } = replicated;
+      if (group === null || group.leaderlessTicks < lostTicks) {
+        if (group !== null) {
+          this.#lost.delete(group);
+        }
+        continue;
+      }
+      const looks = this.#lost.get(group) ?? 0;
+      this.#lost.set(group, (looks + 1) % againLooks);
+      if (looks === 0 && this.#isFirst(group)) {
+        this.#quorumLost(group, local);
+      }
+    }
+  }
+
+  #isFirst(group: ReplicaGroup): boolean {
+    const { replicator } = this.#deps;
+    const isThere = (id: ReplicaId): boolean =>
+      id === group.id || !replicator.silenceOf(peerOf(id)).isSilent;
+    return group.members.voters.filter(isThere).toSorted()[0] === group.id;
+  }
+
+  #quorumLost(group: ReplicaGroup, local: AccountStream): void {
+    const { log, view } = this.#deps;
+    const { account, name: stream } = local.access;
+    log.warn(
+      `JetStream cluster stream '${account} > ${stream}' has NO quorum, stalled: a majority of its replicas must be running`,
+    );
+    const members = { replicas: view.membersOf(group), domain: this.#domain };
+    for (const { name: consumer } of local.consumers()) {
+      const subject = `CONSUMER.QUORUM_LOST.${stream}.${consumer}`;
+      this.#send(account, subject, "consumer_quorum_lost", { stream, consumer, ...members });
+    }
+    const subject = `STREAM.QUORUM_LOST.${stream}`;
+    this.#send(account, subject, "stream_quorum_lost", { stream, ...members });
+  }
+}

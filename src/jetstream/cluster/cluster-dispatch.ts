@@ -1,0 +1,361 @@
+// Gets each request executed by exactly one server of the cluster. The server that accepted a request owns it until it has a
+// result: it offers the request to one server at a time, and to another one only after that server has declined it. A server that
+// declines keeps nothing, so no request can run twice, or long after its client was told that it failed.
+
+import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
+import { isClientInfo } from "../../broker/imports/request-info.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { Timers } from "../../ports/timers.ts";
+import type { PeerId } from "../../replication/replica-id.ts";
+import type {
+  DispatchResult,
+  Execution,
+  RequestDispatch,
+  RoutedRequest,
+} from "../api/request-dispatch.ts";
+import type { AccountClient } from "../client/account-client.ts";
+import type { RequestRouting } from "./request-routing.ts";
+
+/** Followed by a peer id. Servers of the previous release do not subscribe, which is how they are recognised. */
+const peerPrefix = "$MIDGE.API.PEER.";
+/** Followed by a hash of domain and server name. Nothing is published here: the subscription is the advertisement. */
+const ownerPrefix = "$MIDGE.API.OWNER.";
+/** How long a request waits for a leader. Most clients time out after five seconds. */
+const leaderWaitMillis = 4000;
+/** A change that is committed is waited for longer: the stream may have to be copied first. */
+const confirmWaitMillis = 10_000;
+/** After this long without a response from a live server, the request or the response is taken to be lost. */
+const responseWaitMillis = 120_000;
+const minRetryMillis = 2;
+const maxRetryMillis = 50;
+const watchMillis = 50;
+/** The time that an execution has to finish after its server lost the leadership. */
+const graceMillis = 500;
+const maxRequests = 20_000;
+const maxRequestBytes = 64 * 1024 * 1024;
+const decoder: TextDecoder = new TextDecoder();
+
+export interface ClusterDispatchDeps {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly systemClient: AccountClient;
+  readonly self: PeerId;
+  readonly serverName: string;
+  /** Unique to this process, so that a response to an earlier process is never matched. */
+  readonly serverId: string;
+  /** A subject token for a server name in this JetStream domain. */
+  readonly tokenOf: (serverName: string) => string;
+  readonly routing: RequestRouting;
+  readonly execute: (request: RoutedRequest, execution: Execution) => void;
+}
+
+/** `leader` is the server to try next, if the declining server knows one. */
+type Response = DispatchResult | { readonly kind: "retry"; readonly leader?: PeerId | undefined };
+
+interface Owned {
+  readonly request: RoutedRequest;
+  readonly onResult: (result: DispatchResult) => void;
+  readonly sinceMillis: number;
+  attempts: number;
+}
+
+interface Running {
+  readonly request: RoutedRequest;
+  readonly epoch: string;
+  readonly execution: Execution;
+  currentMillis: number;
+}
+
+export class ClusterDispatch implements RequestDispatch, Disposable {
+  readonly #deps: ClusterDispatchDeps;
+  readonly #subscription: Disposable;
+  #advertisement: Disposable | null = null;
+  /** Declined, or without a destination; in order of arrival. */
+  readonly #waiting: Owned[] = [];
+  /** Offered to another server, by attempt id. */
+  readonly #offered: Map<string, { owned: Owned; peer: PeerId; isRedirected: boolean }> = new Map();
+  readonly #running: Set<Running> = new Set();
+  #retryTimer: Disposable | null = null;
+  #watchTimer: Disposable | null = null;
+  #requests = 0;
+  #requestBytes = 0;
+  #lastAttempt = 0;
+  #isDisposed = false;
+
+  constructor(deps: ClusterDispatchDeps) {
+    this.#deps = deps;
+    this.#subscription = deps.systemClient.subscribe(peerPrefix + deps.self, {
+      deliver: ({ body }) => this.#receive(decoder.decode(body)),
+    });
+  }
+
+  /** Call when the API's subscriptions exist. Until then this server declines all requests. */
+  start(): void {
+    const { systemClient, tokenOf, serverName } = this.#deps;
+    const subject = ownerPrefix + tokenOf(serverName);
+    this.#advertisement = systemClient.subscribe(subject, { deliver: () => undefined });
+  }
+
+  /** Fails the requests that this server still owns. */
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    const resources = [this.#subscription, this.#advertisement, this.#retryTimer, this.#watchTimer];
+    for (const resource of resources) {
+      resource?.[Symbol.dispose]();
+    }
+    const owned = [...this.#waiting.splice(0), ...this.#offered.values().map((one) => one.owned)];
+    this.#offered.clear();
+    for (const one of owned) {
+      this.#finish(one, { kind: "unavailable" });
+    }
+  }
+
+  acceptsOwnRequests(serverName: string): boolean {
+    const { systemClient, tokenOf } = this.#deps;
+    return systemClient.hasListener(ownerPrefix + tokenOf(serverName));
+  }
+
+  // --- as the owner of a request
+
+  send(request: RoutedRequest, onResult: (result: DispatchResult) => void): void {
+    if (this.#isDisposed || this.#requests >= maxRequests || this.#requestBytes > maxRequestBytes) {
+      onResult({ kind: "unavailable" });
+      return;
+    }
+    this.#requests++;
+    this.#requestBytes += sizeOf(request);
+    const sinceMillis = this.#deps.clock.monotonicMillis();
+    this.#attempt({ request, onResult, sinceMillis, attempts: 0 });
+  }
+
+  /** Leadership or assignments changed, so waiting requests may have a destination now. */
+  retryNow(): void {
+    this.#retryTimer?.[Symbol.dispose]();
+    this.#retryTimer = null;
+    for (const owned of this.#waiting.splice(0)) {
+      this.#attempt(owned);
+    }
+  }
+
+  #attempt(owned: Owned): void {
+    const destination = this.#deps.routing.destinationOf(owned.request, this.#isLate(owned));
+    if (destination.kind === "here") {
+      this.#run(owned.request, destination.epoch, this.#isLate(owned), (response) =>
+        this.#settle(owned, response),
+      );
+    } else if (destination.kind === "peers") {
+      // A server of the previous release cannot name the leader, so it is the last choice.
+      const current = destination.peers.filter((one) => this.#takesOffers(one));
+      const peer = current[owned.attempts++ % current.length];
+      if (peer === undefined) {
+        this.#settle(owned, { kind: destination.isProbe ? "retry" : "legacy" });
+      } else {
+        this.#offer(owned, peer, false);
+      }
+    } else {
+      this.#settle(owned, { kind: destination.kind === "wait" ? "retry" : destination.kind });
+    }
+  }
+
+  #offer(owned: Owned, peer: PeerId, isRedirected: boolean): void {
+    const { self, serverId } = this.#deps;
+    const id = `${serverId}.${++this.#lastAttempt}`;
+    this.#offered.set(id, { owned, peer, isRedirected });
+    this.#watch();
+    this.#post(peer, { id, from: self, isLate: this.#isLate(owned), request: owned.request });
+  }
+
+  #responded(id: string, response: Response): void {
+    const offer = this.#offered.get(id);
+    if (offer === undefined) {
+      return;
+    }
+    this.#offered.delete(id);
+    const { routing, self } = this.#deps;
+    const { owned, peer, isRedirected } = offer;
+    const leader = response.kind === "retry" && !isRedirected ? response.leader : undefined;
+    if (response.kind === "reply") {
+      routing.servedBy(owned.request, peer);
+    }
+    if (leader === undefined || leader === self || !routing.isReachable(leader)) {
+      this.#settle(owned, response);
+    } else if (this.#takesOffers(leader)) {
+      this.#offer(owned, leader, true);
+    } else {
+      this.#finish(owned, { kind: "legacy" });
+    }
+  }
+
+  #settle(owned: Owned, response: Response): void {
+    const { clock, timers } = this.#deps;
+    const waited = clock.monotonicMillis() - owned.sinceMillis;
+    if (response.kind !== "retry") {
+      this.#finish(owned, response);
+    } else if (this.#isDisposed || waited > timeoutOf(owned.request) + 4 * maxRetryMillis) {
+      // The margin leaves time for attempts that are marked as late.
+      this.#finish(owned, { kind: "unavailable" });
+    } else {
+      this.#waiting.push(owned);
+      const delay = Math.min(Math.max(Math.round(waited / 4), minRetryMillis), maxRetryMillis);
+      this.#retryTimer ??= timers.after(delay, () => this.retryNow());
+    }
+  }
+
+  #finish(owned: Owned, result: DispatchResult): void {
+    this.#requests--;
+    this.#requestBytes -= sizeOf(owned.request);
+    owned.onResult(result);
+  }
+
+  #isLate({ request, sinceMillis }: Owned): boolean {
+    return this.#deps.clock.monotonicMillis() - sinceMillis > timeoutOf(request);
+  }
+
+  #takesOffers(peer: PeerId): boolean {
+    return this.#deps.systemClient.hasListener(peerPrefix + peer);
+  }
+
+  // --- as the executor
+
+  #consider(request: RoutedRequest, isLate: boolean, respond: (response: Response) => void): void {
+    const destination =
+      this.#advertisement === null ? null : this.#deps.routing.destinationOf(request, isLate);
+    if (destination === null || destination.kind === "wait") {
+      respond({ kind: "retry" });
+    } else if (destination.kind === "here") {
+      this.#run(request, destination.epoch, isLate, respond);
+    } else if (destination.kind === "peers") {
+      respond({ kind: "retry", leader: destination.isProbe ? undefined : destination.peers[0] });
+    } else {
+      respond({ kind: destination.kind });
+    }
+  }
+
+  #run(
+    request: RoutedRequest,
+    epoch: string,
+    isLate: boolean,
+    respond: (response: Response) => void,
+  ): void {
+    const { clock, routing, execute } = this.#deps;
+    const execution: Execution = {
+      isCurrent: () => {
+        const now = routing.destinationOf(request, isLate);
+        return now.kind === "here" && now.epoch === epoch;
+      },
+      finish: (result) => {
+        if (this.#running.delete(running)) {
+          respond(result as Response);
+        }
+      },
+      onAbandoned: () => execution.finish({ kind: "retry" }),
+    };
+    const running = { request, epoch, execution, currentMillis: clock.monotonicMillis() };
+    this.#running.add(running);
+    execute(request, execution);
+    if (this.#running.has(running)) {
+      this.#watch();
+    }
+  }
+
+  // --- failures
+
+  #watch(): void {
+    if (this.#isDisposed) {
+      return;
+    }
+    this.#watchTimer ??= this.#deps.timers.after(watchMillis, () => {
+      this.#watchTimer = null;
+      this.#checkOffers();
+      this.#checkRunning();
+      if (this.#offered.size + this.#running.size > 0) {
+        this.#watch();
+      }
+    });
+  }
+
+  /** A server that failed may have executed the request, so only a read is sent again. */
+  #checkOffers(): void {
+    const { clock, routing } = this.#deps;
+    for (const [id, { owned, peer }] of this.#offered) {
+      const { isReadOnly } = owned.request;
+      const isSilent = !routing.isReachable(peer) && (isReadOnly || this.#isLate(owned));
+      const isLost = clock.monotonicMillis() - owned.sinceMillis > responseWaitMillis;
+      if (isSilent || isLost || !this.#takesOffers(peer)) {
+        this.#responded(id, { kind: isReadOnly ? "retry" : "unavailable" });
+      }
+    }
+  }
+
+  /** A stream drops its uncommitted work with its leadership. The catalog completes the meta leader's work by itself. */
+  #checkRunning(): void {
+    const now = this.#deps.clock.monotonicMillis();
+    for (const running of this.#running) {
+      const { scope } = running.request;
+      if ((scope !== "stream" && scope !== "show") || running.execution.isCurrent()) {
+        running.currentMillis = now;
+      } else if (now - running.currentMillis > graceMillis) {
+        running.execution.onAbandoned();
+      }
+    }
+  }
+
+  // --- messages
+
+  #post(to: string, message: object): void {
+    this.#deps.systemClient.publish(peerPrefix + to, JSON.stringify(message));
+  }
+
+  #receive(text: string): void {
+    const parsed = parseJsonObject(text);
+    const { id, from, isLate, request, response }: JsonObject = parsed.ok ? parsed.value : {};
+    if (typeof id !== "string") {
+      return;
+    }
+    if (isResponse(response)) {
+      this.#responded(id, response);
+    } else if (typeof from === "string" && /^[\w-]+$/.test(from) && isRequest(request)) {
+      this.#consider(request, isLate === true, (result) =>
+        this.#post(from, { id, response: result }),
+      );
+    }
+  }
+}
+
+function timeoutOf({ operation }: RoutedRequest): number {
+  return operation.kind === "confirm" ? confirmWaitMillis : leaderWaitMillis;
+}
+
+function sizeOf({ operation }: RoutedRequest): number {
+  return operation.kind === "api" ? operation.text.length + operation.headers.length : 0;
+}
+
+const isText = (value: unknown): value is string => typeof value === "string";
+
+function isRequest(value: unknown): value is RoutedRequest {
+  const { scope, account, stream, operation }: JsonObject = isJsonObject(value) ? value : {};
+  if (![scope, account, stream].every(isText) || !isJsonObject(operation)) {
+    return false;
+  }
+  const { kind, subject, skipped, text, headers, client, index, inactiveNanos } = operation;
+  if (kind === "api") {
+    const hasClient = client === null || isClientInfo(client);
+    return [subject, text, headers].every(isText) && typeof skipped === "number" && hasClient;
+  }
+  if (kind === "checkConsumers") {
+    const hasThreshold = isText(inactiveNanos) && /^-?\d{1,20}$/.test(inactiveNanos);
+    return hasThreshold && typeof operation["maxAckPending"] === "number";
+  }
+  return kind === "confirm" && typeof index === "number";
+}
+
+function isResponse(value: unknown): value is Response {
+  const { kind, json, headers, leader }: JsonObject = isJsonObject(value) ? value : {};
+  if (kind === "reply") {
+    const isLine = (line: unknown): boolean =>
+      Array.isArray(line) && line.length === 2 && line.every(isText);
+    return isText(json) && Array.isArray(headers) && headers.every(isLine);
+  }
+  const isPlain = kind === "none" || kind === "unavailable" || kind === "offline";
+  return isPlain || (kind === "retry" && (leader === undefined || isText(leader)));
+}

@@ -1,0 +1,116 @@
+// Decodes and indexes the streams in the meta group's state, wherever their replicas are.
+
+import { peerOf } from "../../replication/replica-id.ts";
+import type { StreamAlternate } from "../api/stream-catalog.ts";
+import type { MetaStream } from "../meta/meta-entry.ts";
+import type { MetaState, PlacedStream } from "../meta/meta-state.ts";
+import type { StreamConfig } from "../stream/config/stream-config.ts";
+import {
+  decodeStreamDescription,
+  type StreamDescription,
+} from "../stream/config/stream-config-json.ts";
+
+export interface KnownStream {
+  readonly placed: PlacedStream;
+  readonly config: StreamConfig;
+  readonly createdNanos: bigint;
+}
+
+const decoded: WeakMap<Uint8Array, StreamDescription> = new WeakMap();
+
+/** Each is read once. Null: it is of a later version. */
+export function descriptionOf({ description }: MetaStream): StreamDescription | null {
+  const known = decoded.get(description);
+  if (known !== undefined) {
+    return known;
+  }
+  const read = decodeStreamDescription(description);
+  if (read.ok) {
+    decoded.set(description, read.value);
+  }
+  return read.ok ? read.value : null;
+}
+
+const readBefore: WeakMap<PlacedStream, KnownStream> = new WeakMap();
+
+/** Null: it is of a later version. */
+export function knownStream(placed: PlacedStream): KnownStream | null {
+  const before = readBefore.get(placed);
+  const description = before === undefined ? descriptionOf(placed.stream) : null;
+  if (description === null) {
+    return before ?? null;
+  }
+  const made = { placed, ...description };
+  readBefore.set(placed, made);
+  return made;
+}
+
+/** All streams by account and name, with a blank between. What one change costs does not grow with their number. */
+export class StreamIndex {
+  readonly #all: Map<string, KnownStream> = new Map();
+  /** By group: where it stands. */
+  readonly #keys: Map<string, string> = new Map();
+  readonly #stale: Set<string> = new Set();
+  #state: MetaState | null = null;
+  /** Of which it was said what is new. */
+  #reportedState: MetaState | null = null;
+
+  /** Gives the groups of which something is new; null: of all. */
+  changed(state: MetaState | null): Iterable<string> | null {
+    const isOther = state !== this.#reportedState;
+    this.#reportedState = state;
+    for (const group of state?.changed ?? []) {
+      this.#stale.add(group);
+    }
+    return isOther ? null : (state?.changed ?? []);
+  }
+
+  in(state: MetaState | null): ReadonlyMap<string, KnownStream> {
+    if (state !== this.#state) {
+      this.#state = state;
+      this.#all.clear();
+      this.#keys.clear();
+      for (const group of state?.streams.keys() ?? []) {
+        this.#stale.add(group);
+      }
+    }
+    for (const group of this.#stale) {
+      this.#renew(group, state?.streams.get(group));
+    }
+    this.#stale.clear();
+    return this.#all;
+  }
+
+  #renew(group: string, placed: PlacedStream | undefined): void {
+    const known = placed === undefined ? null : knownStream(placed);
+    const before = this.#keys.get(group) ?? "";
+    if (known !== null) {
+      const { account, name } = known.placed.stream;
+      this.#keys.set(group, `${account} ${name}`);
+      this.#all.set(`${account} ${name}`, known);
+    } else if (this.#all.get(before)?.placed.stream.group === group) {
+      // Another one of this name may be there by now.
+      this.#all.delete(before);
+    }
+    if (known === null) {
+      this.#keys.delete(group);
+    }
+  }
+}
+
+/** The stream and its mirrors. */
+export function alternatesOf(
+  state: MetaState | null,
+  all: Iterable<KnownStream>,
+  account: string,
+  stream: string,
+): readonly StreamAlternate[] {
+  return [...all]
+    .filter(({ placed }) => placed.stream.account === account)
+    .filter(({ config: { name, mirror } }) => name === stream || mirror?.name === stream)
+    .map(({ placed, config }) => {
+      const [replica] = placed.replicas;
+      const server = replica === undefined ? undefined : state?.servers.get(peerOf(replica));
+      return { name: config.name, cluster: server?.cluster ?? "" };
+    });
+}

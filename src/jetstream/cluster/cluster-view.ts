@@ -1,0 +1,303 @@
+// A cluster as this server sees it: who leads which group, and how far the others are. Only a leader knows how far; of others a server
+// knows whether they are there.
+
+import { omitEmpty } from "../../base/go-json.ts";
+import { goDuration, goTime } from "../../base/go-time.ts";
+import { nanosPerMilli } from "../../base/time-units.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import type { ClusterIdentity, ClusterStatus, LaggingReplica } from "../api/cluster-status.ts";
+import { metaProblem, unreadyStreams } from "../meta/cluster-health.ts";
+import type { MetaGroup } from "../meta/meta-group.ts";
+import type { PlacedStream } from "../meta/meta-state.ts";
+import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
+import type { KnownStream } from "./cluster-streams.ts";
+
+/** How tools call the group of all servers. */
+const metaName = "_meta_";
+/** How Go shows a time that is not set. */
+const zeroTime = "0001-01-01T00:00:00Z";
+
+export interface ClusterViewDeps {
+  readonly meta: MetaGroup;
+  readonly replicator: Replicator;
+  readonly serverName: string;
+  readonly clusterName: () => string;
+  /** Groups talk in it. */
+  readonly systemAccount: string;
+  readonly hashOf: (name: string) => string;
+  readonly streams: () => ReadonlyMap<string, KnownStream>;
+  /** A stream that runs here without a log. */
+  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
+  /** Requests that wait. */
+  readonly waiting: () => { readonly requests: number; readonly infos: number };
+}
+
+export class ClusterView implements ClusterStatus {
+  readonly #deps: ClusterViewDeps;
+
+  constructor(deps: ClusterViewDeps) {
+    this.#deps = deps;
+  }
+
+  get identity(): ClusterIdentity {
+    const { meta, replicator } = this.#deps;
+    return { peer: replicator.peer, group: meta.lastingGroup, presentGroup: meta.presentGroup };
+  }
+
+  get isLeading(): boolean {
+    return this.#deps.meta.isLeading;
+  }
+
+  get groupCount(): number {
+    return this.#deps.replicator.names.length;
+  }
+
+  // --- streams
+
+  shown(account: string, stream: string): object | undefined {
+    const { clusterName, serverName, isLocalUnreplicated } = this.#deps;
+    const known = this.#find(account, stream);
+    const group = this.#groupOf(known);
+    if (group === undefined || known === undefined) {
+      const isHere = isLocalUnreplicated(account, stream);
+      return isHere ? { name: clusterName(), leader: serverName } : undefined;
+    }
+    return {
+      name: clusterName(),
+      raft_group: group.name,
+      ...this.#leaderOf(group),
+      system_account: true,
+      traffic_account: this.#deps.systemAccount,
+      replicas: omitEmpty(this.#othersOf(group)),
+      desired: this.#desired(group, known.placed),
+    };
+  }
+
+  consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined {
+    const group = this.#groupOf(this.#find(account, stream));
+    return replicas > 1 || group === undefined
+      ? this.shown(account, stream)
+      : { name: this.#deps.clusterName(), ...this.#leaderOf(group, false) };
+  }
+
+  groupOf(account: string, stream: string): string | undefined {
+    return this.#find(account, stream)?.placed.stream.group;
+  }
+
+  leads(account: string, stream: string): boolean {
+    const group = this.#groupOf(this.#find(account, stream));
+    return group?.isLeading ?? this.#deps.isLocalUnreplicated(account, stream);
+  }
+
+  #find(account: string, stream: string): KnownStream | undefined {
+    return this.#deps.streams().get(`${account} ${stream}`);
+  }
+
+  #groupOf(known: KnownStream | undefined): ReplicaGroup | undefined {
+    return known && this.#deps.replicator.group(known.placed.stream.group);
+  }
+
+  /** Where the replicas are to be, while they are not. */
+  #desired(group: ReplicaGroup, { replicas, origin }: PlacedStream): object | undefined {
+    if (origin === null) {
+      return undefined;
+    }
+    const before = decodeStreamDescription(origin.description);
+    const placement = before.ok ? before.value.config.placement : null;
+    const [first] = replicas;
+    return {
+      created: goTime(BigInt(origin.changedMillis) * BigInt(nanosPerMilli)),
+      name: first === undefined ? undefined : this.clusterOf(first),
+      replicas: replicas.map((id) => ({ name: this.nameOf(id), peer: this.shortOf(id) })),
+      origin: {
+        replicas: origin.replicas.length,
+        placement: placement === null ? undefined : placementJson(placement),
+      },
+      status: group.isLeading ? this.#waitingFor(group, replicas) : undefined,
+    };
+  }
+
+  /** Why the replicas are not yet where they are to be, in the words that tools look for. */
+  #waitingFor({ members }: ReplicaGroup, wanted: readonly ReplicaId[]): object {
+    const missing = wanted.filter((id) => !members.voters.includes(id));
+    if (missing.some((id) => this.#deps.replicator.silenceOf(peerOf(id)).isSilent)) {
+      return { description: "waiting for quorum to add peer", type: "quorum" };
+    }
+    return missing.length > 0
+      ? { description: "waiting for desired peers to catch up", type: "catchup" }
+      : { description: "waiting for membership change to commit", type: "membership" };
+  }
+
+  // --- groups
+
+  meta(): object {
+    const { meta, clusterName, waiting } = this.#deps;
+    const { group } = meta;
+    const { requests, infos } = waiting();
+    const voters = group?.members.voters ?? [];
+    return {
+      name: clusterName(),
+      ...(group === null ? {} : this.#leaderOf(group, false)),
+      peer: group === null || group.leader === "" ? undefined : this.shortOf(group.leader),
+      replicas: group === null ? undefined : omitEmpty(this.#othersOf(group)),
+      cluster_size: voters.length,
+      quorum_needed: group?.quorum ?? 1,
+      rescue: omitEmpty((group?.log.loweredQuorum ?? 0) > 0),
+      pending: requests + infos,
+      pending_requests: requests,
+      pending_infos: infos,
+      snapshot: {
+        pending_entries: group === null ? 0 : entriesIn(group),
+        pending_size: group?.log.bytes ?? 0,
+        last_time: meta.saved === null ? zeroTime : goTime(meta.saved.atNanos),
+        last_duration: omitEmpty(Math.round((meta.saved?.tookMillis ?? 0) * nanosPerMilli)),
+      },
+    };
+  }
+
+  groups(account: string): Readonly<Record<string, object>> {
+    const { replicator, meta, systemAccount } = this.#deps;
+    const shown = replicator.names.flatMap((name) => {
+      const group = replicator.group(name);
+      const isMeta = meta.group?.name === name;
+      const owner = isMeta ? systemAccount : meta.state?.streams.get(name)?.stream.account;
+      const isShown = group !== undefined && owner === account;
+      return isShown ? [[isMeta ? metaName : name, this.#body(group)] as const] : [];
+    });
+    return Object.fromEntries(shown);
+  }
+
+  #body(group: ReplicaGroup): object {
+    const { log, members, leader, error } = group;
+    const lastState = group.isLeading ? "LEADER" : "FOLLOWER";
+    const state = leader === "" ? "CANDIDATE" : lastState;
+    const vote = group.vote === "" ? undefined : this.shortOf(group.vote);
+    return {
+      id: this.shortOf(group.id),
+      state: error === null ? state : "CLOSED",
+      size: members.voters.length,
+      quorum_needed: group.quorum,
+      observer: omitEmpty(!members.voters.includes(group.id)),
+      overrun: omitEmpty(group.refusal === "full"),
+      committed: group.committed,
+      applied: group.applied,
+      catching_up: omitEmpty(!group.isUpToDate),
+      leader: leader === "" ? undefined : this.shortOf(leader),
+      leader_since: sinceOf(group),
+      ever_had_leader: group.term > 0,
+      term: group.term,
+      voted_for: vote,
+      pterm: log.lastTerm,
+      pindex: log.lastIndex,
+      system_account: true,
+      traffic_account: this.#deps.systemAccount,
+      ipq_proposal_len: 0,
+      ipq_entry_len: 0,
+      ipq_resp_len: 0,
+      ipq_apply_len: 0,
+      wal: {
+        messages: entriesIn(group),
+        bytes: log.bytes,
+        first_seq: log.marker.index + 1,
+        first_ts: zeroTime,
+        last_seq: log.lastIndex,
+        last_ts: zeroTime,
+        consumer_count: 0,
+      },
+      wal_error: error ?? undefined,
+      peers: Object.fromEntries(group.peers.map((id) => [this.shortOf(id), this.#peer(group, id)])),
+    };
+  }
+
+  #peer(group: ReplicaGroup, id: ReplicaId): object {
+    const { millis } = this.#deps.replicator.silenceOf(peerOf(id));
+    return {
+      name: this.nameOf(id),
+      known: group.members.voters.includes(id),
+      last_replicated_index: omitEmpty(group.matchOf(id)),
+      last_seen: goDuration(Math.round(millis * nanosPerMilli)),
+    };
+  }
+
+  #leaderOf(group: ReplicaGroup, isTimed = true): object {
+    return {
+      leader: group.leader === "" ? undefined : this.nameOf(group.leader),
+      leader_since: isTimed ? sinceOf(group) : undefined,
+    };
+  }
+
+  /** Without a leader this server, too, is one of them. */
+  #othersOf(group: ReplicaGroup): readonly object[] {
+    return group.leader === ""
+      ? this.membersOf(group)
+      : group.peers.map((id) => this.#memberOf(group, id));
+  }
+
+  /** All of them, this server first. */
+  membersOf(group: ReplicaGroup): readonly object[] {
+    return [group.id, ...group.peers].map((id) => this.#memberOf(group, id));
+  }
+
+  #memberOf(group: ReplicaGroup, id: ReplicaId): object {
+    const { millis, isSilent } = this.#deps.replicator.silenceOf(peerOf(id));
+    const isHere = id === group.id;
+    // Who does not count for the majority yet cannot go on alone.
+    const isPending = group.members.learners.includes(id) && !this.#isObserver(group, id);
+    const lag = group.isLeading && !isHere ? Math.max(0, group.committed - group.matchOf(id)) : 0;
+    return {
+      name: this.nameOf(id),
+      current: isHere || (lag === 0 && !isSilent && !isPending),
+      offline: omitEmpty(isSilent && !isHere),
+      // 0 would be never.
+      active: isHere ? 0 : Math.round(Math.max(millis, 1) * nanosPerMilli),
+      lag: omitEmpty(lag),
+      peer: this.shortOf(id),
+      pending: omitEmpty(isPending),
+    };
+  }
+
+  /** Of a leaf node: nobody of its cluster has a vote in the meta group, or waits for one. */
+  #isObserver(group: ReplicaGroup, id: ReplicaId): boolean {
+    const { meta } = this.#deps;
+    const cluster = this.clusterOf(id);
+    return (
+      group === meta.group && !group.members.voters.some((one) => this.clusterOf(one) === cluster)
+    );
+  }
+
+  nameOf(id: ReplicaId): string {
+    const { meta } = this.#deps;
+    const short = id.slice(0, id.indexOf("-"));
+    const name = meta.state?.servers.get(peerOf(id))?.name;
+    return name ?? `Server name unknown at this time (peerID: ${short})`;
+  }
+
+  clusterOf(id: ReplicaId): string {
+    const { meta, clusterName } = this.#deps;
+    return meta.state?.servers.get(peerOf(id))?.cluster ?? clusterName();
+  }
+
+  shortOf(id: ReplicaId): string {
+    return this.#deps.hashOf(this.nameOf(id));
+  }
+
+  // --- health
+
+  problem(): string | null {
+    return metaProblem(this.#deps);
+  }
+
+  lagging(): readonly LaggingReplica[] {
+    return unreadyStreams(this.#deps);
+  }
+}
+
+function sinceOf({ isLeading, leaderSinceNanos }: ReplicaGroup): string | undefined {
+  return isLeading && leaderSinceNanos !== null ? goTime(leaderSinceNanos) : undefined;
+}
+
+function entriesIn({ log }: ReplicaGroup): number {
+  return log.lastIndex - log.marker.index;
+}

@@ -1,0 +1,101 @@
+// Decides when /healthz may report a clustered server as healthy. The rule is that the next server can then be taken down safely: this
+// server is a caught-up voter of the meta group and of each of its stream groups, and no former identity of it is still counted.
+
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import type { MetaGroup } from "./meta-group.ts";
+import type { PlacedStream } from "./meta-state.ts";
+
+export interface ClusterHealthDeps {
+  readonly meta: MetaGroup;
+  readonly replicator: Replicator;
+  readonly serverName: string;
+  /** Whether this server serves the stream as its only replica, without a log. */
+  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
+}
+
+export interface UnreadyStream {
+  readonly account: string;
+  readonly stream: string;
+  readonly reason: string;
+}
+
+/** Returns null if the meta layer is ready. */
+export function metaProblem(deps: ClusterHealthDeps): string | null {
+  const { meta, replicator } = deps;
+  const { group, state } = meta;
+  if (group?.error) {
+    return `JetStream meta layer write error: ${group.error}`;
+  }
+  if (group === null || group.leader === "") {
+    return "JetStream has not established contact with a meta leader";
+  }
+  if (!meta.isCurrent || !group.hasCaughtUp || state?.servers.has(replicator.peer) !== true) {
+    return "JetStream is not current with the meta leader";
+  }
+  if (meta.isObserver) {
+    return null;
+  }
+  const own = ownPeers(deps);
+  if (!isSettledVoter(group, own)) {
+    return "JetStream is not current with the meta leader: this server is still becoming a voter of the meta group";
+  }
+  return null;
+}
+
+/** The streams with a replica on this server that could not yet tolerate the loss of another replica. */
+export function unreadyStreams(deps: ClusterHealthDeps): readonly UnreadyStream[] {
+  const own = ownPeers(deps);
+  const found: UnreadyStream[] = [];
+  for (const placed of deps.meta.state?.streams.values() ?? []) {
+    const reason = streamProblem(deps, placed, own);
+    if (reason !== null) {
+      found.push({ account: placed.stream.account, stream: placed.stream.name, reason });
+    }
+  }
+  return found;
+}
+
+function streamProblem(
+  { replicator, isLocalUnreplicated }: ClusterHealthDeps,
+  { stream, replicas }: PlacedStream,
+  own: readonly PeerId[],
+): string | null {
+  const assigned = replicas.find((id) => own.includes(peerOf(id)));
+  if (assigned === undefined || isLocalUnreplicated(stream.account, stream.name)) {
+    return null;
+  }
+  const group = replicator.group(stream.group);
+  if (group?.id !== assigned) {
+    return "group node missing";
+  }
+  if (group.error !== null) {
+    return `node write error: ${group.error}`;
+  }
+  if (group.leader === "") {
+    return "group node unhealthy";
+  }
+  return group.hasCaughtUp && group.isUpToDate && isSettledVoter(group, own)
+    ? null
+    : "stream catching up";
+}
+
+/** This server's peer id and its former ones. A former identity need not be silent yet: it is enough that it was never heard. */
+function ownPeers({ meta, replicator, serverName }: ClusterHealthDeps): readonly PeerId[] {
+  const former = [...(meta.state?.servers.values() ?? [])]
+    .filter(({ name, peer }) => name === serverName && !replicator.isActive(peer))
+    .map(({ peer }) => peer);
+  return [replicator.peer, ...former];
+}
+
+/** Whether this replica is the server's only voter, both in the committed membership and in the latest one. */
+function isSettledVoter({ id, log, committed }: ReplicaGroup, own: readonly PeerId[]): boolean {
+  const isFormer = (other: ReplicaId): boolean => other !== id && own.includes(peerOf(other));
+  return [log.membersAt(committed), log.members].every(
+    ({ voters, leaving }) =>
+      voters.includes(id) &&
+      (leaving.length === 0 || leaving.includes(id)) &&
+      !voters.some(isFormer),
+  );
+}

@@ -1,0 +1,680 @@
+// This server's place in the meta group: how it comes to have one, and whom it tells what happened here. It founds the group with
+// the others, joins one that is there, or goes on with the one that it belongs to.
+
+import { newToken } from "../../base/ids.ts";
+import { containedError } from "../../base/input-guard.ts";
+import type { PeerTransport } from "../../replication/peer-transport.ts";
+import type { ReplicaGroup } from "../../replication/replica-group.ts";
+import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import type { Sealer } from "../../storage/crypto/sealing.ts";
+import { ReplacedFile } from "../../storage/file/replaced-file.ts";
+import type { LogDeps } from "../../storage/log/log-deps.ts";
+import {
+  type BootstrapAction,
+  type FoundGroup,
+  MetaBootstrap,
+  notBootstrapped,
+  type SavedBootstrap,
+} from "./bootstrap.ts";
+import { Announcements, formerIdentities, retire } from "./former-identities.ts";
+import { isSameServer, type MetaEntry, type MetaServer } from "./meta-entry.ts";
+import { type MetaHistory, metaHistory } from "./meta-history.ts";
+import {
+  admit,
+  dropLeft,
+  isDismissal,
+  isMember,
+  isOf,
+  mayReport,
+  promote,
+} from "./meta-members.ts";
+import {
+  encodeBootstrap,
+  encodeMetaMessage,
+  type MetaMessage,
+  readMetaMessage,
+} from "./meta-message.ts";
+import { type MembershipListener, MetaReplica } from "./meta-replica.ts";
+import type { MetaState } from "./meta-state.ts";
+import { PendingChanges } from "./pending-changes.ts";
+import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
+import { fileName, groupMark, isMetaGroup, savedBootstrap } from "./saved-bootstrap.ts";
+
+const groupNameLength = 12;
+/** What was not heard, or not taken, is said again. */
+const repeatTicks = 5;
+/** It is tried for so long to become a member of a group before another one is. */
+const joinTicks = 50;
+/** With a leader for so long, and all of the log applied, it has heard what the others know. */
+const currentTicks = 2;
+
+export interface MetaGroupDeps {
+  readonly storage: LogDeps;
+  readonly directory: string;
+  /** Of what the group knows. */
+  readonly sealer: Sealer | null;
+  readonly replicator: Replicator;
+  /** Between servers; frames of groups go another way. */
+  readonly messages: PeerTransport;
+  /** All others that the cluster is known to have; null: somebody of them cannot be reached. */
+  readonly others: () => readonly PeerId[] | null;
+  /** Servers of this cluster have a vote; the others learn what is decided, and have replicas like all. */
+  readonly mayDecide: (cluster: string) => boolean;
+  /** What others are to know of this server. */
+  readonly describeServer: () => Omit<MetaServer, "peer">;
+  readonly listener: MembershipListener;
+}
+
+export class MetaGroup {
+  readonly #deps: MetaGroupDeps;
+  readonly #peer: PeerId;
+  readonly #bootstrap: MetaBootstrap;
+  readonly #rescue: MetaRescue;
+  readonly #file: ReplacedFile;
+  readonly #pendingChanges: PendingChanges = new PendingChanges();
+  readonly #announcements: Announcements = new Announcements();
+  #saved: SavedBootstrap;
+  readonly #actions: BootstrapAction[] = [];
+  #isSaving = false;
+  #group: ReplicaGroup | null = null;
+  #replica: MetaReplica | null = null;
+  #ticks = 0;
+  #conflict = "";
+  #leaderTicks = 0;
+  #openedTick = 0;
+  /** This server did not belong to the group before this run, so it has no outdated state to mistake for the current one. */
+  #isNewMember = false;
+  #hasAskedForVote = false;
+  /** Of a leader: requests to join that wait for an earlier membership change. */
+  readonly #joining: Map<PeerId, ReplicaId> = new Map();
+  /** Who was ever there. */
+  readonly #peers: Set<PeerId> = new Set();
+
+  /** Throws DiskError. */
+  constructor(deps: MetaGroupDeps) {
+    const { storage, directory, replicator, messages } = deps;
+    this.#deps = deps;
+    this.#peer = replicator.peer;
+    this.#rescue = new MetaRescue((peer) => replicator.silenceOf(peer).isSilent);
+    this.#file = new ReplacedFile(storage, directory, fileName, () =>
+      encodeBootstrap(this.#peer, this.#saved),
+    );
+    this.#saved = this.#unlessUnrecoverable(savedBootstrap(deps, this.#file));
+    this.#bootstrap = new MetaBootstrap({
+      self: this.#peer,
+      saved: this.#saved,
+      replica: replicator.newReplica(),
+      newId: () => `${groupMark}${newToken(storage.random, groupNameLength)}`,
+      isAlone: () => this.#isAlone,
+    });
+    this.#goOn(this.#saved);
+    if (this.#saved.group !== "" && this.#file.read() === null) {
+      this.#actions.push({ kind: "save", saved: this.#saved });
+    }
+    messages.listen(this.#peer, {
+      frame: (from, bytes) => this.#onMessage(from, this.#decode(bytes)),
+      connected: (peer) => {
+        this.#peers.add(peer);
+        this.#ask(peer);
+        // It may not be able to ask yet.
+        this.#bootstrap.receive(peer, { kind: "ask" });
+        this.#work();
+        if (this.#group !== null && !isMember(this.#group, this.#group.id)) {
+          this.#askToJoin();
+        }
+      },
+      refused: () => undefined,
+    });
+  }
+
+  /** Null: there is no group yet that this server has a place in. */
+  get state(): MetaState | null {
+    return this.#replica?.state ?? null;
+  }
+
+  get group(): ReplicaGroup | null {
+    return this.#group;
+  }
+
+  /** "": this server belongs to none yet. */
+  get presentGroup(): string {
+    return this.#bootstrap.group;
+  }
+
+  /** "": this server belongs to none yet, or to one that it gives up when it meets another. */
+  get lastingGroup(): string {
+    // Gateways connect right after a restart, before the only voter has elected itself.
+    return this.#isOnlyMember ? "" : this.#bootstrap.group;
+  }
+
+  /** It knows what was decided before it came, and not only what it had written down. */
+  get isCurrent(): boolean {
+    return this.#replica?.hasBeenLeader === true || this.#leaderTicks >= currentTicks;
+  }
+
+  /** It belongs to its group for good, and knows who leads. */
+  get isSettled(): boolean {
+    return this.isCurrent && this.#bootstrap.group !== "" && this.#group?.leader !== "";
+  }
+
+  /** It never gets a vote, because it is a leaf node of the meta leader's cluster. */
+  get isObserver(): boolean {
+    const group = this.#group;
+    const leader = group === null ? undefined : this.state?.servers.get(peerOf(group.leader));
+    return leader !== undefined && !this.#deps.mayDecide(leader.cluster);
+  }
+
+  /** Replays the log on a copy of the state, so it is not for frequent use. */
+  history(): MetaHistory | null {
+    const replica = this.#replica;
+    const entries = this.#deps.replicator.entriesOf(this.#group?.name ?? "");
+    return (
+      replica &&
+      metaHistory(
+        replica.state,
+        entries.filter(({ index }) => index > replica.index),
+      )
+    );
+  }
+
+  /** Servers that can be told something now. */
+  get reached(): readonly PeerId[] {
+    return [...this.#peers].filter((peer) => !this.#deps.replicator.silenceOf(peer).isSilent);
+  }
+
+  /** Others belong to its group, too. */
+  get isOfOthers(): boolean {
+    const { voters, learners } = this.#group?.members ?? { voters: [], learners: [] };
+    return [...voters, ...learners].some((id) => peerOf(id) !== this.#peer);
+  }
+
+  /** When its state was written down last. */
+  get saved(): MetaReplica["saved"] {
+    return this.#replica?.saved ?? null;
+  }
+
+  /** It decides for all, and knows all that was decided before. */
+  get isLeading(): boolean {
+    return this.#replica?.isLeading === true;
+  }
+
+  /** Most of its servers are gone for good, as an administrator says: so many decide. A text says why not. */
+  rescue(quorum: number): RescuedQuorum | string {
+    return this.#rescue.begin(this.#group, quorum);
+  }
+
+  /** That server is alive, and has no place in the cluster any more. */
+  dismiss(peer: PeerId): void {
+    const { name: group = "" } = this.#group ?? {};
+    this.#send(peer, { kind: "report", group, entry: { kind: "serverLeft", peer } });
+  }
+
+  /** Whether a restart will know all that is known now. If not, it is seen to. */
+  settle(): boolean {
+    this.#replica?.makeDurable();
+    return this.#replica?.isDurable === true;
+  }
+
+  /** Of a leader. False: it cannot be decided now. */
+  propose(entry: MetaEntry): boolean {
+    const atMillis = this.#deps.storage.clock.wallMillis();
+    const dated = entry.kind === "replicas" ? { ...entry, atMillis } : entry;
+    return (
+      this.isLeading && this.#group !== null && this.#pendingChanges.propose(this.#group, dated)
+    );
+  }
+
+  /** Reaches whoever leads, or nobody: it is said again until it is known. */
+  report(entry: MetaEntry): void {
+    const group = this.#group;
+    if (this.isLeading) {
+      this.propose(entry);
+    } else if (group !== null && group.leader.length > 0) {
+      this.#send(peerOf(group.leader), { kind: "report", group: group.name, entry });
+    }
+  }
+
+  tick(): void {
+    const group = this.#group;
+    this.#ticks++;
+    this.#rescue.tick(group);
+    this.#announcements.tick();
+    if (group !== null) {
+      this.#reviewVoters(group);
+    }
+    if (group !== null && group.leader.length > 0 && isMember(group, group.id)) {
+      this.#bootstrap.settled(group.name, this.isOfOthers);
+      const hasAll = group.applied === group.log.lastIndex;
+      this.#leaderTicks += hasAll || this.#leaderTicks >= currentTicks ? 1 : 0;
+    }
+    this.#bootstrap.tick(this.#bootstrap.group === "" ? this.#deps.others() : null);
+    if (this.#ticks % repeatTicks === 0) {
+      this.#takeCare();
+    }
+    this.#work();
+  }
+
+  /** Called after entries were applied or leadership changed: takes the steps that would otherwise wait for a tick. */
+  advance(): void {
+    const group = this.#group;
+    const isRegistered = this.state?.servers.has(this.#peer) === true;
+    if (!isRegistered || this.isLeading) {
+      this.introduce();
+    }
+    if (group === null || group.leader.length === 0 || !isMember(group, group.id)) {
+      return;
+    }
+    if (this.#bootstrap.group === "") {
+      this.#bootstrap.settled(group.name, this.isOfOthers);
+      // Servers that asked before the group had a leader can join now.
+      for (const peer of this.#peers) {
+        this.#bootstrap.receive(peer, { kind: "ask" });
+      }
+    }
+    if (this.#isNewMember && isRegistered) {
+      // Its own record was committed after it arrived, and it has applied everything up to that.
+      this.#leaderTicks = currentTicks;
+    }
+    if (this.isLeading) {
+      this.#admitJoining(group);
+    } else if (
+      isRegistered &&
+      !this.#hasAskedForVote &&
+      group.members.learners.includes(group.id)
+    ) {
+      this.#hasAskedForVote = true;
+      this.#send(peerOf(group.leader), { kind: "join", group: group.name, replica: group.id });
+    }
+    this.#work();
+  }
+
+  // --- founding
+
+  /** A group of one whose snapshot is damaged has no peer to fetch it from. It is founded again, and learns the streams from the disk. */
+  #unlessUnrecoverable(saved: SavedBootstrap): SavedBootstrap {
+    const { replicator, storage, directory, listener, sealer } = this.#deps;
+    const { group, voided } = saved;
+    if (!replicator.isOnlyMember(group) || !replicator.names.every(isMetaGroup)) {
+      return saved;
+    }
+    const { durableIndex } = new MetaReplica(storage, `${directory}/${group}`, listener, sealer);
+    if (durableIndex >= replicator.markedIndex(group)) {
+      return saved;
+    }
+    storage.log.error(
+      `JetStream cluster: the meta snapshot in ${directory}/${group} is damaged or missing; it is rebuilt from the streams on disk`,
+    );
+    return { ...notBootstrapped, voided: [...voided, group] };
+  }
+
+  /** As the process before left it. */
+  #goOn({ group, begun, voided }: SavedBootstrap): void {
+    const { replicator } = this.#deps;
+    const known = replicator.names.filter(isMetaGroup);
+    const name = group || begun?.id || known.find((one) => !voided.includes(one));
+    if (name !== undefined) {
+      this.#open(name, begun, false);
+    }
+    for (const dead of known.filter((one) => one !== name && voided.includes(one))) {
+      replicator.remove(dead, () => undefined);
+    }
+  }
+
+  /** `isFirst`: it never had a replica of this group. */
+  #open(name: string, begun: FoundGroup | null, isFirst: boolean): void {
+    const { replicator, storage, directory, listener, sealer } = this.#deps;
+    this.#leaderTicks = 0;
+    this.#openedTick = this.#ticks;
+    this.#isNewMember = this.#bootstrap.group === "" && !replicator.names.includes(name);
+    this.#hasAskedForVote = false;
+    const replica = new MetaReplica(storage, `${directory}/${name}`, listener, sealer);
+    const isIntact = replica.durableIndex >= replicator.markedIndex(name);
+    const resumed = isFirst ? "unknown" : replicator.resume(name, replica, isIntact);
+    this.#replica = replica;
+    const group =
+      typeof resumed === "string"
+        ? this.#beginReplica(
+            name,
+            replica,
+            begun,
+            isFirst || (resumed === "unknown" && replicator.isComplete),
+          )
+        : resumed;
+    this.#group = group;
+    if (group.members.voters.length === 1 && group.members.voters[0] === group.id) {
+      group.withNode((node) => node.campaign());
+    }
+  }
+
+  /** `isNew`: there never was one of this group here. */
+  #beginReplica(
+    name: string,
+    replica: MetaReplica,
+    begun: FoundGroup | null,
+    isNew: boolean,
+  ): ReplicaGroup {
+    const { replicator } = this.#deps;
+    const initialMember =
+      begun?.id === name ? begun.replicas.find((id) => peerOf(id) === this.#peer) : null;
+    return initialMember && isNew
+      ? replicator.begin(name, initialMember, begun?.replicas ?? [], replica)
+      : replicator.begin(name, replicator.newReplica(), [], replica);
+  }
+
+  /** In order; what is behind something to be saved waits for the disk. */
+  #work(): void {
+    this.#actions.push(...this.#bootstrap.takeActions());
+    while (!this.#isSaving) {
+      const action = this.#actions.shift();
+      if (action === undefined) {
+        return;
+      }
+      this.#do(action);
+    }
+  }
+
+  #do(action: BootstrapAction): void {
+    switch (action.kind) {
+      case "save":
+        this.#save(action);
+        break;
+      case "send":
+        this.#send(action.to, { kind: "founding", message: action.message });
+        break;
+      case "begin":
+        this.#leave();
+        this.#open(action.group.id, action.group, true);
+        break;
+      case "join":
+        if (this.#group?.name !== action.group && this.#mayLeave) {
+          this.#leave();
+          this.#open(action.group, null, false);
+          this.#askToJoin();
+        }
+        break;
+      case "abandon":
+        this.#leave();
+        break;
+      case "conflict":
+        this.#reportConflict(action.groups);
+        break;
+      default:
+    }
+  }
+
+  /** Who asked to belong to a group may have been taken in, and would be missed there. */
+  get #mayLeave(): boolean {
+    const { voided } = this.#saved;
+    const isGivenUp = this.#group === null || voided.includes(this.#group.name);
+    return isGivenUp || this.#ticks - this.#openedTick > joinTicks;
+  }
+
+  #save(action: Extract<BootstrapAction, { kind: "save" }>): void {
+    this.#isSaving = true;
+    this.#saved = action.saved;
+    this.#file.replace((failure) => {
+      this.#isSaving = false;
+      if (failure === null) {
+        this.#work();
+      } else {
+        // It is tried again with the next tick.
+        this.#actions.unshift(action);
+      }
+    });
+  }
+
+  /** Of a group that never came to be. */
+  #leave(): void {
+    if (this.#group !== null) {
+      this.#deps.replicator.remove(this.#group.name, () => undefined);
+      this.#group = null;
+      this.#replica = null;
+    }
+  }
+
+  #reportConflict(groups: readonly string[]): void {
+    const text = [...groups].sort().join(" and ");
+    if (text !== this.#conflict) {
+      this.#conflict = text;
+      this.#deps.storage.log.error(
+        `JetStream cluster: servers from two different clusters are connected; clusters are never merged (${text})`,
+      );
+    }
+  }
+
+  // --- messages
+
+  #send(to: PeerId, message: MetaMessage): void {
+    this.#deps.messages.send(to, encodeMetaMessage(message));
+  }
+
+  #decode(bytes: Uint8Array): MetaMessage | null {
+    try {
+      return readMetaMessage(bytes);
+    } catch (error) {
+      this.#deps.storage.log.error(`JetStream meta message: ${containedError(error)}`);
+      return null;
+    }
+  }
+
+  #onMessage(from: PeerId, message: MetaMessage | null): void {
+    if (message === null) {
+      return;
+    }
+    if (message.kind === "founding") {
+      if (message.message.kind === "tell" && message.message.group !== "") {
+        this.#onGroupDiscovered(message.message.group, from, message.message.isAlone);
+      }
+      this.#bootstrap.receive(from, message.message);
+      if (message.message.kind === "tell" && this.#bootstrap.group === "") {
+        this.#bootstrap.look(this.#deps.others());
+      }
+      this.#work();
+      if (message.message.kind === "found") {
+        this.#lead(message.message.group);
+      }
+      return;
+    }
+    if (this.#group?.name === message.group) {
+      this.#onMemberMessage(this.#group, from, message);
+    }
+  }
+
+  #onMemberMessage(
+    group: ReplicaGroup,
+    from: PeerId,
+    message: Exclude<MetaMessage, { kind: "founding" }>,
+  ): void {
+    if (message.kind === "join" && peerOf(message.replica) === from) {
+      this.#announcements.noteReplica(from, message.replica);
+    } else if (
+      message.kind === "report" &&
+      message.entry.kind === "server" &&
+      isOf(message.entry, from)
+    ) {
+      this.#announcements.noteName(from, message.entry.server.name);
+    }
+    if (message.kind === "report" && isDismissal(message.entry, this.#peer)) {
+      this.#deps.listener.dismissed();
+      return;
+    }
+    if (!this.isLeading) {
+      const isCalled = message.kind === "report" && isOf(message.entry, this.#peer);
+      if (isCalled) {
+        this.#send(from, { kind: "join", group: group.name, replica: group.id });
+      }
+      return;
+    }
+    if (message.kind === "join") {
+      this.#joining.set(from, message.replica);
+      this.#admitJoining(group);
+    } else if (mayReport(from, message.entry)) {
+      this.propose(message.entry);
+    }
+  }
+
+  /** Others have begun it too: who proposed it need not wait before it asks to be elected. */
+  #lead({ id, peers }: FoundGroup): void {
+    const group = this.#group;
+    if (peers[0] === this.#peer && group?.name === id && group.leader.length === 0) {
+      group.withNode((node) => node.campaign());
+    }
+  }
+
+  /** Where there is a group nobody has to be waited for: who has promised nothing joins it. */
+  #onGroupDiscovered(group: string, through: PeerId, isAlone: boolean): void {
+    const own = this.#bootstrap.group;
+    const { promised, begun } = this.#saved;
+    const isIdle = this.#actions.length === 0 && !this.#isSaving;
+    if (own !== "" && own !== group) {
+      if (!isAlone && !this.#isAlone) {
+        this.#reportConflict([own, group]);
+      }
+    } else if (own === "" && promised === null && begun === null && isIdle) {
+      this.#do({ kind: "join", group, through });
+    }
+  }
+
+  /** Nobody else has a part in its group, and no stream has a log: others would have to know of those. */
+  get #isAlone(): boolean {
+    return this.#isOnlyMember && this.isLeading;
+  }
+
+  get #isOnlyMember(): boolean {
+    const group = this.#group;
+    const isVoter = group?.members.voters.includes(group.id) === true;
+    const hasOthers = this.isOfOthers || group?.members.leaving.length !== 0;
+    return isVoter && !hasOthers && this.#deps.replicator.names.every(isMetaGroup);
+  }
+
+  #ask(peer: PeerId): void {
+    this.#send(peer, { kind: "founding", message: { kind: "ask" } });
+  }
+
+  // --- members
+
+  #askToJoin(): void {
+    const group = this.#group;
+    if (group === null) {
+      return;
+    }
+    const entry = { kind: "server", server: this.#self } as const;
+    for (const peer of this.#peers) {
+      this.#send(peer, { kind: "report", group: group.name, entry });
+      this.#send(peer, { kind: "join", group: group.name, replica: group.id });
+    }
+  }
+
+  /** Only one membership change can be in progress, so this runs again after each. */
+  #admitJoining(group: ReplicaGroup): void {
+    for (const [peer, replica] of this.#joining) {
+      admit(group, replica, peer);
+      if (isMember(group, replica)) {
+        this.#joining.delete(peer);
+      }
+    }
+    this.#promote(group);
+  }
+
+  #promote(group: ReplicaGroup): void {
+    const { replicator, mayDecide } = this.#deps;
+    if (this.state !== null) {
+      promote(group, this.state, mayDecide, (peer) => replicator.silenceOf(peer).isSilent);
+    }
+  }
+
+  #takeCare(): void {
+    const group = this.#group;
+    // A server that still wants to join repeats its request.
+    this.#joining.clear();
+    if (this.#isAlone) {
+      for (const peer of this.#peers) {
+        this.#ask(peer);
+      }
+    }
+    const isIn = group !== null && isMember(group, group.id);
+    // Without a leader it may have been taken out while it was away.
+    if (!isIn || group.leader.length === 0) {
+      for (const peer of this.#peers) {
+        this.#ask(peer);
+      }
+      this.#askToJoin();
+      return;
+    }
+    if (this.isLeading) {
+      dropLeft(group, (peer) => this.state?.left.has(peer) === true);
+      this.#callBack(group);
+      this.#updateMembers(group);
+    }
+    this.introduce();
+  }
+
+  /** Who came back while it was being taken out may not know that it is no member any more. */
+  #callBack(group: ReplicaGroup): void {
+    for (const server of this.state?.servers.values() ?? []) {
+      if (!group.peers.some((id) => peerOf(id) === server.peer) && server.peer !== this.#peer) {
+        this.#send(server.peer, {
+          kind: "report",
+          group: group.name,
+          entry: { kind: "server", server },
+        });
+      }
+    }
+  }
+
+  /** Of a leader: promotes learners and retires former identities. */
+  #updateMembers(group: ReplicaGroup): void {
+    const { replicator, storage } = this.#deps;
+    const { state } = this;
+    if (state === null) {
+      return;
+    }
+    this.#promote(group);
+    for (const pair of formerIdentities(state, replicator)) {
+      for (const entry of retire(pair, state, group, storage.random)) {
+        this.propose(entry);
+      }
+    }
+  }
+
+  /** Tells the group which voters are dead, and from which members it must hear before it may vote while recovering. */
+  #reviewVoters(group: ReplicaGroup): void {
+    const { replicator, others } = this.#deps;
+    const isSilent = (id: ReplicaId): boolean => replicator.silenceOf(peerOf(id)).isSilent;
+    if (this.#ticks % repeatTicks === 0) {
+      for (const peer of this.state?.servers.keys() ?? []) {
+        replicator.watch(peer);
+      }
+      const nameOf = (peer: PeerId): string | undefined =>
+        this.state?.servers.get(peer)?.name ?? this.#loggedName(peer);
+      group.setDeadMembers(this.#announcements.deadVoters(group, nameOf, replicator));
+    }
+    if (group.isRecovering) {
+      const { voters, leaving } = group.members;
+      const living = [...voters, ...leaving].filter((id) => !group.log.deadMembers.includes(id));
+      // The truncated log may lack membership changes, so it must at least list every server that is known now.
+      const isListed = (peer: PeerId): boolean => group.peers.some((id) => peerOf(id) === peer);
+      const complete = others()?.every(isListed) === true ? living : null;
+      group.electorate = this.#rescue.isActive ? living.filter((id) => !isSilent(id)) : complete;
+    }
+  }
+
+  /** After a restart the snapshot may predate a server's record, and the log is not applied until there is a leader. */
+  #loggedName(peer: PeerId): string | undefined {
+    return this.isCurrent ? undefined : this.history()?.serverNames.get(peer);
+  }
+
+  get #self(): MetaServer {
+    return { peer: this.#peer, ...this.#deps.describeServer() };
+  }
+
+  /** What others are to know of this server, if they do not. */
+  introduce(): void {
+    const known = this.state?.servers.get(this.#peer);
+    const server = this.#self;
+    if (known === undefined || !isSameServer(known, server)) {
+      this.report({ kind: "server", server });
+    }
+  }
+}

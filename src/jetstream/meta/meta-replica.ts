@@ -1,0 +1,193 @@
+// Holds this server's replica of the meta state and writes it to a snapshot file from time to time. If the file is unreadable, the state
+// is rebuilt from the log or fetched from a peer.
+
+import { concatBytes } from "../../base/bytes.ts";
+import { VarintReader } from "../../base/varint-reader.ts";
+import { VarintWriter } from "../../base/varint-writer.ts";
+import type {
+  CommittedEntry,
+  ReplicatedState,
+  SnapshotSource,
+  SnapshotTarget,
+} from "../../replication/replicated-state.ts";
+import type { Sealer } from "../../storage/crypto/sealing.ts";
+import { ReplacedFile } from "../../storage/file/replaced-file.ts";
+import type { LogDeps } from "../../storage/log/log-deps.ts";
+import { readMetaEntry } from "./meta-entry.ts";
+import { MetaState } from "./meta-state.ts";
+
+const fileName = "meta";
+/** Entries that are applied before the file is replaced. */
+const savedEvery = 50;
+const pieceBytes = 256 * 1024;
+
+export interface MetaListener {
+  /** Something is known that was not before. */
+  changed(): void;
+  /** This server decides for all, or no longer. */
+  leads(isLeading: boolean): void;
+  halted(reason: string): void;
+  /** A restart will know what is known now: orders to erase may have waited for that. */
+  settled(): void;
+}
+
+/** Of the whole group. */
+export interface MembershipListener extends MetaListener {
+  /** An administrator took this server out of the cluster. */
+  dismissed(): void;
+}
+
+export class MetaReplica implements ReplicatedState {
+  state: MetaState = new MetaState();
+  durableIndex = 0;
+  isLeading = false;
+  /** It has led in this process, so it has applied everything that was committed before the process started. */
+  hasBeenLeader = false;
+  readonly #file: ReplacedFile;
+  readonly #listener: MetaListener;
+  #index = 0;
+  /** The last index that the log delivered. After a restart it is below `#index` until the replay reaches the snapshot. */
+  #replayedIndex = 0;
+  #isSaving = false;
+  /** When it was written down last, and how long that took; null: not by this process. */
+  saved: { readonly atNanos: bigint; readonly tookMillis: number } | null = null;
+  readonly #clock: LogDeps["clock"];
+
+  constructor(deps: LogDeps, directory: string, listener: MetaListener, sealer: Sealer | null) {
+    this.#file = new ReplacedFile(deps, directory, fileName, () => this.#encode(), sealer);
+    this.#listener = listener;
+    this.#clock = deps.clock;
+    const bytes = this.#file.read();
+    if (bytes !== null && this.#become(bytes)) {
+      this.durableIndex = this.#index;
+    }
+  }
+
+  /**
+   * Whether a restart will know all that is known now. Data is erased only then: a server that forgot why would make the
+   * replica anew, without the votes that it gave.
+   */
+  get isDurable(): boolean {
+    return this.durableIndex >= this.#index;
+  }
+
+  /** The index of the last entry that `state` contains. */
+  get index(): number {
+    return this.#index;
+  }
+
+  isAheadOf(lastIndex: number): boolean {
+    return this.#index > lastIndex;
+  }
+
+  makeDurable(): void {
+    if (!this.isDurable && !this.#isSaving) {
+      this.#save((isDurable) => isDurable && this.#listener.settled());
+    }
+  }
+
+  apply(entries: readonly CommittedEntry[], index: number): boolean {
+    for (const entry of entries.filter((one) => one.index > this.#index)) {
+      const fact = readMetaEntry(entry.bytes);
+      if (fact === null) {
+        return false;
+      }
+      this.state.apply(fact);
+      this.#index = entry.index;
+    }
+    this.#index = Math.max(this.#index, index);
+    this.#replayedIndex = index;
+    if (this.#index - this.durableIndex >= savedEvery) {
+      this.makeDurable();
+    }
+    this.#listener.changed();
+    return true;
+  }
+
+  lead(): void {
+    if (this.#index > this.#replayedIndex) {
+      // No surviving log reaches the snapshot, as on a single server with a truncated journal. New entries reuse the lost indexes.
+      this.#index = this.#replayedIndex;
+      this.durableIndex = 0;
+      this.makeDurable();
+    }
+    this.isLeading = true;
+    this.hasBeenLeader = true;
+    this.#listener.leads(true);
+  }
+
+  stopLeading(): void {
+    this.isLeading = false;
+    this.#listener.leads(false);
+  }
+
+  halted(reason: string): void {
+    this.#listener.halted(reason);
+  }
+
+  openSnapshot(): SnapshotSource {
+    const bytes = this.#encode();
+    let at = 0;
+    return {
+      next: () => {
+        const piece = bytes.subarray(at, at + pieceBytes);
+        at += piece.length;
+        return piece.length === 0 ? null : piece;
+      },
+      close: () => undefined,
+    };
+  }
+
+  receiveSnapshot(): SnapshotTarget {
+    const pieces: Uint8Array[] = [];
+    return {
+      add: (piece) => {
+        pieces.push(piece);
+      },
+      finish: (onDone) => {
+        if (this.#become(concatBytes(pieces))) {
+          this.#save(onDone);
+          this.#listener.changed();
+        } else {
+          // What was there stays, and is written again as it is.
+          this.#save(() => onDone(false));
+        }
+      },
+      abandon: () => undefined,
+    };
+  }
+
+  #encode(): Uint8Array {
+    const writer = new VarintWriter();
+    writer.number(this.#index);
+    const state = this.state.encode();
+    writer.range(state, 0, state.length);
+    return writer.bytes.slice();
+  }
+
+  #become(bytes: Uint8Array): boolean {
+    const reader = new VarintReader(bytes);
+    const index = reader.number();
+    const state = MetaState.decode(reader.range());
+    if (state !== null && !reader.isBroken) {
+      this.#index = index;
+      this.state = state;
+    }
+    return state !== null && !reader.isBroken;
+  }
+
+  #save(onDone: (isDurable: boolean) => void): void {
+    this.#isSaving = true;
+    const index = this.#index;
+    const began = this.#clock.monotonicMillis();
+    this.#file.replace((failure) => {
+      this.#isSaving = false;
+      const tookMillis = this.#clock.monotonicMillis() - began;
+      this.saved = { atNanos: this.#clock.wallNanos(), tookMillis };
+      if (failure === null) {
+        this.durableIndex = Math.max(this.durableIndex, index);
+      }
+      onDone(failure === null);
+    });
+  }
+}

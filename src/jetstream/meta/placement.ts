@@ -1,0 +1,205 @@
+// Which servers get the replicas of a stream: those that may and have room, the least burdened first. Chance decides between
+// equals, so that what is placed at the same time does not all go to one.
+
+import type { IntegerSource } from "../../base/ids.ts";
+import { accepted, type Result, refused } from "../../base/result.ts";
+import type { PeerId } from "../../replication/replica-id.ts";
+
+/** Servers with this tag get nothing. */
+const excludingTag = "!jetstream";
+
+export interface Candidate {
+  readonly peer: PeerId;
+  readonly cluster: string;
+  readonly tags: readonly string[];
+  readonly isOnline: boolean;
+  /** Of the storage that the stream wants. */
+  readonly availableBytes: number;
+  /** Replicas that are there, and those of them that have others elsewhere. */
+  readonly streams: number;
+  readonly replicated: number;
+}
+
+export interface PlacementRequest {
+  readonly replicas: number;
+  /** All of them are in one: the first where there are enough servers. */
+  readonly clusters: readonly string[];
+  /** One that begins with "!" must not be there. */
+  readonly tags: readonly string[];
+  /** Of the stream; 0 is no limit. */
+  readonly maxBytes: number;
+  /** No two servers share a tag that begins so; "" is any. */
+  readonly uniqueTag: string;
+  /** A server has no more replicated streams than that; 0 is no limit. */
+  readonly maxReplicatedStreams: number;
+  /** They keep their replica. */
+  readonly staying: readonly PeerId[];
+  readonly excluded: readonly PeerId[];
+}
+
+/** Why servers were passed over, in the order in which it is told. */
+class Reasons {
+  readonly #reasons: Set<string> = new Set();
+  readonly #missing: Set<string> = new Set();
+  readonly #unwanted: Set<string> = new Set();
+
+  add(reason: Reason): void {
+    this.#reasons.add(reason);
+  }
+
+  missing(tag: string): void {
+    this.#missing.add(tag);
+  }
+
+  unwanted(tag: string): void {
+    this.#unwanted.add(tag);
+  }
+
+  get text(): string {
+    const reported = reasons.filter((reason) => this.#reasons.has(reason));
+    return [
+      "no suitable peers for placement",
+      ...reported,
+      ...(this.#missing.size > 0 ? [`tags not matched [${quoted(this.#missing)}]`] : []),
+      ...(this.#unwanted.size > 0 ? [`tags excluded [${quoted(this.#unwanted)}]`] : []),
+    ].join(", ");
+  }
+}
+
+const reasons = [
+  "peer offline",
+  "exclude tag set",
+  "insufficient storage",
+  "server tag not unique",
+  "miscellaneous issue",
+  "jetstream not enabled in cluster",
+] as const;
+type Reason = (typeof reasons)[number];
+
+function quoted(tags: ReadonlySet<string>): string {
+  return [...tags].map((tag) => `'${tag}'`).join(", ");
+}
+
+/** Those who stay, then the others. The refusal is the text of the error. */
+export function choosePeers(
+  candidates: readonly Candidate[],
+  request: PlacementRequest,
+  draw: IntegerSource,
+): Result<readonly PeerId[], string> {
+  const { replicas, staying } = request;
+  if (staying.length >= replicas) {
+    return accepted(staying.slice(0, replicas));
+  }
+  const why = new Reasons();
+  for (const cluster of request.clusters) {
+    const chosen = chooseIn(cluster, candidates, request, draw, why);
+    if (chosen.length + staying.length >= replicas) {
+      return accepted([...staying, ...chosen]);
+    }
+  }
+  if (candidates.length === 0) {
+    why.add("jetstream not enabled in cluster");
+  }
+  return refused(why.text);
+}
+
+function chooseIn(
+  cluster: string,
+  candidates: readonly Candidate[],
+  request: PlacementRequest,
+  draw: IntegerSource,
+  why: Reasons,
+): readonly PeerId[] {
+  const { replicas, staying } = request;
+  const isListed = request.tags.some((tag) => tag.replace(/^!/, "").startsWith(request.uniqueTag));
+  const unique = new UniqueTags(isListed ? "" : request.uniqueTag);
+  for (const candidate of candidates.filter(({ peer }) => staying.includes(peer))) {
+    unique.take(candidate);
+  }
+  return shuffled(candidates, draw)
+    .filter((candidate) => candidate.cluster === cluster)
+    .filter(({ peer }) => !staying.includes(peer) && !request.excluded.includes(peer))
+    .filter((candidate) => mayHave(candidate, request, why))
+    .sort((one, other) => compare(one, other, replicas > 1))
+    .filter((candidate) => {
+      const isUnique = unique.take(candidate);
+      if (!isUnique) {
+        why.add("server tag not unique");
+      }
+      return isUnique;
+    })
+    .slice(0, replicas - staying.length)
+    .map(({ peer }) => peer);
+}
+
+/** Servers tell theirs in small letters. */
+export function hasTag(tags: readonly string[], wanted: string): boolean {
+  return tags.includes(wanted.trim().toLowerCase());
+}
+
+function mayHave(candidate: Candidate, request: PlacementRequest, why: Reasons): boolean {
+  const { tags, isOnline, availableBytes, replicated } = candidate;
+  if (!isOnline) {
+    why.add("peer offline");
+    return false;
+  }
+  if (tags.includes(excludingTag)) {
+    why.add("exclude tag set");
+    return false;
+  }
+  for (const tag of request.tags) {
+    if (tag.startsWith("!") && hasTag(tags, tag.slice(1))) {
+      why.unwanted(tag.slice(1));
+      return false;
+    }
+    if (!tag.startsWith("!") && !hasTag(tags, tag)) {
+      why.missing(tag);
+      return false;
+    }
+  }
+  if (request.maxBytes > availableBytes) {
+    why.add("insufficient storage");
+    return false;
+  }
+  if (request.maxReplicatedStreams > 0 && replicated >= request.maxReplicatedStreams) {
+    why.add("miscellaneous issue");
+    return false;
+  }
+  return true;
+}
+
+/** With several replicas it counts most how many such streams a server has; then who has room, and few streams. */
+function compare(one: Candidate, other: Candidate, isReplicated: boolean): number {
+  return (
+    (isReplicated ? one.replicated - other.replicated : 0) ||
+    other.availableBytes - one.availableBytes ||
+    one.streams - other.streams
+  );
+}
+
+class UniqueTags {
+  readonly #prefix: string;
+  readonly #taken: Set<string> = new Set();
+
+  constructor(prefix: string) {
+    this.#prefix = prefix;
+  }
+
+  /** False: somebody has that tag, or this one has none of the kind. */
+  take({ tags }: Candidate): boolean {
+    if (this.#prefix === "") {
+      return true;
+    }
+    const tag = tags.find((one) => one.startsWith(this.#prefix));
+    if (tag === undefined || this.#taken.has(tag)) {
+      return false;
+    }
+    this.#taken.add(tag);
+    return true;
+  }
+}
+
+function shuffled<T>(items: readonly T[], draw: IntegerSource): T[] {
+  const left = [...items];
+  return items.flatMap(() => left.splice(draw.below(left.length), 1));
+}

@@ -1,0 +1,228 @@
+// Reconciles the stream directories found at startup with what the meta group knows. It restores damaged replica markers and stored
+// configurations, and disposes of replicas that no assignment refers to any more.
+
+import { failureOf } from "../../base/server-error.ts";
+import { peerOf } from "../../replication/replica-id.ts";
+import type { Replicator } from "../../replication/replicator.ts";
+import type { LogDeps } from "../../storage/log/log-deps.ts";
+import {
+  type FoundStream,
+  type ReplicaMarker,
+  replicaFiles,
+  type Stores,
+  type StreamLocation,
+} from "../store/stores.ts";
+import { decodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import type { MetaGroup } from "./meta-group.ts";
+import type { MetaState, PlacedStream } from "./meta-state.ts";
+
+export interface StoredReplicasDeps {
+  readonly storage: LogDeps;
+  /** The cluster's own directory. */
+  readonly directory: string;
+  readonly stores: Stores;
+  readonly meta: MetaGroup;
+  readonly replicator: Replicator;
+  readonly markers: MarkerRegistry;
+}
+
+interface MarkerRegistry {
+  at(place: StreamLocation): ReplicaMarker | null;
+  /** The directory no longer exists, so the stream's name is free. */
+  gone(place: StreamLocation): void;
+}
+
+/** A replica with a Raft log whose assignment has not been seen yet. */
+interface Unconfirmed {
+  readonly place: StreamLocation;
+  readonly id: string;
+  readonly createdNanos: bigint | null;
+}
+
+export class StoredReplicas {
+  readonly #deps: StoredReplicasDeps;
+  readonly #unconfirmed: Map<string, Unconfirmed> = new Map();
+
+  constructor(deps: StoredReplicasDeps) {
+    this.#deps = deps;
+  }
+
+  /** Returns the same streams with their markers and stored configurations restored where possible. */
+  repair(found: readonly FoundStream[]): readonly FoundStream[] {
+    const elsewhere = new Set(found.filter(isStoredById).map(({ place }) => place.stream));
+    let known: ReadonlyMap<string, readonly PlacedStream[]> | null = null;
+    return found.map((stream) => {
+      const { place } = stream;
+      let { replica, description } = stream;
+      if (
+        !isStoredById(stream) &&
+        (replica === null || replica.id === "" || description === null)
+      ) {
+        known ??= Map.groupBy(
+          this.#deps.meta.history()?.streams ?? [],
+          (one) => `${one.stream.account} ${one.stream.name}`,
+        );
+        const candidates = known.get(`${place.account} ${place.stream}`) ?? [];
+        replica = this.#restoreMarker(place, replica, description, candidates, elsewhere);
+        description ??= this.#restoreDescription(place, replica, candidates);
+      }
+      const id = isStoredById(stream) ? place.stream : replica?.isShared && replica.id;
+      if (typeof id === "string") {
+        this.#unconfirmed.set(`${place.account} ${place.stream}`, {
+          place,
+          id,
+          createdNanos: createdOf(description),
+        });
+      }
+      return {
+        place,
+        replica,
+        description,
+        get consumers() {
+          return stream.consumers;
+        },
+      };
+    });
+  }
+
+  #restoreMarker(
+    place: StreamLocation,
+    stored: ReplicaMarker | null,
+    description: Uint8Array | null,
+    candidates: readonly PlacedStream[],
+    elsewhere: ReadonlySet<string>,
+  ): ReplicaMarker | null {
+    const { replicator, stores, storage } = this.#deps;
+    const created = createdOf(description);
+    // A directory without a marker may be from before this server joined the cluster, so only the creation time can identify it.
+    const placed = candidates.findLast(({ stream }) =>
+      created === null ? stored !== null : createdOf(stream.description) === created,
+    );
+    const id = placed && replicasOf(placed).find((one) => peerOf(one) === replicator.peer);
+    if (
+      (stored !== null && stored.id !== "") ||
+      placed === undefined ||
+      id === undefined ||
+      elsewhere.has(id)
+    ) {
+      return stored;
+    }
+    const isReplicated = placed.replicas.length > 1 && placed.origin === null;
+    const marker = {
+      id,
+      isShared: isReplicated || replicator.replicaOf(placed.stream.group) === id,
+    };
+    storage.log.warn(
+      `JetStream stream ${nameOf(place)}: its replica marker is restored from the meta group`,
+    );
+    stores.markReplica(place, marker, () => undefined);
+    return marker;
+  }
+
+  /** A replica with a log gets its stored configuration when it is opened. */
+  #restoreDescription(
+    place: StreamLocation,
+    marker: ReplicaMarker | null,
+    candidates: readonly PlacedStream[],
+  ): Uint8Array | null {
+    const { stores, storage } = this.#deps;
+    const placed = candidates.find((one) => replicasOf(one).some((id) => id === marker?.id));
+    if (placed === undefined || marker?.isShared !== false) {
+      return null;
+    }
+    const { description } = placed.stream;
+    if (failureOf(() => stores.describeStream(place, description, () => undefined)) !== null) {
+      return null;
+    }
+    storage.log.warn(
+      `JetStream stream ${nameOf(place)}: its stored configuration is restored from the meta group`,
+    );
+    return description;
+  }
+
+  /** Called periodically. Disposes of replicas that belong to a former identity of this server or that could not be identified. */
+  sweep(): void {
+    const { group, state } = this.#deps.meta;
+    if (this.#unconfirmed.size === 0 || state === null || group?.hasCaughtUp !== true) {
+      return;
+    }
+    const assigned = new Set<string>([...state.streams.values()].flatMap(replicasOf));
+    for (const [key, replica] of this.#unconfirmed) {
+      // The replica may have been erased meanwhile, and its directory reused.
+      const isGone = this.#deps.markers.at(replica.place)?.id !== replica.id;
+      if (isGone || this.#isSettled(replica, state, assigned)) {
+        this.#unconfirmed.delete(key);
+      }
+    }
+  }
+
+  /** Returns false if the decision has to wait. */
+  #isSettled(replica: Unconfirmed, state: MetaState, assigned: ReadonlySet<string>): boolean {
+    const { place, id, createdNanos } = replica;
+    const { replicator } = this.#deps;
+    if (
+      id.startsWith(replicator.peer) &&
+      (assigned.has(id) || state.erasingAt(replicator.peer).some((one) => one === id))
+    ) {
+      return true;
+    }
+    const candidates = isStoredById(replica)
+      ? [...state.streams.values()]
+      : [state.find(place.account, place.stream)];
+    const same = candidates.find(
+      (one) => one && createdOf(one.stream.description) === createdNanos,
+    );
+    if (
+      same !== undefined &&
+      (assigned.has(id) || same.leaving.length > 0 || same.origin !== null)
+    ) {
+      // These files may be the only copy until the stream's group has all its replicas again.
+      return false;
+    }
+    this.#dispose(replica, same !== undefined && same.replicas.length > 1);
+    return true;
+  }
+
+  #dispose({ place, id }: Unconfirmed, isRedundant: boolean): void {
+    const { stores, storage, directory, replicator, markers } = this.#deps;
+    const aside = `${directory}/aside/${id || replicator.newReplica()}`;
+    const onDone = (failure: string | null): void => {
+      if (failure !== null) {
+        storage.log.error(
+          `JetStream stream ${nameOf(place)}: cannot remove an obsolete replica: ${failure}`,
+        );
+        return;
+      }
+      const outcome = isRedundant
+        ? "was deleted, because other replicas replace it"
+        : `was moved to ${aside}`;
+      storage.log.warn(
+        `JetStream stream ${nameOf(place)}: a replica that the meta group does not list ${outcome}`,
+      );
+      markers.gone(place);
+    };
+    if (isRedundant) {
+      stores.removeStream(place, onDone);
+    } else {
+      stores.setAside(place, `${aside}/jetstream`, onDone);
+    }
+  }
+}
+
+/** A replica is stored under its id when another directory had the stream's name. */
+function isStoredById({ place }: { readonly place: StreamLocation }): boolean {
+  return place.account === replicaFiles;
+}
+
+function replicasOf({ replicas, leaving }: PlacedStream): PlacedStream["replicas"] {
+  return [...replicas, ...leaving];
+}
+
+function createdOf(description: Uint8Array | null): bigint | null {
+  const decoded = description === null ? null : decodeStreamDescription(description);
+  return decoded?.ok ? decoded.value.createdNanos : null;
+}
+
+function nameOf({ account, stream }: StreamLocation): string {
+  return `'${account} > ${stream}'`;
+}

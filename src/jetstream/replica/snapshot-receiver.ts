@@ -1,0 +1,116 @@
+// Applies the messages and records of a snapshot (stream-snapshot.ts) to a replica that may already have some of them. A message is dropped
+// only where the snapshot says that it was removed. A sequence that the sender has lost, or does not mention, is kept if this replica
+// has it, and is marked as lost otherwise.
+
+import { VarintReader } from "../../base/varint-reader.ts";
+import { MessageView } from "../store/message-view.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
+import { IdHash } from "../stream/publish/id-hash.ts";
+import { readIds } from "../stream/publish/removed-ids.ts";
+import type { Stream } from "../stream/stream.ts";
+import type { PurgeEntry } from "../stream/stream-entry.ts";
+import { readEntry } from "./entry-reader.ts";
+import { recordKind, snapshotTag } from "./stream-snapshot.ts";
+
+/**
+ * A snapshot of the previous release calls everything before its first readable message removed, including lost messages. This many
+ * sequences, the most that it could list as lost, are checked with the other replicas before they are dropped.
+ */
+const maxUnconfirmed = 65_536;
+
+export class SnapshotReceiver {
+  readonly #stream: Stream;
+  readonly #confirmRemoval: (first: number, last: number) => void;
+  /** The first sequence that the snapshot has not described yet. */
+  #next = 0;
+  #listsLost = false;
+
+  constructor(stream: Stream, confirmRemoval: (first: number, last: number) => void) {
+    this.#stream = stream;
+    this.#confirmRemoval = confirmRemoval;
+  }
+
+  /** Returns false if the bytes cannot be understood. */
+  take(bytes: Uint8Array): boolean {
+    if (bytes[0] === snapshotTag) {
+      return this.#takeRecord(bytes[1], bytes.subarray(2));
+    }
+    const entry = readEntry(bytes);
+    if (entry === null || entry.kind === "consumer") {
+      return false;
+    }
+    if (entry.kind === "purge") {
+      this.#takeHead(entry);
+      return true;
+    }
+    if (entry.kind === "append") {
+      this.#reach(entry.sequence);
+      this.#next = entry.sequence + 1;
+    } else if (entry.kind === "skip") {
+      this.#reach(entry.next);
+    }
+    this.#stream.replay(entry);
+    return true;
+  }
+
+  #takeHead(entry: PurgeEntry): void {
+    const first = entry.below;
+    const below = this.#listsLost ? first : Math.max(1, first - maxUnconfirmed);
+    this.#stream.replay({ ...entry, below });
+    this.#next = first;
+    if (below < first) {
+      this.#confirmRemoval(below, first - 1);
+    }
+  }
+
+  #takeRecord(kind: number | undefined, body: Uint8Array): boolean {
+    if (kind === recordKind.ids) {
+      this.#takeIds(body);
+      return true;
+    }
+    const reader = new VarintReader(body);
+    const [from, below] = [reader.number(), reader.number()];
+    if (kind === recordKind.lost) {
+      this.#listsLost = true;
+      const [, end] = [reader.number(), reader.number()];
+      this.#reach(end);
+    } else if (kind === recordKind.gap && !reader.isBroken) {
+      this.#reach(from);
+      this.#remove(from, below);
+      this.#next = below;
+    }
+    return !reader.isBroken;
+  }
+
+  #takeIds(body: Uint8Array): void {
+    const { duplicates, gone } = this.#stream.ids;
+    const hash = new IdHash();
+    for (const { one, two, three, sequence, timeMicros } of readIds(body)) {
+      hash.set(one, two, three);
+      duplicates.addHashed(hash, sequence, timeMicros);
+    }
+    gone?.removedMany();
+  }
+
+  /** The sender has none of the messages from the last described sequence up to this one, and has not called them removed. */
+  #reach(below: number): void {
+    const { store } = this.#stream;
+    const first = Math.max(this.#next, store.state.lastSequence + 1);
+    this.#next = Math.max(this.#next, below);
+    if (first < below) {
+      this.#stream.replay({ kind: "skip", next: below });
+      store.integrity?.markLost(first, below - 1);
+    }
+  }
+
+  #remove(from: number, below: number): void {
+    const view = new MessageView();
+    const { store } = this.#stream;
+    for (let next = from; store.next(SubjectFilter.all, next, view) && view.sequence < below; ) {
+      const { sequence } = view;
+      this.#stream.replay({ kind: "remove", sequence, erases: false, isAcknowledged: false });
+      next = sequence + 1;
+    }
+    store.integrity?.removeLost(from, below - 1);
+  }
+}

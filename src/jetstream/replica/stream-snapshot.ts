@@ -1,0 +1,213 @@
+// Writes a snapshot of a stream in pieces, for a replica that is too far behind. A piece is a list of log entries and snapshot records,
+// each preceded by its length. Changes during the snapshot do no harm: the entries after its index follow it, and applying an entry
+// twice changes nothing. Every sequence appears as a message, as removed, or as lost; snapshot-receiver.ts reads the result.
+
+import { VarintReader } from "../../base/varint-reader.ts";
+import { VarintWriter } from "../../base/varint-writer.ts";
+import type { SnapshotSource } from "../../replication/replicated-state.ts";
+import { attemptRead } from "../store/message-reads.ts";
+import { messageTag } from "../store/message-store.ts";
+import { MessageView } from "../store/message-view.ts";
+import { SubjectFilter } from "../store/subject-filter.ts";
+import { MessageDraft } from "../stream/publish/message-draft.ts";
+import { type NatsHeaders, natsHeader } from "../stream/publish/nats-headers.ts";
+import { idsBetween, readIds } from "../stream/publish/removed-ids.ts";
+import type { Stream } from "../stream/stream.ts";
+import { entryKind } from "./entry-layout.ts";
+import { EntryWriter, originEntries } from "./entry-writer.ts";
+
+/** A piece ends behind the message that makes it so long, or behind so many: publishers wait while it is made, and taken in. */
+const maxPieceBytes = 256 * 1024;
+const maxPieceMessages = 500;
+
+export class StreamSnapshot implements SnapshotSource {
+  isBroken = false;
+  readonly #stream: Stream;
+  readonly #writer: EntryWriter;
+  readonly #piece: VarintWriter = new VarintWriter();
+  readonly #view: MessageView = new MessageView();
+  readonly #draft: MessageDraft = new MessageDraft();
+  /** What comes before the messages, then behind them. */
+  #head: readonly Uint8Array[];
+  #tail: readonly Uint8Array[];
+  readonly #last: number;
+  #next: number;
+  readonly #readNext = (): boolean =>
+    this.#stream.store.next(SubjectFilter.all, this.#next, this.#view) &&
+    this.#view.sequence <= this.#last;
+
+  /** `consumers`: entries that make them what they are. */
+  constructor(stream: Stream, consumers: readonly Uint8Array[]) {
+    this.#stream = stream;
+    this.#writer = new EntryWriter(stream.createdNanos);
+    const { state, integrity } = stream.store;
+    const { lastSequence } = state;
+    // The store's first sequence is that of its first readable message. Lost messages before it were not removed.
+    const firstLost = integrity?.lost.nextPresent(0) ?? -1;
+    const firstSequence = Math.min(
+      state.firstSequence,
+      firstLost < 0 ? state.firstSequence : firstLost,
+    );
+    this.#next = firstSequence;
+    this.#last = lastSequence;
+    const write = (entry: Parameters<EntryWriter["write"]>[0]): Uint8Array =>
+      this.#writer.write(entry).slice();
+    this.#head = [
+      write({ kind: "configure", config: stream.config }),
+      // Tells the receiver that this snapshot lists its lost messages.
+      lostRecord(0, 0),
+      write({ kind: "purge", filter: "", below: firstSequence, isFew: false }),
+      ...idsOf(stream, 0, firstSequence),
+    ];
+    this.#tail = [
+      write({ kind: "skip", next: lastSequence + 1 }),
+      ...originEntries(stream),
+      ...consumers,
+    ];
+  }
+
+  next(): Uint8Array | null {
+    this.#piece.clear();
+    this.#add(this.#head);
+    this.#head = [];
+    let room = maxPieceMessages;
+    for (; this.#next <= this.#last && this.#piece.length < maxPieceBytes && room > 0; room--) {
+      this.#addMessage();
+    }
+    if (this.#next > this.#last && this.#piece.length < maxPieceBytes) {
+      this.#add(this.#tail);
+      this.#tail = [];
+    }
+    return this.#piece.length === 0 ? null : this.#piece.bytes.slice();
+  }
+
+  close(): void {
+    this.#next = this.#last + 1;
+  }
+
+  #add(entries: readonly Uint8Array[]): void {
+    for (const entry of entries) {
+      this.#piece.range(entry, 0, entry.length);
+    }
+  }
+
+  /** Adds the next present message, preceded by records for the sequences before it. */
+  #addMessage(): void {
+    const { store } = this.#stream;
+    const view = this.#view;
+    // Lost messages do not hold the snapshot up: it lists them.
+    const isFound = attemptRead(store, this.#readNext);
+    if (isFound === "unavailable" || store.failure !== null) {
+      this.isBroken = true;
+      this.close();
+      return;
+    }
+    const found = isFound ? view.sequence : this.#last + 1;
+    if (found > this.#next) {
+      this.#add([...this.#gaps(this.#next, found), ...idsOf(this.#stream, this.#next, found)]);
+    }
+    this.#next = found + 1;
+    if (isFound) {
+      this.#add([this.#writer.write(draftedFrom(view, this.#draft))]);
+    }
+  }
+
+  /** Describes a range without present messages. */
+  #gaps(from: number, below: number): readonly Uint8Array[] {
+    const records: Uint8Array[] = [];
+    let next = from;
+    this.#stream.store.integrity?.lost.eachRun((first, last) => {
+      if (first >= below) {
+        return false;
+      }
+      if (first > next) {
+        records.push(gapOf(next, first));
+      }
+      next = Math.min(below, last + 1);
+      records.push(lostRecord(first, next));
+      return true;
+    }, from);
+    return next < below ? [...records, gapOf(next, below)] : records;
+  }
+}
+
+/** A message that was read, as an entry brings it. The draft is used for it. */
+export function draftedFrom(view: MessageView, draft: MessageDraft): MessageDraft {
+  draft.clear();
+  draft.sequence = view.sequence;
+  draft.timeMicros = view.timeMicros;
+  draft.restNanos = view.restNanos;
+  draft.subject = view.subject;
+  if (view.headerLength > 0) {
+    draft.setHeaders(view.bytes.subarray(view.headerStart, view.headerStart + view.headerLength));
+  }
+  draft.setBody(view.bytes.subarray(view.bodyStart, view.bodyStart + view.bodyLength));
+  draft.expiresMicros = view.expiresMicros;
+  draft.tags = tagsOf(draft.headers);
+  draft.messageId = draft.headers.text(natsHeader.messageId);
+  return draft;
+}
+
+function tagsOf(headers: NatsHeaders): number {
+  return (
+    (headers.hasValue(natsHeader.messageId) ? messageTag.messageId : 0) |
+    (headers.has(natsHeader.streamSource) ? messageTag.sourced : 0) |
+    (headers.hasValue(natsHeader.schedule) ? messageTag.schedule : 0)
+  );
+}
+
+/** The first byte of a snapshot record. A log entry has its version there, which is never 0. */
+export const snapshotTag = 0;
+export const recordKind = {
+  /** From, below: these sequences were removed. */
+  gap: 1,
+  /** The ids of removed messages, which still count as duplicates. */
+  ids: 2,
+  /** 0, 0, from, below: the sender has lost these messages. The previous release reads the zeros as an empty gap. */
+  lost: 3,
+} as const;
+
+export function gapOf(from: number, below: number): Uint8Array {
+  return recordOf(recordKind.gap, [from, below]);
+}
+
+function lostRecord(from: number, below: number): Uint8Array {
+  return recordOf(recordKind.lost, [0, 0, from, below]);
+}
+
+function recordOf(kind: number, numbers: readonly number[]): Uint8Array {
+  const writer = new VarintWriter();
+  writer.byte(snapshotTag);
+  writer.byte(kind);
+  for (const number of numbers) {
+    writer.number(number);
+  }
+  return writer.bytes.slice();
+}
+
+function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Array[] {
+  const found = idsBetween(ids.duplicates, from, below);
+  const isEmpty = readIds(found).length === 0;
+  const record = new Uint8Array(found.length + 2);
+  record.set([snapshotTag, recordKind.ids]);
+  record.set(found, 2);
+  return isEmpty ? [] : [record];
+}
+
+/** Whether it is of the state that counts when all messages are there. */
+export function isOfEnd(entry: Uint8Array): boolean {
+  const [mark, kind] = entry;
+  return mark !== snapshotTag && (kind === entryKind.consumer || kind === entryKind.origins);
+}
+
+/** Gives each entry of a piece; false: it is not whole, or not taken. */
+export function eachEntry(piece: Uint8Array, take: (entry: Uint8Array) => boolean): boolean {
+  const reader = new VarintReader(piece);
+  while (!reader.isAtEnd) {
+    const entry = reader.range();
+    if (reader.isBroken || !take(entry)) {
+      return false;
+    }
+  }
+  return true;
+}

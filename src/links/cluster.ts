@@ -1,0 +1,375 @@
+// Composes the route listener, the dials and the route mesh of a server, applies reloads to them, and builds the INFO that
+// other servers of the cluster receive.
+
+import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { makeNonce } from "../auth/authenticator.ts";
+import { addressOf } from "../base/address.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { Connection } from "../broker/connection/connection.ts";
+import { type PermissionSet, PermissionSets } from "../broker/session/permission-sets.ts";
+import { sameValue } from "../config/diff/same-value.ts";
+import { type ClusterOptions, defaultClusterOptions } from "../config/options/cluster-options.ts";
+import type { LinkUrl } from "../config/options/link-options.ts";
+import type { Options } from "../config/options/options.ts";
+import type { Host } from "../ports/host.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import type { TlsSession } from "../ports/tls.ts";
+import type { ServerInfo } from "../protocol/server-info.ts";
+import { acceptMember, diallingMembers } from "../tls/mesh-security.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { SlotOptions } from "../wasm/fabric.ts";
+import { LinkCompression } from "./compression/link-compression.ts";
+import type { JetStreamInfo } from "./link-info.ts";
+import {
+  emptyLinkInfo,
+  type LinkInfo,
+  linkProtocol,
+  meshVersion,
+  subjectListsJson,
+} from "./link-info.ts";
+import { LinkListener } from "./link-listener.ts";
+import { authenticateServer } from "./mesh-login.ts";
+import { MissingLinkLog } from "./missing-links.ts";
+import type { ClusterName } from "./route/cluster-name.ts";
+import { isLoopback } from "./route/gossip.ts";
+import { RouteDials } from "./route/route-dials.ts";
+import { RouteMesh } from "./route/route-mesh.ts";
+import { RouteSession } from "./route/route-session.ts";
+import type { RouteDialTarget } from "./route/route-target.ts";
+import { UndecidedInterest } from "./undecided-interest.ts";
+
+export interface ClusterDeps {
+  readonly host: Host;
+  readonly broker: Broker;
+  readonly tls: ServerTls;
+  readonly accounts: AccountRegistry;
+  readonly name: ClusterName;
+  readonly options: () => Options;
+  /** What clients are told of this server. */
+  readonly serverInfo: () => ServerInfo;
+  /** Where clients reach this server itself, by TCP and by websocket. */
+  readonly ownUrls: () => ConnectUrls;
+  /** Where leaf nodes reach this server itself, if others may know. */
+  readonly leafnodeUrls: () => readonly string[];
+  /** What clients are told has changed. */
+  readonly onChanged: () => void;
+  /** One that tokens define may come some time after this. */
+  readonly wantAccount: (name: string) => void;
+  /** Another server is there, or gone. */
+  readonly onServersChanged: () => void;
+  readonly gateways: GatewayGossip;
+  readonly stores: () => JetStreamInfo;
+}
+
+/** What servers of a cluster tell each other of its gateways. */
+export interface GatewayGossip {
+  /** Where other clusters reach this server, or "". */
+  readonly url: string;
+  hashOf(serverId: string): string;
+  /** False: there are no gateways here. */
+  onGossip(info: LinkInfo): boolean;
+  neighboursChanged(): void;
+}
+
+export interface ConnectUrls {
+  readonly clients: readonly string[];
+  readonly websockets: readonly string[];
+}
+
+export class Cluster {
+  readonly mesh: RouteMesh;
+  readonly #deps: ClusterDeps;
+  readonly #dials: RouteDials;
+  readonly #missingLog: MissingLinkLog;
+  readonly #permissionSets: PermissionSets;
+  #permissions: PermissionSet | null = null;
+  readonly #listener: LinkListener;
+  /** Clients were told of other servers once. */
+  #hasAdvertisedPeers = false;
+
+  constructor(deps: ClusterDeps) {
+    const { host, broker, accounts, name } = deps;
+    this.#deps = deps;
+    this.#permissionSets = new PermissionSets(broker.fabric);
+    this.#listener = new LinkListener("route", {
+      host,
+      broker,
+      serverOptions: deps.options,
+      options: () => deps.options().cluster ?? defaultClusterOptions,
+    });
+    this.#missingLog = new MissingLinkLog(host, () => this.mesh.missing);
+    this.#dials = new RouteDials({
+      network: diallingMembers(host, deps.tls, {
+        kind: "route",
+        tls: () => this.#options.tls,
+        configured: deps.options().cluster?.routes ?? [],
+      }),
+      timers: host.timers,
+      random: host.random,
+      clock: host.clock,
+      log: host.log,
+      options: deps.options,
+      resolver: host.network,
+      mesh: () => this.mesh,
+      onProgress: () => this.#missingLog.update(),
+      open: (socket, dialTarget) => this.#open(socket, dialTarget, null),
+    });
+    this.mesh = new RouteMesh({
+      accounts,
+      fabric: broker.fabric,
+      random: host.random,
+      name,
+      dials: this.#dials,
+      onNameChanged: deps.onChanged,
+      interest: new UndecidedInterest({
+        fabric: broker.fabric,
+        accounts,
+        permissions: () => this.#permissions?.permissions ?? null,
+      }),
+      timers: host.timers,
+      isOwnListener: (address, port) => this.#isOwnListener(address, port),
+      options: () => this.#options,
+      ownInfo: () => this.#info(),
+      slotOptions: () => this.#slotOptions(),
+      wantAccount: deps.wantAccount,
+      isWelcome: (connect, certificate) =>
+        authenticateServer(connect, certificate, {
+          options: this.#options,
+          urls: this.#options.routes,
+          crypto: host.crypto,
+        }),
+      onServersChanged: () => this.#onServersChanged(),
+      hashOf: (serverId) => deps.gateways.hashOf(serverId),
+      onGateway: (info) => deps.gateways.onGossip(info),
+    });
+  }
+
+  /** Only asked where there is a cluster. */
+  get #options(): ClusterOptions {
+    const { cluster } = this.#deps.options();
+    if (cluster === null) {
+      throw new Error("routes require a cluster configuration");
+    }
+    return cluster;
+  }
+
+  /** Where routes are listened for; 0 when they are not. */
+  get port(): number {
+    return this.#listener.port;
+  }
+
+  /** Throws NetworkError when the address cannot be had. */
+  start(): void {
+    const { host, name, options, broker, accounts } = this.#deps;
+    const { cluster } = options();
+    if (cluster?.listen === undefined || cluster.listen === null) {
+      return;
+    }
+    host.log.notice(`Cluster name is ${name.text}`);
+    if (name.isDynamic) {
+      host.log.warn("Cluster name was dynamically generated, consider setting one");
+    }
+    this.#applyPermissions();
+    broker.accountListeners.add(this.mesh);
+    for (const account of accounts.all) {
+      this.mesh.onAccountOpened(account);
+    }
+    this.#listener.warnIfInsecure([cluster]);
+    this.#listener.listen(
+      acceptMember(host, this.#deps.tls.routes, "route", (socket, tls) =>
+        this.#open(socket, null, tls),
+      ),
+    );
+    this.#wantAccounts();
+    this.#dials.configure(cluster.routes);
+  }
+
+  /** Those that shall have connections of their own. */
+  #wantAccounts(): void {
+    const { accounts, wantAccount } = this.#deps;
+    for (const name of this.#options.accounts.filter(
+      (account) => accounts.find(account) === null,
+    )) {
+      wantAccount(name);
+    }
+  }
+
+  // --- what changes while it runs
+
+  /** Anything but the listener and the routes. */
+  applyOptions(old: ClusterOptions): void {
+    const { name, options } = this.#deps;
+    const { clusterName } = options();
+    const next = this.#options;
+    const isRenamed = clusterName !== null && clusterName !== name.text;
+    if (clusterName !== null) {
+      name.text = clusterName;
+      name.isDynamic = false;
+    }
+    const hasOtherPermissions = !sameValue(old.permissions, next.permissions);
+    const former = this.#permissions;
+    if (hasOtherPermissions) {
+      this.#applyPermissions();
+    }
+    this.#wantAccounts();
+    const added = next.accounts.filter((account) => !old.accounts.includes(account));
+    if (isRenamed || hasOtherPermissions || needsRenegotiation(old, next)) {
+      this.mesh.renew();
+    } else if (added.length > 0) {
+      this.mesh.giveOwn(added);
+    }
+    if (hasOtherPermissions) {
+      this.#permissionSets.release(former);
+    }
+    this.#deps.onChanged();
+  }
+
+  applyRoutes(added: readonly LinkUrl[], removed: readonly LinkUrl[]): void {
+    this.mesh.forget(removed);
+    this.#dials.configure(added);
+  }
+
+  #isOwnListener(address: string, port: number): boolean {
+    const own = [
+      this.#options.listen?.host,
+      "0.0.0.0",
+      "::",
+      ...this.#deps.host.network.interfaceAddresses(),
+    ];
+    return port === this.port && (isLoopback(address) || own.includes(address));
+  }
+
+  /** Takes no more servers in; those that are connected stay. */
+  stopListening(): void {
+    this.#listener.stop();
+  }
+
+  stop(): void {
+    this.stopListening();
+    this.mesh[Symbol.dispose]();
+    this.#missingLog[Symbol.dispose]();
+  }
+
+  // --- connections
+
+  #open(
+    socket: Socket,
+    dialTarget: RouteDialTarget | null,
+    tls: TlsSession | null,
+  ): SocketHandlers {
+    const { broker, host } = this.#deps;
+    const deps = { broker, clock: host.clock, random: host.random, log: host.log };
+    const timing = this.#listener.timing(dialTarget !== null);
+    const { compression } = this.#options;
+    return broker.open(socket, {
+      open: (connection: Connection) => {
+        const session = new RouteSession(deps, this.mesh, connection, dialTarget, timing);
+        connection.tls ??= tls;
+        session.compression = new LinkCompression(host, broker.fabric, compression, connection);
+        return session;
+      },
+    });
+  }
+
+  // --- what may pass
+
+  #applyPermissions(): void {
+    const { permissions } = this.#options;
+    this.#permissions = this.#permissionSets.acquire(
+      permissions && {
+        publish: permissions.import,
+        subscribe: permissions.export,
+        responses: null,
+      },
+    );
+  }
+
+  #slotOptions(): Partial<SlotOptions> {
+    const permissions = this.#permissions;
+    return permissions === null
+      ? {}
+      : { permissions: permissions.ref, decidesSubscriptions: permissions.limitsSubscriptions };
+  }
+
+  /** Configured routes that may lead to servers that have not been found yet. */
+  get unanswered(): readonly string[] {
+    const routes = this.#deps.options().cluster?.routes ?? [];
+    return this.#dials.unanswered(routes).map(({ host, port }) => addressOf(host, port));
+  }
+
+  // --- what others are told
+
+  #info(): LinkInfo {
+    const { broker, serverInfo, host } = this.#deps;
+    const { advertise, login, tls, permissions, poolSize, noAdvertise } = this.#options;
+    const { serverId, serverName, version, gitCommit, go, domain } = serverInfo();
+    const { text, isDynamic } = this.#deps.name;
+    const { address } = this.#listener;
+    const urls = noAdvertise ? { clients: [], websockets: [] } : this.#deps.ownUrls();
+    return {
+      ...emptyLinkInfo,
+      serverId,
+      serverName,
+      version,
+      gitCommit,
+      go,
+      domain,
+      ...address,
+      protocol: linkProtocol,
+      cluster: text,
+      clusterDynamic: isDynamic,
+      ...this.#deps.stores(),
+      ip: advertise === null ? "" : `nats-route://${addressOf(address.host, address.port)}/`,
+      headers: !broker.limits.noHeaderSupport,
+      maxPayload: broker.limits.maxPayload,
+      authRequired: login !== null,
+      tlsRequired: tls !== null,
+      tlsVerify: tls !== null,
+      nonce: makeNonce(host.random),
+      connectUrls: urls.clients,
+      websocketConnectUrls: urls.websockets,
+      compression: "off",
+      import: permissions && subjectListsJson(permissions.import),
+      export: permissions && subjectListsJson(permissions.export),
+      takesLeafOrigin: true,
+      takesLeafOriginBack: true,
+      leafnodeUrls: this.#deps.leafnodeUrls(),
+      meshVersion,
+      routePoolSize: Math.max(0, poolSize),
+      gatewayUrl: this.#deps.gateways.url,
+    };
+  }
+
+  #onServersChanged(): void {
+    this.#deps.gateways.neighboursChanged();
+    this.#deps.onServersChanged();
+    if (!this.#options.noAdvertise) {
+      this.#deps.onChanged();
+    }
+  }
+
+  /** Of the whole cluster, as clients are told them: nothing until another server was there. */
+  connectUrls(isLeaving: boolean): ConnectUrls {
+    if (this.#deps.options().cluster?.noAdvertise !== false) {
+      return { clients: [], websockets: [] };
+    }
+    const others = [...this.mesh.servers].filter((server) => !server.isLeaving);
+    const clients = others.flatMap(({ info }) => info.connectUrls);
+    const websockets = others.flatMap(({ info }) => info.websocketConnectUrls);
+    this.#hasAdvertisedPeers ||= clients.length + websockets.length > 0;
+    const own = this.#hasAdvertisedPeers && !isLeaving ? this.#deps.ownUrls() : null;
+    return {
+      clients: [...new Set([...(own?.clients ?? []), ...clients])],
+      websockets: [...new Set([...(own?.websockets ?? []), ...websockets])],
+    };
+  }
+}
+
+/** What servers agree on when they connect: the number of connections, whose they are, how they are compressed. */
+function needsRenegotiation(old: ClusterOptions, next: ClusterOptions): boolean {
+  return (
+    old.poolSize !== next.poolSize ||
+    !sameValue(old.compression, next.compression) ||
+    old.accounts.some((account) => !next.accounts.includes(account))
+  );
+}

@@ -1,0 +1,268 @@
+// Composes the gateway listener and the gateway mesh of a server, and builds the INFO that other clusters receive.
+
+import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { addressOf } from "../base/address.ts";
+import { byteTextOf } from "../base/byte-text.ts";
+import { messageOf } from "../base/server-error.ts";
+import { listenError } from "../base/start-error.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { Connection } from "../broker/connection/connection.ts";
+import { defaultGatewayOptions, type GatewayOptions } from "../config/options/gateway-options.ts";
+import type { LinkUrl } from "../config/options/link-options.ts";
+import type { Options } from "../config/options/options.ts";
+import type { Host } from "../ports/host.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import type { TlsSession } from "../ports/tls.ts";
+import { serverVersion } from "../protocol/version.ts";
+import { acceptMember, diallingMembers } from "../tls/mesh-security.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { Cluster, GatewayGossip } from "./cluster.ts";
+import { gatewayHash } from "./gateway/gateway-hash.ts";
+import { dialTlsOf, GatewayMesh } from "./gateway/gateway-mesh.ts";
+import { type GatewayDialTarget, GatewaySession } from "./gateway/gateway-session.ts";
+import type { RemoteCluster } from "./gateway/remote-cluster.ts";
+import type { JetStreamInfo } from "./link-info.ts";
+import { emptyLinkInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
+import { LinkListener } from "./link-listener.ts";
+import { authenticateServer } from "./mesh-login.ts";
+import { UndecidedInterest } from "./undecided-interest.ts";
+
+/** The parts of the server that gateways use. `options` and `cluster` are read on each use. */
+export interface GatewaysDeps {
+  readonly id: string;
+  readonly name: string;
+  readonly options: Options;
+  readonly host: Host;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly tls: ServerTls;
+  readonly cluster: Cluster;
+  jetStreamInfo(): JetStreamInfo;
+}
+
+export class Gateways implements GatewayGossip, Disposable {
+  readonly mesh: GatewayMesh;
+  readonly #server: GatewaysDeps;
+  readonly #listener: LinkListener;
+  /** Servers of this cluster that were told where messages go from here. */
+  #neighbours: ReadonlySet<string> = new Set();
+  #urls: readonly string[] = [];
+
+  constructor(server: GatewaysDeps) {
+    const { host, broker, accounts } = server;
+    this.#server = server;
+    this.#listener = new LinkListener("gateway", {
+      host,
+      broker,
+      serverOptions: () => server.options,
+      options: () => this.#options,
+    });
+    this.mesh = new GatewayMesh({
+      dials: {
+        timers: host.timers,
+        random: host.random,
+        clock: host.clock,
+        log: host.log,
+        options: () => server.options,
+        networkFor: (cluster, configured) =>
+          diallingMembers(host, server.tls, {
+            kind: "gateway",
+            configured,
+            tls: () => dialTlsOf(this.#options, cluster),
+          }),
+        open: (cluster, socket, to) => this.#dialled(cluster, socket, to),
+      },
+      crypto: host.crypto,
+      options: () => this.#options,
+      ownInfo: () => this.#info(),
+      isWelcome: ({ connection }, connect) =>
+        authenticateServer(connect, connection.tls?.peerCertificate ?? null, {
+          options: this.#options,
+          urls: this.#options.gateways.flatMap(({ urls }) => urls),
+          crypto: host.crypto,
+        }),
+      isOwnName: (name) => this.#isOwnName(name),
+      interest: new UndecidedInterest({
+        fabric: broker.fabric,
+        accounts,
+        permissions: () => null,
+      }),
+      onNearest: (clusters) => broker.applyAlternates(clusters),
+      gossipToCluster: (info) => this.#gossipToCluster(info),
+    });
+  }
+
+  get #options(): GatewayOptions {
+    return this.#server.options.gateway ?? defaultGatewayOptions;
+  }
+
+  get #isOn(): boolean {
+    return this.#server.options.gateway !== null;
+  }
+
+  /** Where other clusters come in; 0 when there are none. */
+  get port(): number {
+    return this.#listener.port;
+  }
+
+  get name(): string {
+    return this.#options.name;
+  }
+
+  get host(): string {
+    return this.#listener.dialAddress.host;
+  }
+
+  /** Where others reach this server, or "". */
+  get url(): string {
+    if (!this.#isOn) {
+      return "";
+    }
+    const { host, port } = this.#listener.dialAddress;
+    return addressOf(host, port);
+  }
+
+  /** Throws StartError when the address cannot be had. */
+  start(): void {
+    const { host, broker, id, tls } = this.#server;
+    const { listen, name } = this.#options;
+    if (listen === null) {
+      return;
+    }
+    const { log, crypto } = host;
+    const hashes = [gatewayHash(name, crypto), gatewayHash(id, crypto)] as const;
+    broker.fabric.links.nameGateway(...hashes, byteTextOf(name));
+    this.#listener.warnIfInsecure([this.#options, ...this.#options.gateways]);
+    log.notice(`Gateway name is ${name}`);
+    try {
+      this.#listener.listen(
+        acceptMember(host, tls.gateways, "gateway", (socket, session) =>
+          this.#open(socket, session, null),
+        ),
+      );
+    } catch (failure) {
+      const message = `Error listening on gateway port: ${listen.port} - ${messageOf(failure)}`;
+      throw listenError(message, failure);
+    }
+    const advertised = this.#options.advertise === null ? "Address" : "Advertise address";
+    const is = this.#options.advertise === null ? "is" : "is set to";
+    log.notice(`${advertised} for gateway "${name}" ${is} ${this.url}`);
+    this.#urls = this.#allUrls();
+    broker.accountListeners.add(this.mesh);
+    this.mesh.start();
+  }
+
+  /** Nobody comes in any more, and nobody is dialled. Links that stand end with the broker. */
+  [Symbol.dispose](): void {
+    this.#listener.stop();
+    this.mesh[Symbol.dispose]();
+  }
+
+  // --- connections
+
+  #dialled(cluster: RemoteCluster, socket: Socket, url: LinkUrl): SocketHandlers {
+    const { name, hash } = cluster;
+    const handlers = this.#open(socket, null, { name, hash, url }, (session) => {
+      cluster.session = session;
+    });
+    if (cluster.session === null) {
+      cluster.dialAgain();
+    }
+    return handlers;
+  }
+
+  #open(
+    socket: Socket,
+    tls: TlsSession | null,
+    dialTarget: GatewayDialTarget | null,
+    onOpened: (session: GatewaySession) => void = () => undefined,
+  ): SocketHandlers {
+    const { broker, host } = this.#server;
+    const deps = { broker, clock: host.clock, random: host.random, log: host.log };
+    const timing = this.#listener.timing(dialTarget !== null);
+    return broker.open(socket, {
+      open: (connection: Connection) => {
+        const session = new GatewaySession(deps, this.mesh, connection, dialTarget, timing);
+        connection.tls ??= tls;
+        onOpened(session);
+        return session;
+      },
+    });
+  }
+
+  #isOwnName(name: string): boolean {
+    const { name: own, cluster } = this.#server;
+    return name === own || [...cluster.mesh.servers].some(({ info }) => info.serverName === name);
+  }
+
+  // --- what others are told
+
+  /** Of all servers of this cluster. */
+  #allUrls(): readonly string[] {
+    const others = [...this.#server.cluster.mesh.servers].map(({ info }) => info.gatewayUrl);
+    return [...new Set([this.url, ...others.filter((url) => url !== "")])];
+  }
+
+  #info(): LinkInfo {
+    const { id, name, options } = this.#server;
+    const { login, tls, name: gateway } = this.#options;
+    return {
+      ...emptyLinkInfo,
+      serverId: id,
+      serverName: name,
+      version: serverVersion,
+      ...this.#listener.dialAddress,
+      protocol: linkProtocol,
+      gateway,
+      headers: !options.noHeaderSupport,
+      maxPayload: options.maxPayload,
+      ...this.#server.jetStreamInfo(),
+      authRequired: login !== null,
+      tlsRequired: tls !== null,
+      tlsVerify: tls !== null,
+      gatewayUrl: this.url,
+      gatewayUrls: this.#urls,
+      gatewayNewReply: true,
+      gatewayInterestOnly: true,
+    };
+  }
+
+  // --- this cluster
+
+  #gossipToCluster(info: LinkInfo): void {
+    for (const { routes } of this.#server.cluster.mesh.servers) {
+      routes[0]?.sendInfo(info);
+    }
+  }
+
+  hashOf(serverId: string): string {
+    return gatewayHash(serverId, this.#server.host.crypto);
+  }
+
+  /** A server of this cluster tells of another cluster. False: there are no gateways here. */
+  onGossip(info: LinkInfo): boolean {
+    if (this.#isOn) {
+      this.mesh.learn(info);
+    }
+    return this.#isOn;
+  }
+
+  /** Servers of this cluster came or went. */
+  neighboursChanged(): void {
+    if (!this.#listener.isListening) {
+      return;
+    }
+    const servers = [...this.#server.cluster.mesh.servers];
+    for (const { routes } of servers.filter((server) => !this.#neighbours.has(server.id))) {
+      for (const info of this.mesh.knownClusters()) {
+        routes[0]?.sendInfo(info);
+      }
+    }
+    this.#neighbours = new Set(servers.map(({ id }) => id));
+    const urls = this.#allUrls();
+    if (urls.join() !== this.#urls.join()) {
+      this.#urls = urls;
+      this.mesh.renewGreeting();
+    }
+  }
+}

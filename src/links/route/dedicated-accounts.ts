@@ -1,0 +1,72 @@
+// Which accounts have connections of their own to the other servers: the system account, those of the configuration, and
+// those to which another server gave some while it ran.
+
+import type { Account } from "../../accounts/account.ts";
+import type { AccountRegistry } from "../../accounts/account-registry.ts";
+import type { ClusterOptions } from "../../config/options/cluster-options.ts";
+import { type Fabric, noSlot } from "../../wasm/fabric.ts";
+import { emptyLinkInfo, type LinkInfo } from "../link-info.ts";
+import type { RouteSession } from "./route-session.ts";
+
+export interface DedicatedAccountsDeps {
+  readonly fabric: Fabric;
+  readonly accounts: AccountRegistry;
+  readonly options: () => ClusterOptions;
+}
+
+export class DedicatedAccounts {
+  readonly #deps: DedicatedAccountsDeps;
+  readonly #moved: Set<string> = new Set();
+
+  constructor(deps: DedicatedAccountsDeps) {
+    this.#deps = deps;
+  }
+
+  /** None without a pool. */
+  get names(): readonly string[] {
+    const { accounts, options } = this.#deps;
+    const { poolSize, accounts: configured } = options();
+    const system = accounts.system?.name;
+    const names = [...configured, ...this.#moved, ...(system === undefined ? [] : [system])];
+    return poolSize > 0 ? [...new Set(names)] : [];
+  }
+
+  has({ name }: Account): boolean {
+    return this.names.includes(name);
+  }
+
+  /** As configured now. */
+  apply(): void {
+    this.#moved.clear();
+    for (const account of this.#deps.accounts.all) {
+      if (account.isOpen) {
+        this.#deps.fabric.links.setApart(account.index, this.has(account));
+      }
+    }
+  }
+
+  /** From now on it has some; what others told of it over the shared ones counts no more. */
+  move(name: string, shared: readonly RouteSession[]): void {
+    const { accounts, fabric } = this.#deps;
+    this.#moved.add(name);
+    const account = accounts.find(name);
+    if (!account?.isOpen) {
+      return;
+    }
+    fabric.links.setApart(account.index, true);
+    const slots = new Set(shared.map(({ connection }) => connection.slot));
+    const subscriptions = [...fabric.subscriptionsIn(account.index, Number.POSITIVE_INFINITY)];
+    for (const { ref, slot } of subscriptions) {
+      if (slot !== noSlot && slots.has(slot)) {
+        fabric.unsubscribe(ref);
+      }
+    }
+  }
+}
+
+/** Has another server do the same. */
+export function requestToMove(account: string, own: LinkInfo, id: string): LinkInfo {
+  const { host, port, version, go, maxPayload, routePoolSize } = own;
+  const said = { host, port, version, go, maxPayload, routePoolSize };
+  return { ...emptyLinkInfo, ...said, routeAccount: account, routeAccountRequestId: id };
+}

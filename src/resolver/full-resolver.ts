@@ -1,0 +1,34 @@
+// A folder with the tokens of all accounts. One that is not there may have come to another server just now.
+
+import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
+import type { JwtDirectory } from "./jwt-directory.ts";
+import type { ResolverDeps } from "./resolvers.ts";
+
+export class FullResolver implements AccountResolver {
+  readonly #directory: JwtDirectory;
+  readonly #timeoutMillis: number;
+  readonly #others: Pick<ResolverDeps, "ask" | "isGood">;
+
+  constructor(
+    directory: JwtDirectory,
+    timeoutMillis: number,
+    others: Pick<ResolverDeps, "ask" | "isGood">,
+  ) {
+    this.#directory = directory;
+    this.#timeoutMillis = timeoutMillis;
+    this.#others = others;
+  }
+
+  fetch(publicKey: string): string | null | Promise<string | null> {
+    const kept = this.#directory.fetch(publicKey);
+    const asked = kept === null ? this.#others.ask(publicKey, this.#timeoutMillis) : null;
+    return asked === null ? kept : this.#take(publicKey, asked);
+  }
+
+  async #take(publicKey: string, asked: Promise<string | null>): Promise<string | null> {
+    const text = (await asked)?.trim() ?? "";
+    return text !== "" && this.#others.isGood(publicKey, text)
+      ? this.#directory.add(publicKey, text)
+      : null;
+  }
+}

@@ -1,0 +1,266 @@
+// The folder of a resolver: one file for each account, `A....jwt`, as other tools and servers keep them. A token is
+// durable before whoever pushed it is told so.
+
+import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
+import { decodeJwt, issueTimeOf } from "../auth/jwt/jwt.ts";
+import { isPublicNkey } from "../auth/nkey.ts";
+import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
+import type { Disk } from "../ports/disk.ts";
+import type { Host } from "../ports/host.ts";
+import { JwtDigest } from "./jwt-digest.ts";
+
+export type JwtDirectoryOptions = Extract<ResolverOptions, { readonly kind: "full" | "cache" }>;
+
+const ending = ".jwt";
+/** Behind the name of an account's file: the token that it had when it was deleted, and the request that deleted it. */
+const deletedEnding = ".deleted";
+const requestEnding = ".deletion";
+/** So long after a deletion other servers may still have the token. */
+const deletionMillis = 10_000;
+/** Owner and group read it. */
+const fileMode = 0o640;
+
+export class JwtDirectory implements AccountResolver {
+  readonly #disk: Disk;
+  readonly #options: JwtDirectoryOptions;
+  readonly #crypto: Host["crypto"];
+  readonly #clock: Host["clock"];
+  #digest: JwtDigest;
+  /** When accounts were deleted, the first ones first; not for long. */
+  readonly #deleted: Map<string, number> = new Map();
+  /** One change after the other. */
+  #changes: Promise<unknown> = Promise.resolve();
+  #count = 0;
+  /** What was saved before the folder is open; null since then. */
+  #early: Map<string, string> | null = new Map();
+
+  constructor(
+    { disk, crypto, clock }: Pick<Host, "disk" | "crypto" | "clock">,
+    options: JwtDirectoryOptions,
+  ) {
+    this.#disk = disk;
+    this.#clock = clock;
+    this.#options = options;
+    this.#crypto = crypto;
+    this.#digest = new JwtDigest(crypto);
+  }
+
+  /** Nothing is written before, so that checking a configuration leaves nothing behind. Throws DiskError. */
+  open(): void {
+    const { directory } = this.#options;
+    const early = this.#early ?? [];
+    this.#early = null;
+    if (!this.#disk.exists(directory)) {
+      this.#disk.makeDirectory(directory);
+    }
+    this.recount();
+    for (const [publicKey, jwt] of early) {
+      this.saveNow(publicKey, jwt);
+    }
+  }
+
+  /** Files may have been put there or taken away by hand. Throws DiskError. */
+  recount(): void {
+    const names = this.names();
+    this.#count = names.length;
+    this.#digest = new JwtDigest(this.#crypto);
+    for (const name of this.isComplete ? names : []) {
+      this.#digest.set(name, this.fetch(name));
+    }
+  }
+
+  get mayDelete(): boolean {
+    return this.#options.kind === "cache" || this.#options.deletion !== "refused";
+  }
+
+  /** Of all that is in it. */
+  get digest(): Uint8Array {
+    return this.#digest.value;
+  }
+
+  /** How often others are asked for what is newer there; 0 is never. */
+  get catchUpMillis(): number {
+    return this.#options.kind === "full" ? this.#options.intervalMillis : 0;
+  }
+
+  /** An account that is not there does not exist; else others may know it. */
+  get isComplete(): boolean {
+    return this.#options.kind === "full";
+  }
+
+  names(): readonly string[] {
+    const { directory } = this.#options;
+    const isMissing = this.#early !== null && !this.#disk.exists(directory);
+    const kept = (isMissing ? [] : this.#disk.list(directory))
+      .filter((file) => file.endsWith(ending))
+      .map((file) => file.slice(0, -ending.length))
+      .filter((name) => isPublicNkey(name, "account"));
+    return [...new Set([...kept, ...(this.#early?.keys() ?? [])])];
+  }
+
+  fetch(publicKey: string): string | null {
+    const early = this.#early?.get(publicKey);
+    if (early !== undefined) {
+      return early;
+    }
+    const path = this.#pathOf(publicKey);
+    return isPublicNkey(publicKey, "account") && this.#disk.exists(path)
+      ? this.#disk.readText(path).trim()
+      : null;
+  }
+
+  /** Rejects when it could not be written, or when there are as many as there may be. */
+  save(publicKey: string, jwt: string): Promise<void> {
+    return this.#inTurn(() => this.#write(publicKey, jwt));
+  }
+
+  /** What another server has, unless there is one by now. Gives the one that is there; null: it was deleted. */
+  async add(publicKey: string, jwt: string): Promise<string | null> {
+    await this.#inTurn(async () => {
+      const isDeleted = this.wasJustDeleted(publicKey) || this.isDeleted(publicKey, jwt);
+      if (this.fetch(publicKey) === null && !isDeleted) {
+        await this.#write(publicKey, jwt);
+      }
+    });
+    return this.fetch(publicKey);
+  }
+
+  /** Whether the account is gone by a deletion that is no older than this token. Throws DiskError. */
+  isDeleted(publicKey: string, jwt: string): boolean {
+    if (!isPublicNkey(publicKey, "account") || this.fetch(publicKey) !== null) {
+      return false;
+    }
+    const path = this.#pathOf(publicKey);
+    const deletedAt = Math.max(
+      this.#issueTimeIn(`${path}${deletedEnding}`),
+      this.#issueTimeIn(`${path}${requestEnding}`),
+    );
+    return deletedAt >= 0 && issueTimeOf(jwt, this.#crypto) <= deletedAt;
+  }
+
+  /** Of a token of any kind, for other servers keep the request in place of the deleted token; -1 where there is none. */
+  #issueTimeIn(path: string): number {
+    const text = this.#disk.exists(path) ? this.#disk.readText(path).trim() : "";
+    const jwt = decodeJwt(text, this.#crypto);
+    return jwt.ok ? jwt.value.issuedAt : -1;
+  }
+
+  /** What other servers say of it may be older than that. */
+  wasJustDeleted(publicKey: string): boolean {
+    const now = this.#clock.monotonicMillis();
+    for (const [name, at] of this.#deleted) {
+      if (now - at < deletionMillis) {
+        break;
+      }
+      this.#deleted.delete(name);
+    }
+    return this.#deleted.has(publicKey);
+  }
+
+  /** The same at once, for what the configuration brings. Throws DiskError. */
+  saveNow(publicKey: string, jwt: string): void {
+    if (this.#early !== null) {
+      this.#early.set(publicKey, jwt);
+      return;
+    }
+    const path = this.#pathOf(publicKey);
+    this.#count += this.#disk.exists(path) ? 0 : 1;
+    const aside = this.#writeAside(path, jwt);
+    const file = this.#disk.openFile(aside, "update");
+    try {
+      file.syncNow();
+    } finally {
+      file[Symbol.dispose]();
+    }
+    this.#disk.rename(aside, path);
+    this.#digest.set(publicKey, jwt);
+    this.#disk.syncDirectoryNow(this.#options.directory);
+  }
+
+  /** For good, whatever other servers say of it in the next moments. */
+  delete(publicKey: string): Promise<void> {
+    this.#deleted.delete(publicKey);
+    this.#deleted.set(publicKey, this.#clock.monotonicMillis());
+    return this.remove(publicKey);
+  }
+
+  /** The request that deleted an account, unless a later one is there or files are to go. */
+  keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
+    return this.#inTurn(async () => {
+      const path = `${this.#pathOf(publicKey)}${requestEnding}`;
+      if (this.#keepsDeleted && issuedAt > this.#issueTimeIn(path)) {
+        await this.#replace(path, request);
+        await this.#syncDirectory();
+      }
+    });
+  }
+
+  get #keepsDeleted(): boolean {
+    return this.#options.kind === "full" && this.#options.deletion === "renames";
+  }
+
+  /** From this folder alone. */
+  remove(publicKey: string): Promise<void> {
+    return this.#inTurn(async () => {
+      const path = this.#pathOf(publicKey);
+      if (!this.#disk.exists(path)) {
+        return;
+      }
+      if (this.#keepsDeleted) {
+        this.#disk.rename(path, `${path}${deletedEnding}`);
+      } else {
+        this.#disk.remove(path);
+      }
+      this.#count -= 1;
+      this.#digest.set(publicKey, null);
+      await this.#syncDirectory();
+    });
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const done = this.#changes.then(work);
+    this.#changes = done.catch(() => undefined);
+    return done;
+  }
+
+  async #write(publicKey: string, jwt: string): Promise<void> {
+    const { limit } = this.#options;
+    const path = this.#pathOf(publicKey);
+    const isNew = !this.#disk.exists(path);
+    if (isNew && limit > 0 && this.#count >= limit) {
+      throw new Error("jwt store is full");
+    }
+    await this.#replace(path, jwt);
+    this.#digest.set(publicKey, jwt);
+    this.#deleted.delete(publicKey);
+    this.#count += isNew ? 1 : 0;
+    await this.#syncDirectory();
+  }
+
+  async #replace(path: string, jwt: string): Promise<void> {
+    const aside = this.#writeAside(path, jwt);
+    const file = this.#disk.openFile(aside, "update");
+    await new Promise<void>((resolve, reject) => {
+      file.sync((failure) => (failure === null ? resolve() : reject(failure)));
+    }).finally(() => file[Symbol.dispose]());
+    this.#disk.rename(aside, path);
+  }
+
+  #writeAside(path: string, jwt: string): string {
+    const aside = `${path}.tmp`;
+    this.#disk.writeText(aside, jwt, fileMode);
+    return aside;
+  }
+
+  #syncDirectory(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#disk.syncDirectory(this.#options.directory, (failure) =>
+        failure === null ? resolve() : reject(failure),
+      );
+    });
+  }
+
+  #pathOf(publicKey: string): string {
+    return `${this.#options.directory}/${publicKey}${ending}`;
+  }
+}

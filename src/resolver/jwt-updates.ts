@@ -1,0 +1,246 @@
+// Judges the tokens of accounts that are pushed and deleted over the system account, and answers for what became of them.
+
+import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt } from "../auth/jwt/jwt.ts";
+import { isPublicNkey } from "../auth/nkey.ts";
+import { Fields } from "../base/decode.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
+import { messageOf } from "../base/server-error.ts";
+import type { Host } from "../ports/host.ts";
+import type { ClaimsResponse, ClaimsStore } from "../system/claims-requests.ts";
+import type { JwtDirectory } from "./jwt-directory.ts";
+
+/** The accounts that tokens define. */
+export interface PushTarget {
+  readonly systemAccount: string;
+  /** Null where tokens are not kept. */
+  readonly directory: JwtDirectory | null;
+  trusts(issuer: string): boolean;
+  /** Whether the account is in use. */
+  isKnown(publicKey: string): boolean;
+  errorOf(publicKey: string, text: string): string | null;
+  exchange(publicKey: string, text: string, keep: () => Promise<void>): Promise<string | null>;
+  drop(publicKey: string): Promise<void>;
+}
+
+/** What the operator asks for, and when it did, in seconds. */
+interface Removal {
+  readonly names: readonly string[];
+  readonly issuedAt: number;
+}
+
+/** An older token would undo what was revoked since. */
+export const olderJwtError = "jwt is older than the stored jwt, it must be re-issued";
+const deletedJwtError = "jwt was deleted, it must be re-issued";
+const olderRemovalError = "jwt was re-issued after the delete";
+
+/** Tokens of other servers that wait to be taken; what is more comes again at the next time. */
+const maxMerges = 10_000;
+
+export class JwtUpdates implements ClaimsStore {
+  readonly #target: PushTarget;
+  readonly #host: Pick<Host, "crypto" | "log">;
+
+  #last: Promise<unknown> = Promise.resolve();
+  #merges = 0;
+
+  constructor(target: PushTarget, host: Pick<Host, "crypto" | "log">) {
+    this.#target = target;
+    this.#host = host;
+  }
+
+  get storesJwts(): boolean {
+    return this.#target.directory !== null;
+  }
+
+  get knowsAll(): boolean {
+    return this.#target.directory?.isComplete ?? false;
+  }
+
+  get catchUpMillis(): number {
+    return this.#target.directory?.catchUpMillis ?? 0;
+  }
+
+  digest(): Uint8Array {
+    return this.#target.directory?.digest ?? new Uint8Array(0);
+  }
+
+  lookup(account: string): string | null {
+    return this.#tolerating(null, () => this.#target.directory?.fetch(account) ?? null);
+  }
+
+  list(): readonly string[] {
+    return this.#tolerating([], () => this.#target.directory?.names() ?? []);
+  }
+
+  /** A folder that cannot be read any more ends nothing but the request. */
+  #tolerating<T>(otherwise: T, read: () => T): T {
+    try {
+      return read();
+    } catch (failure) {
+      this.#host.log.error(`The account JWT directory cannot be read: ${messageOf(failure)}`);
+      return otherwise;
+    }
+  }
+
+  update(account: string | null, text: string): Promise<ClaimsResponse> {
+    return this.#inTurn(() => this.#update(account, text));
+  }
+
+  remove(request: string): Promise<ClaimsResponse> {
+    return this.#inTurn(() => this.#remove(request));
+  }
+
+  merge(account: string, text: string): void {
+    if (this.#merges < maxMerges) {
+      this.#merges += 1;
+      void this.#inTurn(() => this.#merge(account, text)).finally(() => {
+        this.#merges -= 1;
+      });
+    }
+  }
+
+  async #merge(account: string, text: string): Promise<void> {
+    const { directory } = this.#target;
+    const there = this.lookup(account);
+    const isVain = there === text || directory?.wasJustDeleted(account) === true;
+    if (
+      directory === null ||
+      isVain ||
+      !this.#isNewer(text, there) ||
+      this.#isDeleted(account, text)
+    ) {
+      return;
+    }
+    const unfit = this.#target.errorOf(account, text);
+    if (unfit !== null) {
+      this.#host.log.debug(`Ignoring a JWT from another server: ${unfit}`);
+      return;
+    }
+    const error = await this.#target.exchange(account, text, () => directory.save(account, text));
+    if (error !== null) {
+      this.#host.log.error(`Cannot store a JWT from another server: ${error} - ${account}`);
+    }
+  }
+
+  /** Of two from the same second all servers keep the same one. */
+  #isNewer(text: string, there: string | null): boolean {
+    const { crypto } = this.#host;
+    const later = there === null ? 1 : issueTimeOf(text, crypto) - issueTimeOf(there, crypto);
+    return later > 0 || (later === 0 && text > (there ?? ""));
+  }
+
+  #isDeleted(account: string, text: string): boolean {
+    return this.#tolerating(false, () => this.#target.directory?.isDeleted(account, text) ?? false);
+  }
+
+  /** One that nobody believes any more stands in nobody's way; one that ran out does. */
+  #keepsLater(account: string, issuedAt: number): boolean {
+    const kept = decodeJwtOf("account", this.lookup(account) ?? "", this.#host.crypto);
+    return kept.ok && kept.value.issuedAt > issuedAt && this.#target.trusts(kept.value.issuer);
+  }
+
+  #staleError({ subject, issuedAt }: Jwt, text: string): string | null {
+    if (this.#keepsLater(subject, issuedAt)) {
+      return olderJwtError;
+    }
+    return this.#isDeleted(subject, text) ? deletedJwtError : null;
+  }
+
+  /** The token that came last is the one in force, and the one on disk. */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const answer = this.#last.then(work);
+    this.#last = answer.catch(() => undefined);
+    return answer;
+  }
+
+  async #update(account: string | null, text: string): Promise<ClaimsResponse> {
+    const target = this.#target;
+    const jwt = decodeJwtOf("account", text, this.#host.crypto);
+    if (!jwt.ok) {
+      return this.#answer("n/a", jwt.refusal);
+    }
+    const { subject } = jwt.value;
+    if (account !== null && account !== subject) {
+      return this.#answer(account, "subject does not match jwt content");
+    }
+    const error = target.errorOf(subject, text);
+    if (error !== null) {
+      return this.#answer(subject, error, "jwt validation failed");
+    }
+    const { directory } = target;
+    if (directory?.isComplete !== true && !target.isKnown(subject)) {
+      return { isDone: true, account: subject, text: "jwt update skipped" };
+    }
+    const keep = async (): Promise<void> => directory?.save(subject, text);
+    const stale = this.#staleError(jwt.value, text);
+    return this.#answer(subject, stale ?? (await target.exchange(subject, text, keep)));
+  }
+
+  #answer(
+    account: string,
+    error: string | null,
+    what = "jwt update resulted in error",
+  ): ClaimsResponse {
+    const text = error === null ? "jwt updated" : `${what} - ${error}`;
+    this.#host.log.debug(`${text} - ${account}`);
+    return { isDone: error === null, account, text };
+  }
+
+  async #remove(request: string): Promise<ClaimsResponse> {
+    const wanted = this.#readRemoval(request);
+    if (!wanted.ok) {
+      const text = `delete accounts request failed - ${wanted.refusal}`;
+      return { isDone: false, account: "", text };
+    }
+    const errors: string[] = [];
+    const { names, issuedAt } = wanted.value;
+    for (const name of names) {
+      if (this.#keepsLater(name, issuedAt)) {
+        errors.push(olderRemovalError);
+        continue;
+      }
+      try {
+        await this.#target.directory?.delete(name);
+        await this.#target.drop(name);
+        await this.#target.directory?.keepDeletion(name, request, issuedAt);
+      } catch (failure) {
+        errors.push(messageOf(failure));
+      }
+    }
+    const text = `deleted ${names.length - errors.length} accounts`;
+    return errors.length === 0
+      ? { isDone: true, account: "", text }
+      : {
+          isDone: false,
+          account: "",
+          text: `${text}, failed for ${errors.length} - ${errors.join("\n")}`,
+        };
+  }
+
+  /** Only the operator may ask for it, by a token of its own. */
+  #readRemoval(request: string): Result<Removal, string> {
+    const { directory, systemAccount } = this.#target;
+    if (directory?.mayDelete !== true) {
+      return refused("delete must be enabled in server config");
+    }
+    const jwt = decodeJwt(request, this.#host.crypto);
+    if (!jwt.ok) {
+      return jwt;
+    }
+    const { subject, issuer, issuedAt, nats } = jwt.value;
+    const fields = new Fields(nats);
+    const names = fields.strings("accounts");
+    if (subject !== issuer) {
+      return refused("not self signed");
+    }
+    if (!this.#target.trusts(issuer)) {
+      return refused("not trusted");
+    }
+    if (fields.problem !== null || !names.every((name) => isPublicNkey(name, "account"))) {
+      return refused("malformed request");
+    }
+    return names.includes(systemAccount)
+      ? refused("not allowed to delete system account")
+      : accepted({ names, issuedAt });
+  }
+}

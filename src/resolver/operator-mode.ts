@@ -1,0 +1,485 @@
+// Accounts that are defined by tokens: fetched when somebody needs them, checked, and put among the accounts of the server.
+// Whoever logs in is judged by JwtUsers, which asks here for the account.
+
+import type { Account } from "../accounts/account.ts";
+import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
+import { type AccountClaims, readAccountClaims } from "../auth/jwt/account-claims.ts";
+import { definitionAt } from "../auth/jwt/account-definition.ts";
+import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
+import { decodeJwtOf, issueTimeOf, timeError } from "../auth/jwt/jwt.ts";
+import type { TrustedAccount, TrustedAccounts } from "../auth/jwt/jwt-users.ts";
+import type { Trust } from "../auth/jwt/trust.ts";
+import { isPublicNkey } from "../auth/nkey.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
+import { messageOf } from "../base/server-error.ts";
+import { Expiries } from "../broker/admission/expiries.ts";
+import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
+import { emptyAccount, type Options } from "../config/options/options.ts";
+import type { Host } from "../ports/host.ts";
+import type { TlsSettings } from "../ports/tls.ts";
+import { goQuote } from "../protocol/go-quote.ts";
+import { inDefaultDomain } from "./default-domains.ts";
+import type { JwtDirectory } from "./jwt-directory.ts";
+import { olderJwtError, type PushTarget } from "./jwt-updates.ts";
+import { operatorTrustOf, trustContextOf } from "./operator-trust.ts";
+import { Resolvers } from "./resolvers.ts";
+
+/** What a changed account must reach. */
+export interface AccountTarget {
+  readonly accounts: AccountRegistry;
+  /** Resolves when the account serves, its streams included. */
+  carryOut(changes: AccountChanges): Promise<void>;
+  /** Its token is another, or ran out. */
+  renewUsers(account: Account): void;
+  /** Whether others know its token: asked in the system account. Null when nobody can be asked. */
+  ask(publicKey: string, timeoutMillis: number): Promise<string | null> | null;
+}
+
+interface KnownAccount extends TrustedAccount {
+  readonly text: string;
+  /** For its expiry. */
+  readonly number: number;
+}
+
+type Lookup = Result<TrustedAccount, string>;
+
+export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
+  readonly #host: Host;
+  #trust: Trust;
+  #jwts: AccountResolver;
+  readonly #sources: Resolvers;
+  readonly #systemAccount: string;
+  readonly #known: Map<string, KnownAccount> = new Map();
+  readonly #names: Map<number, string> = new Map();
+  readonly #loading: Map<string, Promise<Lookup>> = new Map();
+  readonly #expiries: Expiries;
+  #options: OperatorModeOptions;
+  readonly #defaultDomains: Options["defaultJetStreamDomains"];
+  #target: AccountTarget | null = null;
+  #lastNumber = 0;
+
+  private constructor(
+    host: Host,
+    options: OperatorModeOptions,
+    defaultDomains: Options["defaultJetStreamDomains"],
+    trust: Trust,
+    system: string,
+    resolverTls: () => TlsSettings | null,
+  ) {
+    this.#host = host;
+    this.#options = options;
+    this.#defaultDomains = defaultDomains;
+    this.#trust = trust;
+    this.#systemAccount = system;
+    const url = trust.accountServerUrl;
+    this.#sources = new Resolvers(host, {
+      resolver: options.resolver ?? (url === null ? { kind: "memory" } : { kind: "url", url }),
+      tls: resolverTls,
+      isGood: (publicKey, text) => this.errorOf(publicKey, text) === null,
+      ask: (publicKey, timeoutMillis) =>
+        isPublicNkey(publicKey, "account")
+          ? (this.#target?.ask(publicKey, timeoutMillis) ?? null)
+          : null,
+    });
+    this.#jwts = this.#sources.jwtsWith(options.preload);
+    this.#expiries = new Expiries({ ...host, onDue: (number) => this.#onDue(number) });
+  }
+
+  /** Null when the configuration defines accounts itself. The refusal is for whoever wrote it. */
+  static open(
+    options: Options,
+    host: Host,
+    resolverTls: () => TlsSettings | null,
+  ): Result<OperatorMode, string> | null {
+    const { operatorMode } = options;
+    if (operatorMode === null) {
+      return null;
+    }
+    const believed = operatorTrustOf(operatorMode, options.systemAccount, host);
+    if (!believed.ok) {
+      return believed;
+    }
+    const { trust, systemAccount } = believed.value;
+    const domains = options.defaultJetStreamDomains;
+    const mode = new OperatorMode(host, operatorMode, domains, trust, systemAccount, resolverTls);
+    const error = mode.#openSystemAccount();
+    return error === null ? accepted(mode) : refused(`error resolving system account: ${error}`);
+  }
+
+  /** With the system account, which must be there from the start, as its token defines it. */
+  withSystemAccount(options: Options): Options {
+    const name = this.#systemAccount;
+    const known = this.#known.get(name);
+    return name === ""
+      ? options
+      : {
+          ...options,
+          systemAccount: name,
+          accounts: [known === undefined ? emptyAccount(name) : this.#definitionOf(known).options],
+        };
+  }
+
+  join(target: AccountTarget): void {
+    this.#target = target;
+  }
+
+  [Symbol.dispose](): void {
+    this.#expiries[Symbol.dispose]();
+  }
+
+  get directory(): JwtDirectory | null {
+    return this.#sources.directory;
+  }
+
+  /** The token of who brings none. */
+  get defaultSentinel(): string | null {
+    return this.#options.defaultSentinel;
+  }
+
+  // --- for those who log in
+
+  /** How often somebody came of an account that is not pinned. */
+  pinnedFailures = 0;
+
+  /** Whether users of this account may come in at all. */
+  isPinned(publicKey: string): boolean {
+    const { pinnedAccounts } = this.#options;
+    return (
+      pinnedAccounts === null ||
+      pinnedAccounts.includes(publicKey) ||
+      publicKey === this.#systemAccount
+    );
+  }
+
+  /** Without `issuer`: whether all operators have run out. */
+  expiryError(issuer: string | null = null): string | null {
+    return this.#trust.expiryError(this.#nowSeconds, issuer);
+  }
+
+  find(publicKey: string): Lookup | Promise<Lookup> {
+    if (!this.isPinned(publicKey)) {
+      this.pinnedFailures += 1;
+      return refused("not listed as operator pinned account");
+    }
+    const known = this.#known.get(publicKey);
+    return known !== undefined && !this.#hasExpired(known)
+      ? accepted(known)
+      : this.#load(publicKey);
+  }
+
+  loaded(publicKey: string): TrustedAccount | null {
+    return this.#known.get(publicKey) ?? null;
+  }
+
+  /** One that is to be in force when this resolves. Null: it is. */
+  fetch(publicKey: string): Promise<Lookup> | null {
+    const isKnown = this.#known.has(publicKey);
+    return this.#loading.get(publicKey) ?? (isKnown ? null : this.#load(publicKey));
+  }
+
+  /** What could not be had at once when the server was made. The refusal is for whoever starts it. Rejects with DiskError. */
+  async start(): Promise<string | null> {
+    this.directory?.open();
+    const name = this.#systemAccount;
+    const system = name === "" || this.#known.has(name) ? null : await this.#load(name);
+    return system?.ok === false ? `error resolving system account: ${system.refusal}` : null;
+  }
+
+  /** Those that have something here, as streams, before anybody logs in. Other work goes on between them. */
+  async loadAll(names: Iterable<string>): Promise<void> {
+    const { timers } = this.#host;
+    for (const name of names) {
+      if (isPublicNkey(name, "account") && !this.#known.has(name)) {
+        await new Promise<void>((resolve) => timers.endOfTurn(resolve));
+        const loaded = await this.#load(name);
+        if (!loaded.ok) {
+          this.#host.log.warn(`Account [${name}] could not be loaded: ${loaded.refusal}`);
+        }
+      }
+    }
+  }
+
+  /** By a reload: gives what puts the operators' tokens in force. The refusal is for whoever wrote the configuration. */
+  prepareTrust({ operators }: OperatorModeOptions): Result<() => void, string> {
+    const renewed = this.#trust.renewed(operators, trustContextOf(this.#host));
+    if (!renewed.ok) {
+      return renewed;
+    }
+    return accepted(() => {
+      this.#trust = renewed.value;
+    });
+  }
+
+  /** By a reload: who may come, and what the configuration itself says of accounts. */
+  applyOptions(options: OperatorModeOptions): Promise<void> {
+    this.#options = options;
+    this.#jwts = this.#sources.jwtsWith(options.preload);
+    return this.#refreshAll();
+  }
+
+  async #refreshAll(): Promise<void> {
+    try {
+      this.directory?.recount();
+    } catch (failure) {
+      this.#host.log.error(`The account JWT directory cannot be read: ${messageOf(failure)}`);
+    }
+    for (const [name, known] of [...this.#known]) {
+      const error = await this.#refresh(name, known).catch(messageOf);
+      if (error !== null) {
+        this.#host.log.error(`Account [${name}] was not updated: ${error}`);
+      }
+    }
+  }
+
+  async #refresh(name: string, known: KnownAccount): Promise<string | null> {
+    const text = await this.#jwts.fetch(name);
+    if (text === null) {
+      await this.#remove(known);
+      return null;
+    }
+    const taken = text === known.text ? null : await this.#take(name, text);
+    return taken?.ok === false ? taken.refusal : null;
+  }
+
+  async #remove(known: KnownAccount): Promise<void> {
+    const changes = this.#target?.accounts.remove(known.claims.subject) ?? null;
+    if (changes !== null) {
+      this.#forget(known);
+      await this.#target?.carryOut(changes);
+    }
+  }
+
+  // --- for those who push tokens
+
+  get systemAccount(): string {
+    return this.#systemAccount;
+  }
+
+  trusts(issuer: string): boolean {
+    return this.#trust.trusts(issuer) && this.expiryError(issuer) === null;
+  }
+
+  isKnown(publicKey: string): boolean {
+    return this.#known.has(publicKey);
+  }
+
+  /** Why a token would not do; null when it would. */
+  errorOf(publicKey: string, text: string): string | null {
+    const claims = this.#read(publicKey, text);
+    return claims.ok ? this.expiryError(claims.value.issuer) : claims.refusal;
+  }
+
+  /** Another token takes the place of the one in force, if `keep` can keep it. Gives why not, or null. */
+  async exchange(
+    publicKey: string,
+    text: string,
+    keep: () => Promise<void>,
+  ): Promise<string | null> {
+    const former = this.#known.get(publicKey);
+    const taken = former === undefined ? null : await this.#take(publicKey, text);
+    if (taken?.ok === false) {
+      return taken.refusal;
+    }
+    try {
+      await keep();
+      return null;
+    } catch (failure) {
+      if (former !== undefined) {
+        await this.#install(former.claims, former.text);
+      }
+      return messageOf(failure);
+    }
+  }
+
+  async drop(publicKey: string): Promise<void> {
+    const known = this.#known.get(publicKey);
+    if (known !== undefined) {
+      await this.#remove(known);
+    }
+  }
+
+  // --- from tokens to accounts
+
+  /** Whoever asks meanwhile waits for the same answer. */
+  #load(publicKey: string): Promise<Lookup> {
+    let loading = this.#loading.get(publicKey);
+    if (loading === undefined) {
+      loading = this.#fetch(publicKey).finally(() => this.#loading.delete(publicKey));
+      this.#loading.set(publicKey, loading);
+    }
+    return loading;
+  }
+
+  async #fetch(publicKey: string): Promise<Lookup> {
+    let text: string | null;
+    try {
+      text = await this.#jwts.fetch(publicKey);
+    } catch (failure) {
+      const why = messageOf(failure);
+      this.#host.log.warn(`Account fetch failed: ${why}`);
+      return refused(why);
+    }
+    return text === null ? refused("account missing") : this.#take(publicKey, text);
+  }
+
+  async #take(publicKey: string, text: string): Promise<Lookup> {
+    const claims = this.#read(publicKey, text);
+    if (!claims.ok) {
+      return claims;
+    }
+    const { crypto } = this.#host;
+    const former = this.#known.get(publicKey)?.text ?? "";
+    const isOlder = former !== "" && issueTimeOf(former, crypto) > issueTimeOf(text, crypto);
+    return isOlder ? refused(olderJwtError) : await this.#install(claims.value, text);
+  }
+
+  #read(publicKey: string, text: string): Result<AccountClaims, string> {
+    const { crypto } = this.#host;
+    const jwt = decodeJwtOf("account", text, crypto);
+    if (!jwt.ok) {
+      return jwt;
+    }
+    if (jwt.value.subject !== publicKey) {
+      return refused("the JWT belongs to a different account");
+    }
+    if (!this.#trust.trusts(jwt.value.issuer)) {
+      return refused("Account JWT not signed by trusted operator");
+    }
+    const error = timeError(jwt.value, this.#nowSeconds);
+    return error === null ? readAccountClaims(jwt.value, crypto) : refused(error);
+  }
+
+  async #install(claims: AccountClaims, text: string): Promise<Lookup> {
+    const former = this.#known.get(claims.subject);
+    const known = this.#keep(claims, text);
+    const applied = await this.#apply(known);
+    if (!applied.ok) {
+      this.#forget(known);
+      if (former !== undefined) {
+        this.#keep(former.claims, former.text);
+      }
+      return applied;
+    }
+    const exporters = new Set(claims.imports.map(({ option }) => option.account));
+    for (const name of exporters) {
+      const exporter = this.#known.has(name) ? null : await this.#load(name);
+      if (exporter?.ok === false) {
+        const whose = `Can't locate account [${name}] for import of [${claims.subject}]`;
+        this.#host.log.error(`${whose}: ${exporter.refusal}`);
+      }
+    }
+    return accepted(known);
+  }
+
+  #keep(claims: AccountClaims, text: string): KnownAccount {
+    const former = this.#known.get(claims.subject);
+    this.#lastNumber += former === undefined ? 1 : 0;
+    const number = former?.number ?? this.#lastNumber;
+    const known = { claims, text, number, isStrict: this.#trust.isStrict(claims.issuer) };
+    this.#known.set(claims.subject, known);
+    this.#names.set(number, claims.subject);
+    if (claims.unknown.length > 0) {
+      const without = claims.unknown.join(", ");
+      this.#host.log.warn(
+        `The JWT of account ${claims.subject} contains fields that have no effect: ${without}`,
+      );
+    }
+    return known;
+  }
+
+  #forget({ claims, number }: KnownAccount): void {
+    this.#known.delete(claims.subject);
+    this.#names.delete(number);
+    this.#expiries.set(number, 0);
+  }
+
+  /** Puts it among the accounts, as it is at this time. */
+  async #apply(known: KnownAccount): Promise<Result<null, string>> {
+    const target = this.#target;
+    if (target === null) {
+      return accepted(null);
+    }
+    const { accounts } = target;
+    const { options, until } = this.#definitionOf(known);
+    const changes = accounts.put(options);
+    if (!changes.ok) {
+      return refused(changes.refusal.join("; "));
+    }
+    for (const text of changes.value.lackedImports) {
+      this.#host.log.debug(text);
+    }
+    this.#watch(known, until);
+    const done = target.carryOut(changes.value);
+    const account = accounts.find(known.claims.subject);
+    if (account !== null) {
+      target.renewUsers(account);
+    }
+    await done;
+    return accepted(null);
+  }
+
+  #definitionOf({ claims, isStrict }: KnownAccount): ReturnType<typeof definitionAt> {
+    const defined = definitionAt(claims, isStrict, this.#nowSeconds);
+    const { subject } = claims;
+    if (subject === this.#systemAccount) {
+      // The system account never has streams.
+      return { ...defined, options: { ...defined.options, jetStream: null } };
+    }
+    const domain = this.#defaultDomains[subject];
+    if (domain !== undefined && defined.options.jetStream !== null) {
+      this.#host.log.warn(
+        `Skipping Default Domain ${goQuote(domain)}, set for JetStream enabled account ${goQuote(subject)}`,
+      );
+      return defined;
+    }
+    return { ...defined, options: inDefaultDomain(defined.options, this.#defaultDomains) };
+  }
+
+  // --- time
+
+  get #nowSeconds(): number {
+    return Math.floor(this.#host.clock.wallMillis() / 1000);
+  }
+
+  #hasExpired({ claims }: TrustedAccount): boolean {
+    return claims.expires > 0 && this.#nowSeconds >= claims.expires;
+  }
+
+  #watch({ claims, number }: KnownAccount, until: number): void {
+    const ends = [claims.expires, until].filter((seconds) => seconds > this.#nowSeconds);
+    this.#expiries.set(number, ends.length === 0 ? 0 : Math.min(...ends) * 1000);
+  }
+
+  #onDue(number: number): void {
+    const known = this.#known.get(this.#names.get(number) ?? "");
+    const account = this.#target?.accounts.find(known?.claims.subject ?? "") ?? null;
+    if (known === undefined || account === null) {
+      return;
+    }
+    if (this.#hasExpired(known)) {
+      this.#target?.renewUsers(account);
+    } else {
+      void this.#apply(known);
+    }
+  }
+
+  // --- the system account
+
+  /** Why it cannot be had; null when it can, or when there is none. */
+  #openSystemAccount(): string | null {
+    const name = this.#systemAccount;
+    if (name === "" || this.#sources.isRemote) {
+      return null;
+    }
+    const text = this.#jwts.fetch(name);
+    if (text instanceof Promise) {
+      return null;
+    }
+    const claims = text === null ? refused("account missing") : this.#read(name, text);
+    if (!claims.ok) {
+      return claims.refusal;
+    }
+    this.#keep(claims.value, text ?? "");
+    return null;
+  }
+}

@@ -1,0 +1,43 @@
+// Whom a configuration with operators lets the server believe, and which account is the system's. It knows no accounts yet.
+
+import { sentinelError } from "../auth/jwt/sentinel.ts";
+import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
+import { accepted, type Result, refused } from "../base/result.ts";
+import type { OperatorModeOptions } from "../config/options/operator-mode-options.ts";
+import type { Host } from "../ports/host.ts";
+import { serverVersion } from "../protocol/version.ts";
+
+export interface OperatorTrust {
+  readonly trust: Trust;
+  /** "" where there is none. */
+  readonly systemAccount: string;
+}
+
+export function trustContextOf({ crypto, clock }: Pick<Host, "crypto" | "clock">): TrustContext {
+  return { crypto, nowSeconds: Math.floor(clock.wallMillis() / 1000), serverVersion };
+}
+
+/** The refusal is for whoever wrote the configuration. */
+export function operatorTrustOf(
+  mode: OperatorModeOptions,
+  configuredSystem: string | null,
+  host: Pick<Host, "crypto" | "clock">,
+): Result<OperatorTrust, string> {
+  const trust = Trust.open(mode, trustContextOf(host));
+  if (!trust.ok) {
+    return trust;
+  }
+  if (mode.resolver === null && trust.value.accountServerUrl === null) {
+    return refused("operators require an account resolver to be configured");
+  }
+  const { defaultSentinel: sentinel } = mode;
+  const sentinelText = sentinel === null ? null : sentinelError(sentinel, host.crypto);
+  if (sentinelText !== null) {
+    return refused(sentinelText);
+  }
+  const named = trust.value.systemAccounts;
+  const systemAccount = configuredSystem ?? named[0] ?? "";
+  return named.length > 0 && !named.includes(systemAccount)
+    ? refused("system_account in config and operator JWT must be identical")
+    : accepted({ trust: trust.value, systemAccount });
+}

@@ -1,0 +1,453 @@
+// What pages, events and requests may see of the running server, gathered from its modules when they ask.
+
+import type { Account } from "../accounts/account.ts";
+import type { AccountRegistry } from "../accounts/account-registry.ts";
+import type { Broker } from "../broker/broker.ts";
+import type {
+  ClosedConnectionRecord,
+  ConnectionRecord,
+  SubscriptionRecord,
+} from "../broker/connection/connection-record.ts";
+import type { OpenClient } from "../broker/connection/connection-registry.ts";
+import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
+import type { MappingOptions, Options } from "../config/options/options.ts";
+import { domainNames } from "../jetstream/account/account-domain.ts";
+import { apiLevel } from "../jetstream/engine-settings.ts";
+import type { Cluster } from "../links/cluster.ts";
+import type { Gateways } from "../links/gateways.ts";
+import type { MissingLink } from "../links/missing-links.ts";
+import type { ClusterName } from "../links/route/cluster-name.ts";
+import { reportedFeatureFlags } from "../monitor/feature-flags.ts";
+import { gatewayStatus } from "../monitor/gateway-status.ts";
+import type {
+  AccountDetail,
+  BuildInfo,
+  GatewaysView,
+  JetStreamView,
+  LeafnodeRecord,
+  RouteRecord,
+  ServerView,
+  SublistStats,
+} from "../monitor/server-view.ts";
+import type { Host } from "../ports/host.ts";
+import { gitCommit, protocolVersion, runtime, serverVersion } from "../protocol/version.ts";
+import type { JetStreamStats } from "../system/jetstream-stats.ts";
+import type {
+  AccountTraffic,
+  InterestStats,
+  ProcessStats,
+  RequesterDetails,
+  ServerIdentity,
+  TrafficStats,
+} from "../system/server-stats.ts";
+import type { GatewayStatus } from "../system/system-view.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
+import type { JetStreamService } from "./jetstream-service.ts";
+import type { LeafnodeService } from "./leafnode-service.ts";
+import type { Tenancy } from "./tenancy.ts";
+
+/** Subscriptions of one connection read in one go. */
+const listBatchSize = 256;
+
+/** What changes while the server runs, read anew at every use. */
+export interface RunningState {
+  readonly options: Options;
+  readonly configLoadNanos: bigint;
+  readonly clientPort: number;
+  readonly monitorPort: number;
+  readonly websocketPort: number;
+  readonly notReady: string | null;
+  readonly isLameDuck: boolean;
+  readonly clusterName: ClusterName;
+  readonly cluster: Cluster;
+  readonly gateways: Gateways;
+  readonly leafnodes: LeafnodeService;
+  readonly jetStream: JetStreamService;
+  readonly tls: ServerTls;
+  readonly tenancy: Pick<Tenancy, "pinnedFailures" | "operatorsExpiry">;
+}
+
+export interface StatusSources {
+  readonly host: Host;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly serverId: string;
+  readonly serverName: string;
+  readonly state: RunningState;
+}
+
+export class ServerStatus implements ServerView {
+  readonly startNanos: bigint;
+  readonly software: BuildInfo;
+  readonly #from: StatusSources;
+
+  constructor(from: StatusSources) {
+    this.#from = from;
+    this.startNanos = from.host.clock.wallNanos();
+    this.software = {
+      gitCommit,
+      runtime,
+      protocol: protocolVersion,
+      executableName: from.host.process.executableName,
+    };
+  }
+
+  identity(): ServerIdentity {
+    const { options } = this.#from.state;
+    return {
+      id: this.#from.serverId,
+      name: this.#from.serverName,
+      host: options.client.host,
+      version: serverVersion,
+      cluster: this.#from.state.clusterName.text,
+      domain: this.#from.state.jetStream.engine?.settings.domain ?? "",
+      tags: options.serverTags,
+      metadata: options.serverMetadata,
+      featureFlags: reportedFeatureFlags(options.featureFlags),
+    };
+  }
+
+  options(): Options {
+    return this.#from.state.options;
+  }
+
+  nowNanos(): bigint {
+    return this.#from.host.clock.wallNanos();
+  }
+
+  configLoadNanos(): bigint {
+    return this.#from.state.configLoadNanos;
+  }
+
+  isAuthRequired(): boolean {
+    return this.#from.broker.authenticator.requirementsFor("STANDARD").isRequired;
+  }
+
+  certificateExpiryMillis(listener: "clients" | "websockets"): number | null {
+    return this.#from.state.tls[listener].expiresAtMillis;
+  }
+
+  clientPort(): number {
+    return this.#from.state.clientPort;
+  }
+
+  monitorPort(): number {
+    return this.#from.state.monitorPort;
+  }
+
+  websocketPort(): number {
+    return this.#from.state.websocketPort;
+  }
+
+  clusterPort(): number {
+    return this.#from.state.cluster.port;
+  }
+
+  leafnodePort(): number {
+    return this.#from.state.leafnodes.port;
+  }
+
+  connectUrls(): readonly string[] {
+    const { cluster, isLameDuck } = this.#from.state;
+    return cluster.connectUrls(isLameDuck).clients;
+  }
+
+  notReady(): string | null {
+    return this.#from.state.notReady;
+  }
+
+  process(): ProcessStats {
+    const { process } = this.#from.host;
+    return {
+      residentBytes: process.residentBytes(),
+      cores: process.cores,
+      cpuPercent: process.cpuPercent(),
+      cpuSeconds: process.cpuSeconds(),
+    };
+  }
+
+  traffic(): TrafficStats {
+    const { broker, accounts } = this.#from;
+    const totals = broker.fabric.totals();
+    const status = broker.status();
+    let activeAccounts = 0;
+    for (const account of accounts.all) {
+      activeAccounts += account.connections > 0 ? 1 : 0;
+    }
+    return {
+      connections: status.connections,
+      totalConnections: status.totalConnections,
+      activeAccounts,
+      subscriptions: totals.subscriptions,
+      received: { messages: totals.inMessages, bytes: totals.inBytes },
+      sent: { messages: totals.outMessages, bytes: totals.outBytes },
+      slowConsumers: status.slowConsumers,
+      staleConnections: status.staleConnections,
+      stalledClients: status.stalledClients,
+      ofLinks: status.ofLinks,
+      pinnedFailures: this.#from.state.tenancy.pinnedFailures,
+    };
+  }
+
+  gateways(): GatewaysView | null {
+    const { gateways } = this.#from.state;
+    return gateways.port === 0
+      ? null
+      : gatewayStatus(gateways, this.#from.broker, () => this.accountNames());
+  }
+
+  gatewayConnections(): readonly GatewayStatus[] {
+    const { outbound, inbound } = this.#from.state.gateways.mesh;
+    return outbound.map((gateway) => ({
+      cluster: gateway.cluster,
+      outbound: gateway.record(),
+      inbound: inbound
+        .filter(({ cluster }) => cluster === gateway.cluster)
+        .map((other) => other.record()),
+    }));
+  }
+
+  routeConnections(): readonly ConnectionRecord[] {
+    return [...this.#from.broker.connections.links]
+      .filter(({ session }) => session.kind === "route")
+      .map(({ session }) => session.record());
+  }
+
+  jetStream(): JetStreamView | null {
+    return this.#from.state.jetStream.engine;
+  }
+
+  jetStreamStats(): JetStreamStats | null {
+    const { jetStream, options } = this.#from.state;
+    const { engine, storeDirectory } = jetStream;
+    if (engine === null) {
+      return null;
+    }
+    const { settings, resources, counts } = engine;
+    const said = options.jetStream;
+    return {
+      maxMemory: settings.maxMemory,
+      maxStore: settings.maxStore,
+      storeDirectory,
+      syncIntervalMillis: said.syncIntervalMillis,
+      domain: settings.domain,
+      uniqueTag: said.uniqueTag,
+      isStrict: settings.isStrict,
+      isDynamic: !said.maxMemory || !said.maxStore,
+      memory: resources.used.memory,
+      storage: resources.used.file,
+      reservedMemory: resources.reserved.memory,
+      reservedStorage: resources.reserved.file,
+      // Counted when somebody reads it: there may be very many, and figures are asked for with every event.
+      get accounts(): number {
+        return [...engine.accounts].filter(({ isEnabled }) => isEnabled).length;
+      },
+      replicated: engine.cluster?.groupCount ?? 0,
+      get metaGroup(): object | null {
+        return engine.cluster?.meta() ?? null;
+      },
+      diskWaits: engine.stores.status.waits,
+      api: {
+        level: apiLevel,
+        total: counts.total,
+        errors: counts.errors,
+        inflight: counts.inflight,
+      },
+      limits: said.limits,
+    };
+  }
+
+  systemAccount(): string | null {
+    return this.#from.accounts.system?.name ?? null;
+  }
+
+  accountNames(): readonly string[] {
+    return Array.from(this.#from.accounts.all, ({ name }) => name);
+  }
+
+  accountTraffic(name: string): AccountTraffic | undefined {
+    const { broker, accounts } = this.#from;
+    const account = accounts.find(name);
+    if (!account?.isOpen) {
+      return undefined;
+    }
+    const counters = broker.fabric.accountCounters(account.index);
+    return {
+      name,
+      connections: account.connections,
+      leafnodes: this.#from.state.leafnodes.leafnodes.countOf(account),
+      subscriptions: counters.subscriptions,
+      received: { messages: counters.inMessages, bytes: counters.inBytes },
+      sent: { messages: counters.outMessages, bytes: counters.outBytes },
+      slowConsumers: broker.slowConsumersIn(name),
+    };
+  }
+
+  account(name: string): AccountDetail | undefined {
+    const traffic = this.accountTraffic(name);
+    const account = this.#from.accounts.find(name);
+    return traffic && account
+      ? {
+          traffic,
+          isSystem: this.#from.accounts.isSystem(account),
+          hasJetStream: this.#from.state.jetStream.engine?.account(name)?.isEnabled ?? false,
+          updatedNanos: this.#from.state.configLoadNanos,
+          importsAndExports: account.importsAndExports,
+          mappings: [...account.options.mappings, ...this.#domainMappings(account)],
+          token: account.options.token,
+        }
+      : undefined;
+  }
+
+  /** They work like mappings, and are shown as such. */
+  #domainMappings(account: Account): readonly MappingOptions[] {
+    const { accounts, state } = this.#from;
+    const domain = state.jetStream.engine?.settings.domain ?? "";
+    return domainNames(domain, accounts.isSystem(account)).map(({ source, destination }) => ({
+      source,
+      destinations: [{ destination, weight: 100, cluster: null }],
+    }));
+  }
+
+  *openConnections(): Iterable<ConnectionRecord> {
+    const { broker } = this.#from;
+    for (const { session } of broker.connections.clients) {
+      yield session.record();
+    }
+  }
+
+  routes(): readonly RouteRecord[] {
+    const { mesh } = this.#from.state.cluster;
+    return mesh.routes.map((route) => ({
+      connection: route.record(),
+      serverId: route.info.serverId,
+      isDialled: mesh.solicitationOf(route.info.serverId) !== null,
+      isConfigured: mesh.solicitationOf(route.info.serverId) === "configured",
+      import: route.info.import,
+      export: route.info.export,
+      compression: route.compression?.agreed ?? "off",
+    }));
+  }
+
+  leafnodes(): readonly LeafnodeRecord[] {
+    return Array.from(this.#from.state.leafnodes.leafnodes.joined, (session) => ({
+      connection: session.record(),
+      isSpoke: session.isSpoke,
+      isIsolated: session.isIsolated,
+      compression: session.compression?.agreed ?? "off",
+    }));
+  }
+
+  operatorsExpiry(): string | null {
+    return this.#from.state.tenancy.operatorsExpiry;
+  }
+
+  missingLinks(): readonly MissingLink[] {
+    const { cluster, gateways } = this.#from.state;
+    return [...cluster.mesh.missing, ...gateways.mesh.missing];
+  }
+
+  missedHubs(): readonly LeafnodeRemote[] {
+    return this.#from.state.leafnodes.missedHubs;
+  }
+
+  closedConnections(): readonly ClosedConnectionRecord[] {
+    return this.#from.broker.connections.closed();
+  }
+
+  subscriptionsOf(
+    connection: ConnectionRecord | ClosedConnectionRecord,
+  ): Iterable<SubscriptionRecord> {
+    return "subscriptionList" in connection
+      ? connection.subscriptionList
+      : { [Symbol.iterator]: () => this.#subscriptionsOf(connection.id) };
+  }
+
+  *#subscriptionsOf(id: number): Generator<SubscriptionRecord> {
+    const { connections, fabric } = this.#from.broker;
+    let after: SubscriptionDetail | null = null;
+    let listed = 0;
+    // It may close while others have a turn.
+    for (let opened = connections.find(id); opened; opened = connections.find(id)) {
+      const { slot } = opened.connection;
+      const page = fabric.subscriptionsOf(slot, { after, listed, max: listBatchSize });
+      yield* opened.session.kind === "route" ? page.map((one) => this.#routedInterest(one)) : page;
+      after = page.at(-1) ?? null;
+      listed += page.length;
+      if (page.length < listBatchSize) {
+        return;
+      }
+    }
+  }
+
+  /** Other servers give no sid, and a group's weight is no maximum: tools know it by what the line said. */
+  #routedInterest(detail: SubscriptionDetail): SubscriptionRecord {
+    const { broker } = this.#from;
+    const { account, subject, queue } = detail;
+    const isOwn = broker.connections.at(detail.slot)?.session.account !== null;
+    const words = ["R", isOwn ? "" : (broker.nameOf(account) ?? ""), subject, queue];
+    return { ...detail, max: 0, sid: words.filter((word) => word !== "").join(" ") };
+  }
+
+  interest(): SublistStats {
+    return this.#from.broker.fabric.interestStatistics();
+  }
+
+  matching(account: string, subject: string): readonly InterestStats[] {
+    const { broker } = this.#from;
+    const index = broker.indexOf(account);
+    return index === undefined
+      ? []
+      : broker.fabric.match(index, subject).map((detail) => this.#interestStats(detail));
+  }
+
+  *interestIn(account: string, limit: number): Generator<InterestStats> {
+    const { broker } = this.#from;
+    const index = broker.indexOf(account);
+    if (index !== undefined) {
+      for (const detail of broker.fabric.subscriptionsIn(index, limit)) {
+        yield this.#interestStats(detail);
+      }
+    }
+  }
+
+  requester(slot: SlotIndex): RequesterDetails | undefined {
+    return this.#requesterDetails(this.#from.broker.connections.clientAt(slot));
+  }
+
+  requesterOf(connectionId: number): RequesterDetails | undefined {
+    return this.#requesterDetails(this.#from.broker.connections.findClient(connectionId));
+  }
+
+  #requesterDetails(opened: OpenClient | undefined): RequesterDetails | undefined {
+    if (opened === undefined) {
+      return undefined;
+    }
+    const { details, identity } = opened.session;
+    const token = identity?.token ?? null;
+    const untilMillis = identity?.expiresAtMillis ?? 0;
+    const left = untilMillis === 0 ? 0 : untilMillis - this.#from.host.clock.wallMillis();
+    return {
+      user: details.user,
+      permissions: identity?.permissions ?? null,
+      userName: token?.user.name ?? "",
+      accountName: token?.accountName ?? "",
+      secondsLeft: Math.max(0, Math.floor(left / 1000)),
+    };
+  }
+
+  #interestStats(detail: SubscriptionDetail): InterestStats {
+    const { broker } = this.#from;
+    const opened = broker.connections.at(detail.slot);
+    return {
+      subject: detail.subject,
+      queue: detail.queue,
+      sid: detail.sid,
+      delivered: detail.delivered,
+      max: detail.max,
+      account: opened?.session.account?.name ?? broker.nameOf(detail.account) ?? "",
+      connectionId: opened?.connection.cid ?? 0,
+    };
+  }
+}

@@ -1,0 +1,118 @@
+// TLS on one listener, as it is configured now: which certificate a client is shown, how many may begin, and whose public
+// key is taken.
+
+import { assert } from "../base/assert.ts";
+import type { NetworkError } from "../base/server-error.ts";
+import type { TlsPolicy, TransportSecurity } from "../broker/connection/transport-security.ts";
+import { tlsTimeoutMillis } from "../config/options/tls-options.ts";
+import type { Host } from "../ports/host.ts";
+import type { Log } from "../ports/log.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import type { TlsSession } from "../ports/tls.ts";
+import { maxHelloBytes, serverNameIn } from "../protocol/client-hello.ts";
+import { onlyPinned } from "./dial-security.ts";
+import type { Credential, TlsCredentials } from "./tls-credentials.ts";
+
+const rateWindowMillis = 1000;
+
+type SecurityHost = Pick<Host, "tls" | "clock" | "timers"> & { readonly log: Log };
+
+export class ListenerSecurity implements TransportSecurity {
+  readonly #host: SecurityHost;
+  /** Kept when TLS is switched off: some may have begun. */
+  #credentials: TlsCredentials | null = null;
+  #policy: TlsPolicy | null = null;
+  #windowEndMillis = 0;
+  #begun = 0;
+  #rejected = 0;
+
+  constructor(host: SecurityHost) {
+    this.#host = host;
+  }
+
+  /** For connections that come from now on. */
+  apply(credentials: TlsCredentials | null, allowsPlain: boolean): void {
+    this.#credentials = credentials ?? this.#credentials;
+    this.#policy =
+      credentials === null
+        ? null
+        : {
+            isHandshakeFirst: credentials.options.handshakeFirst,
+            fallbackMillis: credentials.options.fallbackMillis,
+            allowsPlain,
+            timeoutMillis: tlsTimeoutMillis(credentials.options),
+          };
+  }
+
+  get credentials(): TlsCredentials | null {
+    return this.#policy === null ? null : this.#credentials;
+  }
+
+  get policy(): TlsPolicy | null {
+    return this.#policy;
+  }
+
+  /** Of the certificate shown first; null without TLS. */
+  get expiresAtMillis(): number | null {
+    return this.credentials?.credentials[0]?.details.expiresAtMillis ?? null;
+  }
+
+  isEnough(hello: Uint8Array): boolean {
+    const certificates = this.#credentials?.credentials.length ?? 0;
+    return certificates <= 1 || hello.length > maxHelloBytes || serverNameIn(hello) !== undefined;
+  }
+
+  mayBegin(): boolean {
+    const limit = this.#credentials?.options.connectionRateLimit ?? 0;
+    if (limit === 0) {
+      return true;
+    }
+    const now = this.#host.clock.monotonicMillis();
+    if (now >= this.#windowEndMillis) {
+      this.#windowEndMillis = now + rateWindowMillis;
+      this.#begun = 0;
+    }
+    this.#begun += 1;
+    if (this.#begun <= limit) {
+      return true;
+    }
+    this.#reject();
+    return false;
+  }
+
+  /** Told once a second, however many they were. */
+  #reject(): void {
+    this.#rejected += 1;
+    if (this.#rejected === 1) {
+      this.#host.timers.after(rateWindowMillis, () => {
+        const text = `Rejected ${this.#rejected} connections due to TLS rate limiting`;
+        this.#rejected = 0;
+        this.#host.log.warn(text);
+      });
+    }
+  }
+
+  secure(
+    socket: Socket,
+    hello: Uint8Array,
+    timeoutMillis: number,
+    open: (socket: Socket, session: TlsSession) => SocketHandlers,
+    fail: (error: NetworkError) => void,
+  ): Disposable {
+    const { settings } = this.#credentialFor(hello);
+    return this.#host.tls.secure(
+      socket,
+      { side: "server", settings, serverName: null, received: hello, timeoutMillis },
+      onlyPinned(() => this.credentials?.options.pinnedKeys ?? [], open, fail),
+      fail,
+    );
+  }
+
+  #credentialFor(hello: Uint8Array): Credential {
+    const all = this.#credentials?.credentials ?? [];
+    const name = all.length > 1 ? serverNameIn(hello) : null;
+    const chosen = (name && all.find(({ details: facts }) => facts.isFor(name))) || all[0];
+    assert(chosen !== undefined, "the listener has no certificate for TLS");
+    return chosen;
+  }
+}

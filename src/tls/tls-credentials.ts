@@ -1,0 +1,132 @@
+// Reads and checks the files that a tls block names. Whoever reloads keeps the old ones until the new ones are known to be
+// good.
+
+import { assert } from "../base/assert.ts";
+import { DiskError } from "../base/server-error.ts";
+import { StartError } from "../base/start-error.ts";
+import type { DialTlsOptions } from "../config/options/link-options.ts";
+import type { Options } from "../config/options/options.ts";
+import type { CertificateFiles, TlsOptions } from "../config/options/tls-options.ts";
+import type { Host } from "../ports/host.ts";
+import type { CertificateInfo, TlsSettings } from "../ports/tls.ts";
+
+export interface Credential {
+  readonly settings: TlsSettings;
+  readonly details: CertificateInfo;
+}
+
+/** Of connections to others, which may be shown none. */
+export interface ClientCredential {
+  readonly settings: TlsSettings;
+  readonly details: CertificateInfo | null;
+}
+
+export interface TlsCredentials {
+  readonly options: TlsOptions;
+  /** In the order of the configuration. */
+  readonly credentials: readonly Credential[];
+}
+
+type Sources = Pick<Host, "disk" | "tls">;
+
+/** Null for null. Throws StartError with code "tls". */
+export function readCredentials(options: TlsOptions | null, host: Sources): TlsCredentials | null {
+  if (options === null) {
+    return null;
+  }
+  const common = commonSettings(options, host, options.verifiesClients);
+  const { certificates } = options;
+  const credentials = certificates.map((files, index): Credential => {
+    const which = certificates.length > 1 ? ` ${index + 1}/${certificates.length}` : "";
+    const { settings, details: facts } = readPair(options, host, common, files, which);
+    assert(facts !== null, "the key pair has no certificate");
+    return { settings, details: facts };
+  });
+  return { options, credentials };
+}
+
+/** The same for connections to others, which are shown the first certificate, if there is any. */
+export function readClientCredential(
+  options: DialTlsOptions | null,
+  host: Sources,
+): ClientCredential | null {
+  if (options === null) {
+    return null;
+  }
+  const common = commonSettings(options, host, !options.isInsecure);
+  return readPair(options, host, common, options.certificates[0] ?? null, "");
+}
+
+export type DialCredentials = ReadonlyMap<string, ClientCredential>;
+
+/** Of all servers that are dialled, by what is configured for them. Throws as the others do. */
+export function readDialCredentials(options: Options, host: Sources): DialCredentials {
+  const { cluster, gateway, leafnodes } = options;
+  const all = [cluster, gateway, ...(gateway?.gateways ?? []), ...(leafnodes?.remotes ?? [])];
+  const found: Map<string, ClientCredential> = new Map();
+  for (const tls of all.flatMap((each) => each?.tls ?? [])) {
+    const credential = readClientCredential(tls, host);
+    if (credential !== null) {
+      found.set(dialKey(tls), credential);
+    }
+  }
+  return found;
+}
+
+/** Places in the file mean nothing. */
+export function dialKey(tls: DialTlsOptions): string {
+  return JSON.stringify({ ...tls, place: null });
+}
+
+function commonSettings(options: TlsOptions, host: Sources, verifiesPeer: boolean): TlsSettings {
+  const { authorityFile, minVersion, ciphers, curves } = options;
+  const authorities = authorityFile === null ? null : textOf(options, host, authorityFile, "");
+  return { certificate: null, key: null, authorities, verifiesPeer, minVersion, ciphers, curves };
+}
+
+function readPair(
+  options: TlsOptions,
+  host: Sources,
+  common: TlsSettings,
+  files: CertificateFiles | null,
+  which: string,
+): ClientCredential {
+  const prefix = `error parsing X509 certificate/key pair${which}: `;
+  const settings: TlsSettings = {
+    ...common,
+    certificate: files && textOf(options, host, files.certificate, prefix),
+    key: files && textOf(options, host, files.key, prefix),
+  };
+  const examined = host.tls.examine(settings);
+  if (!examined.ok) {
+    const isOfPair = !examined.refusal.includes("root ca");
+    throw errorAt(options, `${isOfPair ? prefix : ""}${examined.refusal}`);
+  }
+  return { settings, details: examined.value };
+}
+
+function textOf(options: TlsOptions, { disk }: Sources, path: string, prefix: string): string {
+  try {
+    return disk.readText(path);
+  } catch (failure) {
+    if (failure instanceof DiskError) {
+      throw errorAt(options, `${prefix}${failure.message}`);
+    }
+    throw failure;
+  }
+}
+
+function errorAt({ place }: TlsOptions, message: string): StartError {
+  return new StartError("tls", place === null ? message : `${place}: ${message}`);
+}
+
+/** Whether connections are secured as before; places in the file mean nothing. */
+export function isSameSecurity(one: TlsCredentials | null, other: TlsCredentials | null): boolean {
+  return shown(one) === shown(other);
+}
+
+function shown(read: TlsCredentials | null): string {
+  return JSON.stringify(
+    read && [{ ...read.options, place: null }, read.credentials.map(({ settings }) => settings)],
+  );
+}

@@ -1,0 +1,50 @@
+// Dials a hub behind a websocket listener: what comes of it looks like any other socket.
+
+import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
+import { hostAndPort } from "../config/options/link-url.ts";
+import type { Network } from "../ports/network.ts";
+import type { Websockets } from "../ports/websocket.ts";
+import { websocketCloseCode } from "./websocket-close-code.ts";
+import { WebsocketSocket } from "./websocket-socket.ts";
+
+const leafnodePath = "leafnode";
+
+export function websocketDialling(
+  network: Pick<Network, "dial">,
+  websockets: Websockets,
+  { urls, compressesWebsocket, noMasking }: LeafnodeRemote,
+  maxCompressedBytes: () => number,
+): Pick<Network, "dial"> {
+  return {
+    dial: (address, open, fail) =>
+      network.dial(
+        address,
+        (socket) => {
+          const known = urls.find(
+            ({ host, port }) => host === address.host && port === address.port,
+          );
+          const directory = known?.path === undefined ? "" : `/${known.path}`;
+          const request = {
+            host: hostAndPort(address),
+            path: `${directory}/${leafnodePath}`,
+            compresses: compressesWebsocket,
+            isUnmasked: noMasking,
+            maxCompressedBytes,
+            timeoutMillis: address.timeoutMillis,
+          };
+          return websockets.ask(
+            socket,
+            request,
+            (wire) => {
+              const opened = new WebsocketSocket(wire, false, websocketCloseCode);
+              opened.tls = socket.tls ?? null;
+              opened.answer(open);
+              return opened;
+            },
+            fail,
+          );
+        },
+        fail,
+      ),
+  };
+}

@@ -1,0 +1,110 @@
+// Where websocket clients come in: judges their upgrade requests by the configuration and hands the sockets on.
+
+import { containedError } from "../base/input-guard.ts";
+import { loggable } from "../base/loggable.ts";
+import type { ConnectionOrigin } from "../broker/connection/connection-origin.ts";
+import type { WebsocketOptions } from "../config/options/websocket-options.ts";
+import type { Log } from "../ports/log.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import type { Timers } from "../ports/timers.ts";
+import type {
+  UpgradeRequest,
+  UpgradeResponse,
+  WebsocketListener,
+  Websockets,
+} from "../ports/websocket.ts";
+import type { ListenerSecurity } from "../tls/listener-security.ts";
+import { SecuredSocket } from "../tls/secured-socket.ts";
+import { type UpgradeResult, type UpgradeRules, validateUpgrade } from "./upgrade.ts";
+import { websocketCloseCode } from "./websocket-close-code.ts";
+import { WebsocketSocket } from "./websocket-socket.ts";
+
+/** After a reconnect clients send all that they kept as one message, 8 MiB unless told otherwise. */
+const minCompressedLimit = 32 * 1024 * 1024;
+/** Of the largest payloads, since a message holds several operations. */
+const compressedPayloads = 2;
+/** The reference has none by default; a connection that asks for nothing shall not stay for ever. */
+const requestTimeoutMillis = 12_000;
+
+const statusTexts: Readonly<Record<number, string>> = {
+  400: "Bad Request",
+  403: "Forbidden",
+  404: "Not Found",
+  405: "Method Not Allowed",
+  501: "Not Implemented",
+};
+
+export interface WebsocketListenerDeps {
+  readonly websockets: Websockets;
+  readonly log: Log;
+  readonly timers: Timers;
+  readonly options: WebsocketOptions;
+  readonly security: ListenerSecurity;
+  /** As it is configured now. */
+  readonly maxPayload: () => number;
+  readonly accept: (socket: Socket, cameBy: ConnectionOrigin) => SocketHandlers;
+  readonly acceptLeafnode: (socket: Socket) => SocketHandlers;
+}
+
+/** Throws NetworkError when the address cannot be had. */
+export function openWebsocketListener(deps: WebsocketListenerDeps): WebsocketListener {
+  const { websockets, options, maxPayload, security, timers, log } = deps;
+  const failed = (from: string, reason: string): void =>
+    log.error(`websocket: http: TLS handshake error from ${from}: ${reason}`);
+  const securing = { security, timers, failed };
+  return websockets.serve(
+    {
+      host: options.host,
+      port: options.port,
+      compresses: options.compression,
+      maxCompressedBytes: () => Math.max(minCompressedLimit, maxPayload() * compressedPayloads),
+      requestTimeoutMillis: options.handshakeTimeoutMillis || requestTimeoutMillis,
+      secure:
+        options.tls === null
+          ? null
+          : (socket, accept) => new SecuredSocket(securing, socket, accept),
+    },
+    (request) => answerTo(request, deps),
+  );
+}
+
+function validate(request: UpgradeRequest, rules: UpgradeRules): UpgradeResult {
+  try {
+    return validateUpgrade(request, rules);
+  } catch (error) {
+    return { kind: "refused", status: 400, reason: containedError(error) };
+  }
+}
+
+function answerTo(request: UpgradeRequest, deps: WebsocketListenerDeps): UpgradeResponse {
+  const result = validate(request, deps.options);
+  if (result.kind === "refused") {
+    const from = `${request.remoteAddress}:${request.remotePort}`;
+    deps.log.error(`${from} - websocket handshake error: ${loggable(result.reason)}`);
+    return {
+      kind: "refused",
+      status: result.status,
+      headers: {
+        "content-type": "text/plain; charset=utf-8",
+        "x-content-type-options": "nosniff",
+        "sec-websocket-version": "13",
+      },
+      body: `${statusTexts[result.status] ?? ""}\n`,
+    };
+  }
+  return {
+    kind: "accepted",
+    headers: deps.options.headers,
+    isUnmasked: result.isUnmasked,
+    open: (wire) => {
+      const socket = new WebsocketSocket(wire, result.isBrowser, websocketCloseCode);
+      socket.tls = request.tls;
+      socket.answer((opened) =>
+        result.isLeafnode
+          ? deps.acceptLeafnode(opened)
+          : deps.accept(opened, { ...result, tls: request.tls }),
+      );
+      return socket;
+    },
+  };
+}

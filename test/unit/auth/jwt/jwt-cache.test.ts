@@ -1,0 +1,34 @@
+import { expect, test } from "bun:test";
+import { createAccount } from "@nats-io/nkeys";
+import { decodeJwt, type Jwt } from "../../../../src/auth/jwt/jwt.ts";
+import { JwtCache, maxCachedJwts } from "../../../../src/auth/jwt/jwt-cache.ts";
+import { signToken } from "../../../support/tokens.ts";
+import { TestCrypto } from "../test-crypto.ts";
+
+function token(): Jwt {
+  const keys = createAccount();
+  const text = signToken(keys, { kind: "user", subject: keys.getPublicKey() });
+  const decoded = decodeJwt(text, new TestCrypto());
+  if (!decoded.ok) {
+    throw new Error(decoded.refusal);
+  }
+  return decoded.value;
+}
+
+test("so many are remembered, the one longest unused goes first, and long ones never are", () => {
+  const recent = new JwtCache();
+  const one = token();
+  for (let index = 0; index < maxCachedJwts; index += 1) {
+    recent.keep(String(index), one);
+  }
+  expect(recent.find("0")).toBe(one);
+  recent.keep("new", one);
+  recent.keep("x".repeat(10_000), one);
+  expect(["0", "1", "2", "new", "x".repeat(10_000)].map((text) => recent.find(text))).toEqual([
+    one,
+    null,
+    one,
+    one,
+    null,
+  ]);
+});

@@ -1,0 +1,16 @@
+import { expect, test } from "bun:test";
+import { featureFlagLines } from "../../../../src/config/options/feature-flags.ts";
+
+/** As the reference logs them. */
+test("flags that are set are told of at the start, unknown ones apart", () => {
+  expect(featureFlagLines({})).toEqual([]);
+  const flags = { js_snapshot_sources: false, js_ack_fc_v2: true, b: true, a: false };
+  expect(featureFlagLines(flags)).toEqual([
+    "  Feature flags:",
+    "    Configured:    js_ack_fc_v2 (opt-in), js_snapshot_sources (disabled)",
+    "    Unsupported:   a, b",
+  ]);
+  expect(featureFlagLines({ js_raft_delete_range: true })[1]).toEndWith("range (enabled)");
+  expect(featureFlagLines({ js_raft_delete_range: false })[1]).toEndWith("range (opt-out)");
+  expect(featureFlagLines({ x: true })[1]).toBe("    Configured:    none");
+});

@@ -1,0 +1,132 @@
+import { expect, test } from "bun:test";
+import {
+  encodeMetaEntry,
+  type MetaEntry,
+  readMetaEntry,
+} from "../../../../src/jetstream/meta/meta-entry.ts";
+import { MetaState } from "../../../../src/jetstream/meta/meta-state.ts";
+import type { PeerId, ReplicaId } from "../../../../src/replication/replica-id.ts";
+
+const id = (text: string): ReplicaId => text as ReplicaId;
+const facts = { name: "n", cluster: "C", tags: ["a", "b"], fileBytes: 5, memoryBytes: 6 };
+const server = (peer: string): MetaEntry => ({
+  kind: "server",
+  server: { peer: peer as PeerId, ...facts },
+});
+const stream = {
+  kind: "stream",
+  stream: {
+    group: "S-1",
+    account: "A",
+    name: "orders",
+    initialMembers: [id("a-1"), id("b-1")],
+    isInMemory: true,
+    maxBytes: 9,
+    description: new Uint8Array([1, 2, 3]),
+  },
+} satisfies MetaEntry;
+
+const moved: MetaEntry = {
+  kind: "replicas",
+  group: "S-1",
+  replicas: [id("b-1"), id("c-1")],
+  avoided: ["a" as PeerId],
+};
+const released = {
+  kind: "release",
+  group: "S-1",
+  replica: id("a-1"),
+  placement: 1,
+} satisfies MetaEntry;
+
+function stateOf(...entries: readonly MetaEntry[]): MetaState {
+  const state = new MetaState();
+  for (const entry of entries) {
+    const read = readMetaEntry(encodeMetaEntry(entry));
+    expect(read).toEqual(entry);
+    state.apply(read as MetaEntry);
+  }
+  return state;
+}
+
+test("a replica that is not wanted any more stays until its group goes on without it", () => {
+  const before = stateOf(server("a"), server("b"), server("c"), stream, moved);
+  expect(before.wantedAt("a" as PeerId).map(({ replica }) => replica)).toEqual([id("a-1")]);
+  expect(before.erasingAt("a" as PeerId)).toEqual([]);
+  before.apply(released);
+  expect(before.wantedAt("a" as PeerId)).toEqual([]);
+  expect(before.erasingAt("a" as PeerId)).toEqual([id("a-1")]);
+});
+
+test("who comes later is told no founders", () => {
+  const state = stateOf(server("b"), server("c"), stream, moved);
+  expect(state.wantedAt("b" as PeerId)[0]?.initialMembers).toHaveLength(2);
+  expect(state.wantedAt("c" as PeerId)[0]?.initialMembers).toHaveLength(0);
+});
+
+test("a late word about an earlier placement releases nobody", () => {
+  const state = stateOf(server("a"), server("b"), server("c"), stream, moved);
+  state.apply({ kind: "replicas", group: "S-1", replicas: [id("a-1"), id("b-1")], avoided: [] });
+  state.apply(moved);
+  state.apply(released);
+  expect(state.erasingAt("a" as PeerId)).toEqual([]);
+  state.apply({ ...released, placement: 3 });
+  expect(state.erasingAt("a" as PeerId)).toEqual([id("a-1")]);
+});
+
+test("a name belongs to the first stream that got it, until that is deleted", () => {
+  const other = { ...stream.stream, group: "S-2", initialMembers: [id("c-1")] };
+  const state = stateOf(server("a"), server("b"), server("c"), stream, {
+    kind: "brought",
+    stream: other,
+  });
+  expect(state.find("A", "orders")?.stream.group).toBe("S-1");
+  state.apply({ kind: "streamGone", group: "S-1" });
+  state.apply({ kind: "brought", stream: stream.stream });
+  expect(state.find("A", "orders")).toBeUndefined();
+  state.apply({ kind: "brought", stream: other });
+  expect(state.find("A", "orders")?.stream.group).toBe("S-2");
+});
+
+test("a replica whose data goes is not wanted again", () => {
+  const state = stateOf(server("a"), server("b"), server("c"), stream, moved, released);
+  state.apply({ kind: "replicas", group: "S-1", replicas: [id("a-1"), id("b-1")], avoided: [] });
+  expect(state.streams.get("S-1")?.replicas).toEqual([id("b-1")]);
+});
+
+test("an order for nothing but replicas whose data goes leaves the stream where it is", () => {
+  const state = stateOf(server("a"), server("b"), server("c"), stream, moved, released);
+  state.apply({ kind: "replicas", group: "S-1", replicas: [id("a-1")], avoided: [] });
+  expect(state.streams.get("S-1")?.replicas).toEqual([id("b-1"), id("c-1")]);
+});
+
+test("who may have lost its vote makes room for another one on its server", () => {
+  const lost: MetaEntry = { kind: "replaced", group: "S-1", replica: id("b-1"), by: id("b-2") };
+  const state = stateOf(server("a"), server("b"), stream, lost, lost);
+  expect(state.streams.get("S-1")).toMatchObject({
+    replicas: [id("a-1"), id("b-2")],
+    leaving: [id("b-1")],
+  });
+  expect(state.wantedAt("b" as PeerId)).toEqual([
+    { group: "S-1", replica: id("b-2"), initialMembers: [] },
+    { group: "S-1", replica: id("b-1"), initialMembers: stream.stream.initialMembers },
+  ]);
+  expect(state.erasing.size).toBe(0);
+});
+
+test("the state comes back from its bytes, and no others are taken for it", () => {
+  const state = stateOf(server("a"), server("b"), stream, moved, released);
+  // Somebody saw to them; of a state that is new each stream is looked at anyway.
+  state.changed.clear();
+  const bytes = state.encode();
+  expect(MetaState.decode(bytes)).toEqual(state);
+  expect(MetaState.decode(bytes.subarray(0, bytes.length - 1))).toBeNull();
+  expect(MetaState.decode(new Uint8Array(0))).toBeNull();
+});
+
+test("a change under way has the time of its decision, also after a restart", () => {
+  const state = stateOf(server("a"), server("b"), server("c"), stream, { ...moved, atMillis: 77 });
+  expect(state.streams.get("S-1")?.origin?.changedMillis).toBe(77);
+  const restarted = MetaState.decode(state.encode());
+  expect(restarted?.streams.get("S-1")?.origin).toMatchObject({ changedMillis: 77 });
+});

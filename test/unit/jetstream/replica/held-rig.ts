@@ -1,0 +1,61 @@
+// A rig for a stream whose entries, and those of its consumers, are committed when the test says so.
+
+import { LogCommitter } from "../../../../src/jetstream/replica/log-committer.ts";
+import { MemoryJournal } from "../../../../src/jetstream/store/memory-journal.ts";
+import type { CommitRefusal } from "../../../../src/jetstream/stream/committer.ts";
+import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
+import { FeatureFactory } from "../../../../src/jetstream/stream/feature-factory.ts";
+import { Stream } from "../../../../src/jetstream/stream/stream.ts";
+import { followEntries } from "../../../support/jetstream/replica-gate.ts";
+import { StreamRig } from "../stream/stream-rig.ts";
+
+export class HeldRig extends StreamRig {
+  readonly entries: Uint8Array[] = [];
+  readonly committer: LogCommitter;
+  readonly log: { refusal: CommitRefusal | null; append(entry: Uint8Array): number };
+
+  constructor(config: Partial<StreamConfig> = {}) {
+    super(config);
+    this.stream.stop();
+    const maker = new FeatureFactory({
+      hashOf: () => "HASHHASH",
+      openOrigins: () => new MemoryJournal({ keeps: false, recovered: null, onWritten: () => {} }),
+    });
+    const log = {
+      refusal: null,
+      commitTogether: (): void => {},
+      append: (entry: Uint8Array): number => {
+        follow(entry);
+        return this.entries.push(entry);
+      },
+    };
+    this.log = log;
+    const made: LogCommitter[] = [];
+    this.stream = new Stream({
+      ...this.deps(this.stream.config),
+      makeFeatures: (core) => maker.make(core),
+      makeCommitter: (target) => {
+        const committer = new LogCommitter(target, log, 0n);
+        made.push(committer);
+        return committer;
+      },
+    });
+    const [committer] = made;
+    if (committer === undefined) {
+      throw new Error("the stream made no committer");
+    }
+    this.committer = committer;
+    const follow = followEntries(this.stream, committer.consumers);
+    this.stream.start();
+  }
+
+  /** All that is proposed by now, and what follows from it. */
+  commit(): void {
+    for (let done = -1; done < this.entries.length; ) {
+      done = this.entries.length;
+      this.committer.committed(done);
+      this.time.turn();
+      this.committer.flush();
+    }
+  }
+}

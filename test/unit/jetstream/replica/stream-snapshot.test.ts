@@ -1,0 +1,77 @@
+// A copy of a stream, taken by a replica that has something already.
+
+import { expect, test } from "bun:test";
+import { SequenceSet } from "../../../../src/base/sequence-set.ts";
+import { SnapshotReceiver } from "../../../../src/jetstream/replica/snapshot-receiver.ts";
+import { eachEntry, StreamSnapshot } from "../../../../src/jetstream/replica/stream-snapshot.ts";
+import { noMember, noMembers } from "../../../../src/raft/members.ts";
+import { OutgoingSnapshot } from "../../../../src/replication/outgoing-snapshot.ts";
+import { endFollowing } from "../../../support/jetstream/replica-gate.ts";
+import { StreamRig } from "../stream/stream-rig.ts";
+
+function rigWith(count: number): StreamRig {
+  const rig = new StreamRig();
+  for (let next = 1; next <= count; next++) {
+    rig.ask("s.a", `${next}`);
+    rig.time.turn();
+  }
+  return rig;
+}
+
+test("what is gone there goes here, and what is only lost there stays here", () => {
+  const source = rigWith(7);
+  const target = rigWith(5);
+  for (const sequence of [2, 3, 4]) {
+    source.store.remove(sequence, false);
+  }
+  const lost = new SequenceSet();
+  lost.add(3);
+  Object.defineProperty(source.store, "integrity", { value: { lost } });
+  endFollowing(source.stream);
+  endFollowing(target.stream);
+  target.stream.stop();
+  const receiver = new SnapshotReceiver(target.stream, () => undefined);
+  const copy = new StreamSnapshot(source.stream, []);
+  for (let piece = copy.next(); piece !== null; piece = copy.next()) {
+    const take = (entry: Uint8Array): boolean => receiver.take(entry);
+    expect(eachEntry(piece, take)).toBeTrue();
+  }
+  expect(target.sequences).toEqual([1, 3, 5, 6, 7]);
+});
+
+test("a piece has so few messages that nobody waits long while it is made", () => {
+  const source = rigWith(520);
+  const copy = new StreamSnapshot(source.stream, []);
+  const sizes: number[] = [];
+  for (let piece = copy.next(); piece !== null; piece = copy.next()) {
+    let entries = 0;
+    eachEntry(piece, () => {
+      entries++;
+      return true;
+    });
+    sizes.push(entries);
+  }
+  expect(Math.max(...sizes)).toBeLessThan(510);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThanOrEqual(520);
+});
+
+test("what the disk does not give now is not told to be gone: no piece is given", () => {
+  const source = rigWith(5);
+  endFollowing(source.stream);
+  const { store } = source;
+  store.next = (): boolean => {
+    Object.defineProperty(store, "failedReads", { value: store.failedReads + 1 });
+    return false;
+  };
+  const marker = { index: 1, term: 1, members: noMembers };
+  const out = new OutgoingSnapshot(1, marker, new StreamSnapshot(source.stream, []));
+  const ask = {
+    kind: "askPiece",
+    group: "S",
+    from: noMember,
+    to: noMember,
+    snapshotId: 1,
+  } as const;
+  expect(out.answer({ ...ask, piece: 0 })).toBeNull();
+  expect(out.answer({ ...ask, piece: 1 })).toBeNull();
+});

@@ -1,0 +1,26 @@
+import { expect, test } from "bun:test";
+import { formatStats } from "../../../src/monitor/format-stats.ts";
+import type { JetStreamStats } from "../../../src/system/jetstream-stats.ts";
+import { FakeView } from "./fake-view.ts";
+
+function shownDirectory(storeDir: string | null, storeDirectory: string): string | undefined {
+  const view = new FakeView();
+  view.settings = { ...view.settings, jetStream: { ...view.settings.jetStream, storeDir } };
+  view.jetStreamStatus = { storeDirectory } as JetStreamStats;
+  return formatStats(view)?.storeDirectory;
+}
+
+test("a folder that was configured from where the server stands is shown so", () => {
+  const path = "/srv/somewhere/jetstream";
+  expect(shownDirectory("js", path)).toBe("js/jetstream");
+  expect(shownDirectory("./js//a/../b/", path)).toBe("js/b/jetstream");
+  expect(shownDirectory("../../js", path)).toBe("../../js/jetstream");
+  expect(shownDirectory(".", path)).toBe("jetstream");
+});
+
+test("any other is shown as it is", () => {
+  expect(shownDirectory("/var/js", "/var/js/jetstream")).toBe("/var/js/jetstream");
+  expect(shownDirectory(null, "/tmp/nats/jetstream")).toBe("/tmp/nats/jetstream");
+  expect(shownDirectory("js", "")).toBe("");
+  expect(formatStats(new FakeView())).toBeNull();
+});

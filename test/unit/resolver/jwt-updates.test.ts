@@ -1,0 +1,142 @@
+import { beforeEach, describe, expect, test } from "bun:test";
+import { BunCrypto } from "../../../src/host/bun-crypto.ts";
+import { SilentLog } from "../../../src/host/silent-log.ts";
+import { FullResolver } from "../../../src/resolver/full-resolver.ts";
+import { JwtDirectory } from "../../../src/resolver/jwt-directory.ts";
+import { JwtUpdates, type PushTarget } from "../../../src/resolver/jwt-updates.ts";
+import { SimulatedDisk } from "../../simulation/host/simulated-disk.ts";
+import { SimulatedRandom } from "../../simulation/host/simulated-random.ts";
+import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
+import { signToken, type TestAccount, TestOperator } from "../../support/tokens.ts";
+
+const issuedAt = 1_700_000_000;
+const crypto = new BunCrypto();
+
+describe("tokens that come from other servers", () => {
+  let operator: TestOperator;
+  let account: TestAccount;
+  let time: SimulatedTime;
+  let directory: JwtDirectory;
+  let tokens: JwtUpdates;
+  let inForce: string[];
+
+  beforeEach(() => {
+    operator = new TestOperator();
+    account = operator.account("A");
+    time = new SimulatedTime(0);
+    directory = openDirectory();
+    tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
+    inForce = [];
+  });
+
+  function openDirectory(deletion: "removes" | "renames" = "removes"): JwtDirectory {
+    const disk = new SimulatedDisk({ random: new SimulatedRandom(1), timers: time });
+    const waits = { intervalMillis: 60_000, timeoutMillis: 1000 };
+    const options = { kind: "full", directory: "/jwt", deletion, limit: 0 } as const;
+    const opened = new JwtDirectory({ disk, crypto, clock: time }, { ...options, ...waits });
+    opened.open();
+    return opened;
+  }
+
+  function targetOf(kept: JwtDirectory): PushTarget {
+    return {
+      systemAccount: operator.system.id,
+      directory: kept,
+      trusts: (issuer) => issuer === operator.keys.getPublicKey(),
+      isKnown: () => true,
+      errorOf: (_, text) => (text.startsWith("eyJ") ? null : "no token"),
+      exchange: async (_, text, keep) => {
+        await keep();
+        inForce.push(text);
+        return null;
+      },
+      drop: () => Promise.resolve(),
+    };
+  }
+
+  /** Everything that waits for the disk goes on. */
+  async function settle(): Promise<void> {
+    for (let turn = 0; turn < 20; turn++) {
+      await new Promise((resolve) => setImmediate(resolve));
+      time.advance(20);
+    }
+  }
+
+  async function merge(...texts: readonly string[]): Promise<void> {
+    for (const text of texts) {
+      tokens.merge(account.id, text);
+    }
+    await settle();
+  }
+
+  const tokenOf = (age: number, name = "A"): string =>
+    account.token({}, { iat: issuedAt - age, name });
+
+  test("are taken when they are newer", async () => {
+    const [older, newer] = [tokenOf(10), tokenOf(0)];
+    await merge(older, newer, older, newer, "damaged");
+    expect(inForce).toEqual([older, newer]);
+    expect(directory.fetch(account.id)).toBe(newer);
+  });
+
+  test("of the same second are the same everywhere, whichever was first", async () => {
+    const [one, two] = [tokenOf(0, "one"), tokenOf(0, "two")];
+    await merge(one, two);
+    const kept = directory.fetch(account.id);
+    await merge(two, one);
+    expect(directory.fetch(account.id)).toBe(kept);
+    expect(kept).toBe([one, two].sort()[1] ?? "");
+  });
+
+  test("do not bring back at once what was deleted", async () => {
+    const text = tokenOf(0);
+    await merge(text);
+    const subject = operator.keys.getPublicKey();
+    const nats = { accounts: [account.id] };
+    const removal = tokens.remove(signToken(operator.keys, { kind: "generic", subject, nats }));
+    await settle();
+    expect((await removal).isDone).toBe(true);
+    const ask = (): Promise<string> => Promise.resolve(text);
+    const full = new FullResolver(directory, 1000, { ask, isGood: () => true });
+    expect(await full.fetch(account.id)).toBeNull();
+    await merge(text);
+    expect(directory.fetch(account.id)).toBeNull();
+    time.advance(10_000);
+    const found = full.fetch(account.id);
+    await settle();
+    expect([await found, directory.fetch(account.id)]).toEqual([text, text]);
+  });
+
+  test("never bring back what was deleted, where deletions are kept", async () => {
+    directory = openDirectory("renames");
+    tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
+    const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
+    const more = { iat: issuedAt - 5 };
+    const removal = tokens.remove(signToken(operator.keys, { kind: "generic", ...parts, more }));
+    await settle();
+    expect((await removal).isDone).toBe(true);
+    time.advance(10_000);
+    const ask = (): Promise<string> => Promise.resolve(tokenOf(10));
+    const found = new FullResolver(directory, 1000, { ask, isGood: () => true }).fetch(account.id);
+    await merge(tokenOf(10), tokenOf(0));
+    expect([await found, inForce]).toEqual([null, [tokenOf(0)]]);
+  });
+
+  test("are not asked for where all are the same", async () => {
+    const other = openDirectory();
+    const empty = directory.digest;
+    const kept = [account, operator.account("B")].map((one) => [one.id, one.token()] as const);
+    for (const [id, text] of kept) {
+      directory.saveNow(id, text);
+    }
+    for (const [id, text] of kept.toReversed()) {
+      other.saveNow(id, text);
+    }
+    expect(directory.digest).toEqual(other.digest);
+    expect(directory.digest).not.toEqual(empty);
+    const removals = kept.map(([id]) => directory.remove(id));
+    await settle();
+    await Promise.all(removals);
+    expect(directory.digest).toEqual(empty);
+  });
+});

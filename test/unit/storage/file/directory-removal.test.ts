@@ -1,0 +1,72 @@
+import { expect, test } from "bun:test";
+import { DirectoryRemoval } from "../../../../src/storage/file/directory-removal.ts";
+import { storageRig } from "../storage-rig.ts";
+
+const { disk, time } = storageRig();
+const removal = new DirectoryRemoval(disk, time);
+
+function fill(directory: string, files: number, bytes: number): void {
+  disk.makeDirectory(directory);
+  for (let count = 0; count < files; count++) {
+    disk.writeText(`${directory}/${count}`, "x".repeat(bytes));
+  }
+}
+
+/** How many folders were left in /data, each time that there was another number of them. */
+async function countsUntilGone(): Promise<number[]> {
+  const counts: number[] = [];
+  while (counts.at(-1) !== 0) {
+    const { length } = disk.list("/data");
+    if (length !== counts.at(-1)) {
+      counts.push(length);
+    }
+    await time.advance(1);
+  }
+  return counts;
+}
+
+test("a folder loses its name at once, and what is in it goes in the background, one folder after the other", async () => {
+  const names = ["a", "b", "c"];
+  const answers: (string | null)[] = [];
+  for (const name of names) {
+    fill(`/data/${name}/inner`, 100, 10);
+  }
+  for (const name of names) {
+    removal.remove("/data", name, (failure) => answers.push(failure));
+    expect(disk.exists(`/data/${name}`)).toBe(false);
+  }
+  expect(await countsUntilGone()).toEqual([3, 2, 1, 0]);
+  expect(answers).toEqual([null, null, null]);
+});
+
+test("a folder that cannot be removed does not keep the others from going", async () => {
+  fill("/data/stays", 1, 1);
+  fill("/data/goes", 1, 1);
+  let syncs = 0;
+  disk.fault = (operation): string | null => {
+    syncs += operation === "sync" ? 1 : 0;
+    return operation === "sync" && syncs === 3 ? "EIO" : null;
+  };
+  removal.remove("/data", "stays", () => undefined);
+  removal.remove("/data", "goes", () => undefined);
+  await time.advance(1000);
+  expect(disk.list("/data")).toHaveLength(1);
+  disk.fault = (): null => null;
+  removal.sweep("/data");
+  await time.advance(1000);
+  expect(disk.list("/data")).toEqual([]);
+});
+
+test("what a loss of power left goes at the next start", async () => {
+  fill("/data/.gone-7", 3, 10);
+  removal.sweep("/data");
+  expect(await countsUntilGone()).toEqual([1, 0]);
+});
+
+test("a folder that is not there is gone already", async () => {
+  const answers: (string | null)[] = [];
+  removal.remove("/data", "missing", (failure) => answers.push(failure));
+  expect(answers).toEqual([]);
+  await time.advance(1);
+  expect(answers).toEqual([null]);
+});
