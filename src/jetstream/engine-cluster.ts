@@ -103,11 +103,10 @@ export class EngineCluster {
       },
     });
     const { meta, replicator } = this.#service;
-    const { stores } = accountDeps;
     this.#stored = new StoredReplicas({
       storage,
       directory,
-      stores,
+      stores: accountDeps.stores,
       meta,
       replicator,
       markers: this.#markers,

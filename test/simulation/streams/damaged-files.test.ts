@@ -198,28 +198,34 @@ test.each(Object.entries(harms))(
   120_000,
 );
 
-test.each(Object.entries(harms))("a replica still detects duplicates after its ids file is %s", async (_, harm) => {
-  await newCluster(106, async (cluster) => {
-    await createStream(cluster, "LAST", { num_replicas: 3, max_msgs: 1 });
-    const send = async (id: number): Promise<string | undefined> =>
-      (await cluster.client(0).request("last", "x".repeat(2000), `Nats-Msg-Id: ${id}\r\n`))?.body;
-    // Each pause ends with a checkpoint of the ids and an empty log. The first checkpoint is in the middle of the file.
-    for (const ids of [Array.from({ length: 30 }, (_, id) => id), Array.from({ length: 9 }, (_, id) => 30 + id)]) {
-      for (const id of ids) {
-        await send(id);
+test.each(Object.entries(harms))(
+  "a replica still detects duplicates after its ids file is %s",
+  async (_, harm) => {
+    await newCluster(106, async (cluster) => {
+      await createStream(cluster, "LAST", { num_replicas: 3, max_msgs: 1 });
+      const send = async (id: number): Promise<string | undefined> =>
+        (await cluster.client(0).request("last", "x".repeat(2000), `Nats-Msg-Id: ${id}\r\n`))?.body;
+      // Each pause ends with a checkpoint of the ids and an empty log. The first checkpoint is in the middle of the file.
+      for (const ids of [
+        Array.from({ length: 30 }, (_item, id) => id),
+        Array.from({ length: 9 }, (_item, id) => 30 + id),
+      ]) {
+        for (const id of ids) {
+          await send(id);
+        }
+        await cluster.pause(13_000);
       }
-      await cluster.pause(13_000);
-    }
-    await cluster.stop(victim);
-    damage(cluster, victim, /\/ids\.\d$/, harm);
-    start(cluster);
-    await untilHealthy(cluster);
-    await lead(cluster, victim, "LAST");
-    for (let id = 0; id < 39; id++) {
-      expect(await send(id)).toContain('"duplicate"');
-    }
-  });
-});
+      await cluster.stop(victim);
+      damage(cluster, victim, /\/ids\.\d$/, harm);
+      start(cluster);
+      await untilHealthy(cluster);
+      await lead(cluster, victim, "LAST");
+      for (let id = 0; id < 39; id++) {
+        expect(await send(id)).toContain('"duplicate"');
+      }
+    });
+  },
+);
 
 test.each(Object.entries(harms))(
   "a stream that was deleted while its replica marker was %s leaves no files",
