@@ -32,7 +32,7 @@ describe("INFO between servers", () => {
   });
 
   test.each([
-    ["[]", "expected an object but found array"],
+    ["[]", "not a valid JSON object"],
     ['{"port":"x"}', 'field "port" must be of type integer, not string'],
     ['{"connect_urls":[1]}', 'field "connect_urls" must be of type array of strings, not number'],
   ])("%s is refused", (json, refusal) => {
