@@ -41,6 +41,8 @@ export class RaftNode {
   #applied: number;
   /** The commit index at the first contact with a leader, or when this member last fell behind; null before that contact. */
   #catchUpIndex: number | null = null;
+  /** The term of that leader. Its commit index may be out of date until it has committed an entry of its own term. */
+  #catchUpTerm = 0;
   /** The term in which it was said to lead; 0 is not. */
   #announcedTerm = 0;
   #error: string | null = null;
@@ -116,9 +118,9 @@ export class RaftNode {
   /** It is whole, and has applied everything that was committed when it started or last fell behind. */
   get hasCaughtUp(): boolean {
     const target = this.#catchUpIndex ?? Number.POSITIVE_INFINITY;
-    return (
-      this.#leadership?.isServing ?? (this.isWhole && !this.lacksState && this.#applied >= target)
-    );
+    const hasApplied =
+      this.#applied >= target && this.log.termAt(this.#applied) >= this.#catchUpTerm;
+    return this.#leadership?.isServing ?? (this.isWhole && !this.lacksState && hasApplied);
   }
 
   /** See `Election.electorate`. */
@@ -423,8 +425,13 @@ export class RaftNode {
     }
   }
 
+  #catchUpTo(index: number): void {
+    this.#catchUpIndex = index;
+    this.#catchUpTerm = this.term;
+  }
+
   #lead(): void {
-    this.#catchUpIndex = this.committed;
+    this.#catchUpTo(this.committed);
     this.#election.end();
     this.#leader = this.id;
     this.#leadership = new Leadership({
@@ -461,7 +468,7 @@ export class RaftNode {
     }
     if (message.kind === "takeCopy") {
       this.#store.leaderCommitted = message.marker.index;
-      this.#catchUpIndex = Math.max(this.#catchUpIndex ?? 0, message.marker.index);
+      this.#catchUpTo(Math.max(this.#catchUpIndex ?? 0, message.marker.index));
       this.#requestSnapshot(from, message.marker);
       return;
     }
@@ -471,7 +478,7 @@ export class RaftNode {
       return;
     }
     if (this.#catchUpIndex === null || !acceptance.isAccepted) {
-      this.#catchUpIndex = message.committed;
+      this.#catchUpTo(message.committed);
     }
     this.#outbox.answer(from, { ...acceptance, round: message.round });
   }
