@@ -406,6 +406,11 @@ export class ReplicaGroup {
     return this.needsTrimming;
   }
 
+  /** True while a `purge` is unfinished. */
+  get isPurging(): boolean {
+    return this.#purgeIndex > 0;
+  }
+
   get needsTrimming(): boolean {
     return this.log.marker.index < this.log.lastIndex || this.#purgeIndex > 0;
   }

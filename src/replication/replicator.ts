@@ -82,6 +82,7 @@ export class Replicator {
   readonly #receiving: Set<string>;
   #ticks = 0;
   #failedTicks = 0;
+  #isRewriteDue = false;
   readonly #ticker: Ticker;
 
   /** Throws ServerError when the journal cannot be read: it is never taken for an empty one. */
@@ -116,6 +117,7 @@ export class Replicator {
   async stop(): Promise<void> {
     this.#ticker[Symbol.dispose]();
     this.#snapshots.close();
+    this.#rewriteIfDue();
     await this.#journal.close();
   }
 
@@ -255,9 +257,22 @@ export class Replicator {
     this.#journal.found.delete(name);
     this.#receiving.delete(name);
     if (group !== undefined) {
+      this.#isRewriteDue ||= group.isPurging;
       this.#forget(group);
     }
     this.#flushLater();
+  }
+
+  /** Deletes the entries of removed groups from the journal's files within a few seconds. */
+  purgeRemoved(): void {
+    this.#isRewriteDue = true;
+  }
+
+  #rewriteIfDue(): void {
+    if (this.#isRewriteDue) {
+      this.#isRewriteDue = false;
+      this.#journal.rewrite();
+    }
   }
 
   /** A replica that was halted by order may be resumed, as at the start of a process. False: not yet. */
@@ -443,9 +458,8 @@ export class Replicator {
     }
     if (this.#ticks % purgeTicks === 0) {
       const purged = [...this.#needs.untrimmed].filter((group) => group.continuePurge(purgeTicks));
-      if (purged.length > 0) {
-        this.#journal.rewrite();
-      }
+      this.#isRewriteDue ||= purged.length > 0;
+      this.#rewriteIfDue();
     }
     if (this.#journal.failure !== null) {
       this.#reopen();

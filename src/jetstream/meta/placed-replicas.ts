@@ -144,7 +144,7 @@ export class PlacedReplicas {
     const isDone = this.#lead(group, placed);
     if (isOnly(placed) && isLeftAlone(group, state)) {
       host.separate(assignment.replica, () => {
-        replicator.remove(assignment.group, () => undefined);
+        this.#leave(assignment.group, () => undefined);
         this.#deps.lookSoon();
       });
     }
@@ -165,7 +165,7 @@ export class PlacedReplicas {
       return this.#place(assignment, placed, state);
     }
     if (hasGroup) {
-      replicator.remove(assignment.group, () => undefined);
+      this.#leave(assignment.group, () => undefined);
     }
     if (placed.origin !== null) {
       meta.report({ kind: "settled", group: assignment.group, placement: placed.placement });
@@ -205,9 +205,18 @@ export class PlacedReplicas {
     const eraseData = (): void => host.erase(replica, onErased);
     this.#erased.set(replica, false);
     if (replicator.replicaOf(group) === replica) {
-      replicator.remove(group, eraseData);
+      this.#leave(group, eraseData);
     } else {
       eraseData();
+    }
+  }
+
+  /** If the stream still exists, its messages may be erased later, and that erasure would not reach this server's journal. */
+  #leave(group: string, onGone: () => void): void {
+    const { replicator, meta } = this.#deps;
+    replicator.remove(group, onGone);
+    if (meta.state?.streams.has(group)) {
+      replicator.purgeRemoved();
     }
   }
 

@@ -83,6 +83,35 @@ test("a replica that missed an erasure and catches up by snapshot erases the mes
   });
 });
 
+const scaleDown = (cluster: StreamCluster): Promise<string> =>
+  cluster.ask(
+    0,
+    "$JS.API.STREAM.UPDATE.S",
+    { name: "S", subjects: ["s"], num_replicas: 1 },
+    succeeded,
+  );
+const deleteStream = (cluster: StreamCluster): Promise<string> =>
+  cluster.ask(0, "$JS.API.STREAM.DELETE.S", "", succeeded);
+const settle = (cluster: StreamCluster): Promise<void> => cluster.pause(6000);
+
+test.each([
+  ["is scaled down right after the erasure", [erase, scaleDown]],
+  ["is deleted right after the erasure", [erase, deleteStream]],
+  ["was scaled down before the erasure", [scaleDown, settle, erase]],
+] as const)("an erased message leaves the journal when its stream %s", async (_name, steps) => {
+  const cluster = new StreamCluster(95);
+  await cluster.play(async () => {
+    await storeSecret(cluster);
+    for (const step of steps) {
+      await step(cluster);
+    }
+    await cluster.pause(8000);
+    expect(readable(cluster, secret)).toEqual([]);
+    await crashAll(cluster);
+    await expectMessages(cluster, 1, "IDLE", ["kept"]);
+  });
+});
+
 async function restartEach(
   cluster: StreamCluster,
   keys: Partial<Options["jetStream"]>,
