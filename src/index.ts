@@ -1,4 +1,5 @@
-// The embedding API: a whole server inside a Bun program. Each one stands alone; a program may run several.
+// Exports the embedding API, which runs a complete server inside a Bun program. Servers are independent of each other, and a
+// program may run several.
 
 import type {
   CreateServerOptions,
@@ -30,7 +31,9 @@ export type {
 };
 export { ServerError };
 
-/** Starts a server. Throws ServerError when it cannot serve as asked (a port in use, a wrong configuration...). */
+/**
+ * Starts a server. Throws ServerError if it cannot start, for example because a port is in use or the configuration is invalid.
+ */
 export async function createServer(wanted: CreateServerOptions = {}): Promise<EmbeddedServer> {
   const host = new BunHost("midge");
   const log = wanted.log === "stderr" ? host.log : new SilentLog();
@@ -57,7 +60,10 @@ function monitorUrlOf({ client, http, https }: Options, port: number): string | 
   return http === null && https === null ? null : `${scheme}://${client.host}:${port}`;
 }
 
-/** A process has addresses for some sixty of these; servers of their own processes have four times as much each. */
+/**
+ * Address space reserved for each embedded fabric. A process has space for about 60 of these. A server in its own process
+ * reserves four times as much.
+ */
 const embeddedFabricBytes = 2 ** 30;
 
 type ServerHost = ConstructorParameters<typeof Server>[1];
@@ -149,7 +155,7 @@ function* configuredOptions(wanted: CreateServerOptions, ports: ConfigPorts): Gr
   return applyFlags(fromFile.options, flagsOf(wanted, fromFile.namesClientAddress));
 }
 
-/** A port of 0 is any free one here, which the command line calls -1. */
+/** In the embedding API port 0 selects a free port. The equivalent on the command line is -1. */
 function flagsOf(wanted: CreateServerOptions, isAddressConfigured: boolean): Flags {
   const { name, user, password, token, httpPort, tls } = wanted;
   const port = wanted.port ?? (isAddressConfigured ? undefined : 0);

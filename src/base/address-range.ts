@@ -1,4 +1,5 @@
-// IP addresses and ranges of them as text, `10.1.0.0/16` or `fd00::/8`. An IPv4 address written as IPv6 is the IPv4 one.
+// Parses and matches IP addresses and CIDR ranges such as `10.1.0.0/16` or `fd00::/8`. An IPv4-mapped IPv6 address is treated as
+// the IPv4 address.
 
 const ipv4Bytes = 4;
 const ipv6Groups = 8;
@@ -11,12 +12,12 @@ export interface AddressRange {
   readonly bits: number;
 }
 
-/** Null when it is none. */
+/** Returns null if the text is not a valid CIDR range. */
 export function parseAddressRange(text: string): AddressRange | null {
   const [address = "", length = "", ...more] = text.split("/");
   const bytes = parseAddress(address);
   const written = /^\d{1,3}$/.test(length) ? Number(length) : Number.NaN;
-  // The prefix of an IPv4 address written as IPv6 counts those bits too.
+  // The prefix length of an IPv4-mapped address includes the 96 bits of the mapping prefix.
   const bits = bytes?.length === ipv4Bytes && address.includes(":") ? written - 96 : written;
   return bytes === null || more.length > 0 || !(bits >= 0 && bits <= bytes.length * 8)
     ? null
@@ -35,7 +36,7 @@ export function isInRange(address: string, range: AddressRange): boolean {
   });
 }
 
-/** Four bytes or sixteen; null when it is no address. A zone behind % does not count. */
+/** Returns 4 or 16 bytes, or null if the text is not an IP address. An IPv6 zone (after %) is ignored. */
 function parseAddress(text: string): readonly number[] | null {
   if (!text.includes(":")) {
     return parseIpv4(text);

@@ -1,10 +1,10 @@
-// Addresses as they are written: host and port in one text.
+// Formats and splits `host:port` addresses.
 
 export function addressOf(host: string, port: number): string {
   return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** host, host:port or [host]:port; the port is null when it is not named. */
+/** Splits host, host:port or [host]:port. The port is null if it is absent or 0. */
 export function splitAddress(text: string): {
   readonly host: string;
   readonly port: number | null;

@@ -1,34 +1,36 @@
-// Messages from inside the server that may not leave yet: each waits for its ticket. What a ticket stands for, and who
-// carries the messages, is not known here.
+// Defines a queue of server-generated replies, each held back until its ticket (an ordered number) is released. The caller
+// decides what a ticket represents, for example a write that must be synced first.
 
-/** What becomes of an answer when what it tells of failed. */
+/** What happens to a held reply if the operation that it waits for fails. */
 export const answerFate = {
-  /** It promised something: it says something else. */
+  /** The reply reports success, so its body is replaced with an error. */
   promise: 1,
-  /** It promises nothing: it leaves as it is. */
+  /** The reply does not report success, so it is sent unchanged. */
   refusal: 2,
-  /** It would tell of what is lost: it is dropped. */
+  /** The message describes data that was lost, so it is dropped. */
   report: 3,
 } as const;
 export type AnswerFate = (typeof answerFate)[keyof typeof answerFate];
 
-/** Messages that came one behind the other, by where their replies lie. */
+/** Locates the reply subjects of a batch of consecutive messages, one message per row. */
 export interface ReplyRows {
   readonly bytes: Uint8Array;
   replyStart(row: number): number;
-  /** 0 is none. */
+  /** 0 if the message has no reply subject. */
   replyLength(row: number): number;
 }
 
-/** They keep their order. All bytes are copied. Disposing drops those that wait, and all that come later. */
+/** Held replies are sent in order. All bytes passed in are copied. Disposing drops the held replies and any added later. */
 export interface Answers extends Disposable {
-  /** How many wait. */
+  /** The number of held replies. */
   readonly count: number;
-  /** What stands before the number in the answers of `addNumber`. */
+  /** Sets the text that precedes the number in replies added with `addNumber`. */
   setText(text: Uint8Array): void;
-  /** Answers with the text, this number and a closing brace. Its subject is bytes[start, start + length). A promise. */
+  /**
+   * Adds a reply made of the text, `value` and a closing brace, to subject bytes[start, start + length). Its fate is `promise`.
+   */
   addNumber(ticket: number, value: number, bytes: Uint8Array, start: number, length: number): void;
-  /** The same for each of these rows that has a reply. The number counts up with the rows, and begins at `value`. */
+  /** Like `addNumber`, for each row that has a reply subject. The number starts at `value` and increases by one per row. */
   addNumbers(ticket: number, value: number, rows: ReplyRows, row: number, count: number): void;
   add(
     ticket: number,
@@ -37,8 +39,8 @@ export interface Answers extends Disposable {
     headers: Uint8Array,
     body: Uint8Array,
   ): void;
-  /** All up to the ticket leave. What receivers inside get of them is routed later. */
+  /** Sends all replies up to this ticket. Delivery to subscribers inside the server is deferred. */
   release(ticket: number): void;
-  /** All leave as their fate wants; what promised something has this body instead. */
+  /** Handles every held reply according to its `AnswerFate`. Replies with the fate `promise` are sent with this body. */
   fail(body: Uint8Array): void;
 }

@@ -1,17 +1,18 @@
-// A failed assertion is our bug: nobody catches it, and it stays on in production. Never for input from outside.
+// Provides assertions. A failed assertion is a bug in the server: it is never caught, and assertions stay enabled in production.
+// Do not use them to validate external input.
 
 export class AssertionError extends Error {
   override name = "AssertionError";
 }
 
-/** The text is made whether or not it is needed: where it is hot, one without numbers in it. */
+/** The message is built even when the assertion holds, so use a constant string on hot paths. */
 export function assert(condition: boolean, what: string): asserts condition {
   if (!condition) {
     throw new AssertionError(what);
   }
 }
 
-/** The end of a switch over a union: a compile error when a case is missing. */
+/** Use in the default case of a switch over a union, so that a missing case is a compile error. */
 export function unreachable(value: never): never {
   throw new AssertionError(`unreachable: ${JSON.stringify(value)}`);
 }

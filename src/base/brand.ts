@@ -1,4 +1,4 @@
-// Nominal types over primitives: two numbers that must not be mixed are two types.
+// Defines nominal types over primitives, so that the compiler rejects mixing two kinds of number or string.
 
 declare const brand: unique symbol;
 

@@ -1,20 +1,20 @@
-// Byte texts that come again and again, such as subjects: the same bytes give the same string without making it anew.
-// It knows nothing of what they say.
+// Caches the byte text (see byte-text.ts) of frequently repeated byte ranges such as subjects, so that the same bytes yield the
+// same string without an allocation.
 
 import { byteTextAt } from "./byte-text.ts";
 
-/** Places, as a power of two; a text whose place is taken drives the other out. */
+/** Log2 of the number of cache entries. The cache is direct-mapped: a collision evicts the previous entry. */
 const capacityBits = 14;
-/** Longer texts are made each time. */
+/** Longer texts are not cached. */
 const longestKept = 128;
-/** Of a place: the length, then the bytes, four in each; the last four may repeat some of those before. */
+/** Words per entry: the length, then the bytes, four per word. The last word may overlap the one before it. */
 const placeWords = 1 + longestKept / 4;
 const mixer = 0x9e3779b1;
 
 export class ByteTextCache {
   readonly #texts: string[] = new Array<string>(2 ** capacityBits).fill("");
   readonly #words: Int32Array = new Int32Array(2 ** capacityBits * placeWords);
-  /** Who asks for a text mostly asks for the same one next. */
+  /** The most recently used entry. It is checked first because consecutive lookups are usually for the same text. */
   #last = 0;
   #bytes: Uint8Array = new Uint8Array(0);
   #view: DataView = new DataView(this.#bytes.buffer);

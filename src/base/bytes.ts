@@ -1,4 +1,4 @@
-// Small pure questions about byte ranges.
+// Provides small helpers that encode, copy, concatenate and compare byte arrays.
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
@@ -12,7 +12,7 @@ export function utf8Text(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/** bytes[start, end) of `from` to `place` in `into`, which has room. */
+/** Copies from[start, end) to offset `place` of `into`, which must have enough space. */
 export type CopyBytes = (
   from: Uint8Array,
   start: number,
@@ -21,7 +21,7 @@ export type CopyBytes = (
   place: number,
 ) => void;
 
-/** Where nobody offers a cheaper way. */
+/** The default `CopyBytes`, used when the host provides no faster one. */
 export function copyBytes(
   from: Uint8Array,
   start: number,

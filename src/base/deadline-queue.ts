@@ -1,19 +1,19 @@
-// Numbers ordered by when they fall due; what the numbers name, its owner knows. Time is passed in. Nothing is taken out
-// by name: the owner says which entries still count, and those that do not are passed over and swept in time.
+// Implements a min-heap of numeric IDs ordered by deadline, with lazy deletion. Entries cannot be removed by ID: a callback
+// reports which are still live, and dead entries are skipped and eventually swept. The caller supplies the time.
 
 const entryNumbers = 2;
 const fewest = 16;
-/** Dead entries are not looked for in a queue smaller than this. */
+/** A queue of up to this many entries is never swept for dead entries. */
 const smallQueue = 1024;
 
 export class DeadlineQueue {
   readonly #counts: (id: number, deadline: number) => boolean;
-  /** A heap of deadlines and ids in turn, the earliest first. */
+  /** A binary heap of (deadline, ID) pairs, earliest deadline first. */
   #heap: Float64Array = new Float64Array(fewest * entryNumbers);
   #size = 0;
   #dead = 0;
 
-  /** `counts` says whether an entry is still wanted; it is asked again and again. */
+  /** `counts` returns whether an entry is still live. It may be called many times for the same entry. */
   constructor(counts: (id: number, deadline: number) => boolean) {
     this.#counts = counts;
   }
@@ -35,7 +35,7 @@ export class DeadlineQueue {
     this.#rise(this.#size - 1, deadline, id);
   }
 
-  /** An entry does not count any more. Telling is not needed, but keeps memory in bounds. */
+  /** Records that an entry has died. Calling this is optional, but it triggers the sweeps that bound memory use. */
   noteDead(): void {
     this.#dead++;
     if (this.#size > smallQueue && this.#dead * 2 > this.#size) {
@@ -43,7 +43,7 @@ export class DeadlineQueue {
     }
   }
 
-  /** The earliest deadline of an entry that counts; 0 when there is none. */
+  /** Returns the earliest deadline of a live entry, or 0 if there is none. */
   next(): number {
     while (this.#size > 0) {
       const deadline = this.#heap[0] ?? 0;
@@ -57,7 +57,7 @@ export class DeadlineQueue {
     return 0;
   }
 
-  /** What is due by then, the earliest first, at most `max`. It stays until it does not count any more. */
+  /** Returns up to `max` IDs that are due at `now`, earliest first. They stay in the queue for as long as they are live. */
   due(now: number, max: number): readonly number[] {
     const ids: number[] = [];
     const deadlines: number[] = [];
@@ -82,13 +82,13 @@ export class DeadlineQueue {
     this.#dead = 0;
   }
 
-  /** All of it, for `load`. */
+  /** Serializes the queue for `load`. */
   dump(): Uint8Array {
     const numbers = this.#heap.slice(0, this.#size * entryNumbers);
     return new Uint8Array(numbers.buffer);
   }
 
-  /** Adds what was dumped; false when the bytes are none of `dump`. */
+  /** Adds the entries serialized by `dump`. Returns false if the length of the bytes is invalid. */
   load(bytes: Uint8Array): boolean {
     if (bytes.length % (8 * entryNumbers) !== 0) {
       return false;

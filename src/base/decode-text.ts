@@ -1,5 +1,5 @@
-// The bytes of a text file as text, in whichever Unicode form an editor saved them: UTF-8 or UTF-16 in either byte order,
-// with a byte-order mark or without. Bytes that are none of these become U+FFFD.
+// Decodes a text file saved as UTF-8 or UTF-16 (either byte order), with or without a byte-order mark. Invalid bytes become
+// U+FFFD.
 
 const utf8: TextDecoder = new TextDecoder("utf-8");
 const littleEndian: TextDecoder = new TextDecoder("utf-16le");
@@ -9,7 +9,7 @@ export function decodeText(bytes: Uint8Array): string {
   return decoderOf(bytes[0], bytes[1]).decode(bytes);
 }
 
-/** Without a mark, a text that begins in ASCII has its zero byte before or behind the first character. */
+/** Without a byte-order mark, UTF-16 is recognized by the zero byte before or after a leading ASCII character. */
 function decoderOf(first: number | undefined, second: number | undefined): TextDecoder {
   if (first === undefined || second === undefined) {
     return utf8;

@@ -1,13 +1,13 @@
-// Names that certificates give their owners: how they are written, and when two mean the same.
+// Parses, formats and compares the X.509 distinguished names of certificate subjects.
 
 import { trimEnd } from "./trim.ts";
 
 /** One attribute: ["CN", "ann"]. */
 type Attribute = readonly [string, string];
-/** Attributes that stand together, mostly one. */
+/** A relative distinguished name (RDN): a set of attributes, usually just one. */
 type Part = readonly Attribute[];
 
-/** In the order in which such names are written down, with what else the attributes are called. */
+/** The standard attribute types in output order, each followed by its aliases. */
 const standing: readonly (readonly string[])[] = [
   ["SERIALNUMBER"],
   ["CN"],
@@ -20,7 +20,7 @@ const standing: readonly (readonly string[])[] = [
   ["C"],
 ];
 
-/** Attributes that are written by number, their values as DER. */
+/** OIDs of attribute types that are printed in dotted form, with DER-encoded values. */
 const numbers: Readonly<Record<string, string>> = {
   DC: "0.9.2342.19200300.100.1.25",
   UID: "0.9.2342.19200300.100.1.1",
@@ -32,7 +32,7 @@ const utf8Tag = 0x0c;
 
 const encoder: TextEncoder = new TextEncoder();
 
-/** As monitoring shows it: "CN=ann,O=Midge". `subject` has the parts of the certificate. */
+/** Formats a subject for monitoring: "CN=ann,O=Midge". `subject` lists the certificate's RDNs. */
 export function subjectText(subject: readonly string[]): string {
   const others = subject
     .flatMap(partOf)
@@ -41,7 +41,7 @@ export function subjectText(subject: readonly string[]): string {
   return [standardText(subject), ...others.reverse()].filter((text) => text !== "").join(",");
 }
 
-/** The same without attributes that few know. */
+/** Like `subjectText`, but omits non-standard attributes. */
 export function standardText(subject: readonly string[]): string {
   const attributes = subject.flatMap(partOf);
   return standing
@@ -53,7 +53,7 @@ export function standardText(subject: readonly string[]): string {
     .join(",");
 }
 
-/** The domain of a certificate, as some write it behind the rest: "DC=example,DC=com"; "" without one. */
+/** Formats the domain components, "DC=example,DC=com", which some user names append to the subject. "" if there are none. */
 export function domainText(subject: readonly string[]): string {
   return subject
     .flatMap(partOf)
@@ -62,7 +62,7 @@ export function domainText(subject: readonly string[]): string {
     .join(",");
 }
 
-/** The parts of a written name; null when it is none. */
+/** Parses a distinguished name into RDNs. Returns null if it is invalid. */
 export function parseName(text: string): readonly Part[] | null {
   const parts = split(text, ",").map(partOf);
   return text !== "" && parts.every((part) => part.length > 0) ? parts : null;
@@ -91,7 +91,7 @@ function standingOf(type: string): string | undefined {
   return standing.find((names) => names.includes(type))?.[0];
 }
 
-/** Empty when it is not "type=value", or several of them with plus signs. */
+/** Parses "type=value", or several of them joined by "+". Returns an empty list if the text is invalid. */
 function partOf(text: string): Part {
   const attributes = split(text, "+").map((one): Attribute | null => {
     const cut = one.indexOf("=");
@@ -100,7 +100,7 @@ function partOf(text: string): Part {
   return attributes.every((one) => one !== null) ? attributes : [];
 }
 
-/** Not at signs behind a backslash. */
+/** Splits at each `sign` that is not escaped with a backslash. */
 function split(text: string, sign: string): readonly string[] {
   const parts = [""];
   for (let at = 0; at < text.length; at++) {
@@ -116,7 +116,7 @@ function split(text: string, sign: string): readonly string[] {
   return parts;
 }
 
-/** Blanks around a value mean nothing unless they are escaped. */
+/** Unescapes a value and trims the unescaped spaces around it. */
 function plain(value: string): string {
   const started = value.replace(/^ +/, "");
   const { length } = trimEnd(started, " ");
@@ -132,7 +132,7 @@ function escaped(value: string): string {
   return value.replace(/[,+"\\<>;]|^[ #]| $/g, (sign) => `\\${sign}`);
 }
 
-/** Short texts only: names are. */
+/** Returns the value as a DER string in hex. Supports only lengths up to 255 bytes, which is enough for names. */
 function derOf(value: string): string {
   const bytes = encoder.encode(value);
   const tag = printable.test(value) ? printableTag : utf8Tag;

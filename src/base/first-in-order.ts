@@ -1,13 +1,13 @@
-// The first so many of very many items in some order, found while they pass by, without sorting them all at once.
+// Selects the first N items of a large sequence in a given order, without holding or sorting all of them.
 
-/** So many more than wanted are held before the last ones go. */
+/** The buffer is sorted and truncated when it holds twice the requested number of items plus this many. */
 const spare = 1000;
 
 export class FirstInOrder<Item> {
   readonly #compare: (one: Item, other: Item) => number;
   readonly #max: number;
   #held: Item[] = [];
-  /** Behind it nothing is wanted any more. */
+  /** The last item kept by the latest truncation. Items that sort after it are discarded immediately. */
   #last: Item | undefined;
 
   constructor(compare: (one: Item, other: Item) => number, max: number) {
@@ -26,7 +26,7 @@ export class FirstInOrder<Item> {
     }
   }
 
-  /** In order. */
+  /** Returns the selected items in sorted order. */
   items(): readonly Item[] {
     return this.#held.sort(this.#compare).slice(0, this.#max);
   }

@@ -1,10 +1,10 @@
-// JSON text as Go's encoder writes it: the same escapes, and a way to leave out what is empty. It knows no message.
+// Encodes JSON like Go's encoding/json, with the same escapes, `omitempty` and sorted map keys.
 
 const escaped = /[<>&\u2028\u2029]/g;
 
 /** Keys whose value is undefined are left out. With an indent, one member per line. */
 export function goJson(value: unknown, indent = ""): string {
-  // Outside of strings none of these characters can stand in JSON.
+  // In JSON these characters can only occur inside strings, so replacing them everywhere is safe.
   return JSON.stringify(value, null, indent).replace(escaped, escapeOf);
 }
 

@@ -1,14 +1,14 @@
-// Times and durations in the notation of Go, which tools that read our JSON expect. It knows no clock and no time zone.
+// Formats times and durations in Go's notation, which the tools that read the server's JSON expect.
 
 import { bigNanosPerSecond } from "./time-units.ts";
 import { trimEnd } from "./trim.ts";
 
 const secondsPerDay = 86_400n;
-/** Days of one Gregorian cycle of 400 years, and from its start (a 1 March) to 1 January 1970. */
+/** The days in a 400-year Gregorian cycle, and the days from 1 March of year 0 to 1 January 1970. */
 const daysPerCycle = 146_097;
 const daysBeforeEpoch = 719_468;
 
-/** RFC 3339 in UTC with as many decimals as it takes. */
+/** Formats nanoseconds since 1970 as RFC 3339 in UTC, without trailing zeros in the fraction. */
 export function goTime(nanos: bigint): string {
   const second = floorDivide(nanos, bigNanosPerSecond);
   const fraction = Number(nanos - second * bigNanosPerSecond);
@@ -45,7 +45,7 @@ export function goDuration(nanos: number): string {
   return hours === 0 ? `${sign}${minutes}m${rest}` : `${sign}${hours}h${minutes % 60}m${rest}`;
 }
 
-/** How long something has been up: whole seconds, with days and years. "3d4h5m6s", "0s". */
+/** Formats an uptime in whole seconds, using days and years where needed: "3d4h5m6s", "0s". */
 export function goUptime(nanos: bigint): string {
   const seconds = nanos > 0n ? Number(nanos / bigNanosPerSecond) : 0;
   const minutes = Math.floor(seconds / 60);
@@ -62,7 +62,7 @@ export function goUptime(nanos: bigint): string {
   return `${leading.join("")}${seconds % 60}s`;
 }
 
-/** "." and the digits without trailing zeros, or nothing. */
+/** Returns "." and the digits without trailing zeros, or "" if the value is 0. */
 function decimals(value: number, width: number): string {
   const digits = trimEnd(pad(value, width), "0");
   return digits === "" ? "" : `.${digits}`;

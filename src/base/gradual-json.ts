@@ -1,5 +1,5 @@
-// JSON of what is too long to be made in one turn: lists whose members are made when they are written, values that take long
-// to find, and the text of such a value piece by piece.
+// Serializes JSON that is too large to build in one turn. Lists and values are computed lazily while they are written, and the
+// text is produced in pieces.
 
 import { goJson } from "./go-json.ts";
 import { atOnce, type Gradual } from "./gradual.ts";
@@ -9,8 +9,8 @@ export class GradualList<Item> {
   readonly #make: (item: Item) => unknown;
 
   /**
-   * `make` is called once for each item, perhaps in a later turn: it finds things as they are then, or gives undefined for
-   * what is not shown.
+   * `make` is called once per item, possibly in a later turn, so it sees the state at that time. It returns undefined to omit the
+   * item.
    */
   constructor(items: Iterable<Item>, make: (item: Item) => unknown) {
     this.#items = items;
@@ -23,7 +23,7 @@ export class GradualList<Item> {
     }
   }
 
-  /** For who writes it in one go. */
+  /** Builds the whole list at once, for JSON.stringify. */
   toJSON(): readonly unknown[] {
     return [...this].filter((member) => member !== undefined);
   }
@@ -41,14 +41,14 @@ export class GradualValue {
     return this.#find();
   }
 
-  /** For who writes it in one go. */
+  /** Computes the whole value at once, for JSON.stringify. */
   toJSON(): unknown {
     const value = atOnce(this.#find());
     return value instanceof GradualList ? value.toJSON() : value;
   }
 }
 
-/** Whether the value is made bit by bit, or a member of it. */
+/** Returns whether the value, or one of its direct properties, is computed lazily. */
 export function isGradual(value: unknown): boolean {
   if (typeof value !== "object" || value === null || Array.isArray(value)) {
     return false;
@@ -60,7 +60,7 @@ function isMadeLater(value: unknown): boolean {
   return value instanceof GradualList || value instanceof GradualValue;
 }
 
-/** The same text as goJson. The pieces are as long as members of the lists are, and empty while a value is being found. */
+/** Yields the same text as `goJson`, in pieces of at most one list element. Yields "" while a value is being computed. */
 export function* jsonPieces(value: unknown, indent = "", margin = ""): Generator<string> {
   if (value instanceof GradualValue) {
     yield* jsonPieces(yield* found(value), indent, margin);

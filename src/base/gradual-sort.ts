@@ -1,11 +1,11 @@
-// Very many items in order, sorted some at a time.
+// Sorts a large array incrementally with a merge sort that yields between batches.
 
 import type { Gradual } from "./gradual.ts";
 
-/** Less than a millisecond. */
+/** Sorting this many items takes less than a millisecond. */
 const sortBatchSize = 500;
 
-/** A list of its own, as toSorted() gives it. */
+/** Returns a new sorted array, like toSorted(). */
 export function* sorted<Item>(
   items: readonly Item[],
   compare: (one: Item, other: Item) => number,
@@ -28,7 +28,7 @@ export function* sorted<Item>(
   return runs[0] ?? [];
 }
 
-/** Of equal ones those of the first run come first. */
+/** The merge is stable: among equal items, those of the first run come first. */
 function* merge<Item>(
   first: readonly Item[],
   second: readonly Item[],

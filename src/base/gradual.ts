@@ -1,12 +1,12 @@
-// Work written in one piece that gives others a turn in between: a generator that yields between its parts, none of which
-// takes long. Whoever calls it says whether that happens.
+// Runs long work that is written as a generator and yields between short steps. The caller chooses whether it runs to completion
+// at once or is spread over several turns of the event loop.
 
 import type { TurnWork } from "./turn-work.ts";
 
-/** What it yields means nothing but that it may wait here. */
+/** A computation that yields at each point where it may be paused. */
 export type Gradual<T> = Generator<undefined, T, undefined>;
 
-/** For who cannot wait, or knows that it is little. */
+/** Runs the work to completion synchronously, for callers that cannot wait or know that the work is small. */
 export function atOnce<T>(work: Gradual<T>): T {
   for (;;) {
     const part = work.next();
@@ -16,7 +16,7 @@ export function atOnce<T>(work: Gradual<T>): T {
   }
 }
 
-/** By what `keyOf` gives; the last of equal ones counts. */
+/** Builds a map keyed by `keyOf`. The last item with a given key wins. */
 export function* mapBy<Key, Item>(
   items: Iterable<Item>,
   keyOf: (item: Item) => Key,
@@ -29,7 +29,7 @@ export function* mapBy<Key, Item>(
   return map;
 }
 
-/** As much in each turn as its time allows, beginning with this one. */
+/** Runs the work for as long as each turn's time budget allows, starting in the current turn. */
 export function inTurns(work: Gradual<void>, turns: TurnWork): void {
   turns.begin(() => {
     do {
@@ -41,7 +41,7 @@ export function inTurns(work: Gradual<void>, turns: TurnWork): void {
   });
 }
 
-/** The same. Its end, be it a failure, settles the promise. */
+/** Like `inTurns`, but returns a promise that settles with the work's result or exception. */
 export function overTurns<T>(work: Gradual<T>, turns: TurnWork): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
   inTurns(settling(work, resolve, reject), turns);

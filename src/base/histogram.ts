@@ -1,9 +1,9 @@
-// Counts values by how large they are, at fixed bounds: what a distribution costs is a few numbers, however many values came.
+// Implements a histogram with fixed bucket bounds, so its size does not depend on the number of values.
 
 export interface HistogramView {
-  /** Ascending. */
+  /** Inclusive upper bounds of the buckets, in ascending order. */
   readonly bounds: readonly number[];
-  /** For each bound the values up to it and above the one before, then those above the last. */
+  /** The count of each bucket (not cumulative), followed by the count of values above the last bound. */
   readonly counts: ArrayLike<number>;
   readonly sum: number;
 }

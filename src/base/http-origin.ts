@@ -1,5 +1,4 @@
-// Where a web page comes from: scheme, host and port, as browsers name it in the Origin header and configurations in
-// their lists. It compares; who may come from where it does not know.
+// Parses web origins (scheme, host and port) as they appear in the Origin header and in configured lists of allowed origins.
 
 import { accepted, type Result, refused } from "./result.ts";
 
@@ -8,14 +7,14 @@ export interface HttpOrigin {
   readonly scheme: string;
   /** In lower case; an IPv6 address without its brackets. */
   readonly host: string;
-  /** The scheme's own when none is written. */
+  /** The scheme's default port if none is given. */
   readonly port: string;
 }
 
 const originForm = /^([a-z][a-z0-9+.-]*):\/\/(?:[^@/?#]*@)?([^/?#]*)(?:[/?][^#]*)?$/i;
 const hostForm = /^(?:\[([^[\]]*)\]|([^[\]:]*))(?::([0-9]*))?$/;
 
-/** The refusal says what is missing. */
+/** On failure, the refusal describes the syntax error. */
 export function parseOrigin(text: string): Result<HttpOrigin, string> {
   const parts = originForm.exec(text);
   const scheme = parts?.[1]?.toLowerCase();
@@ -33,7 +32,7 @@ export function parseOrigin(text: string): Result<HttpOrigin, string> {
     : refused(`parse "${text}": invalid port "${port}" after host`);
 }
 
-/** host, host:port or [host]:port as in a Host header. Null when it is neither. */
+/** Splits host, host:port or [host]:port, as in a Host header. Returns null for any other form. */
 export function splitHostPort(
   text: string,
   isSecure: boolean,

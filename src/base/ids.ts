@@ -1,8 +1,8 @@
-// Names that must not repeat: server ids and the unique parts of inboxes. Randomness is given, never reached for.
+// Generates unique identifiers, such as server IDs and inbox suffixes, from a random source that the caller supplies.
 
 import type { Brand } from "./brand.ts";
 
-/** 56 characters of base32 beginning with N, as servers are named on the wire. */
+/** A server ID as it appears in the protocol: 56 base32 characters starting with N. */
 export type ServerId = Brand<string, "ServerId">;
 /** 22 characters of base62. */
 export type Nuid = Brand<string, "Nuid">;
@@ -10,7 +10,7 @@ export type Nuid = Brand<string, "Nuid">;
 const base32 = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const base62 = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 
-/** What an id is drawn from; the Random port is one. */
+/** A source of random integers. The `Random` port satisfies it. */
 export interface IntegerSource {
   below(bound: number): number;
 }
@@ -27,7 +27,7 @@ export function newServerId(source: IntegerSource): ServerId {
   return `N${draw(source, base32, 55)}` as ServerId;
 }
 
-/** Letters and digits. */
+/** Returns a random string of letters and digits. */
 export function newToken(source: IntegerSource, length: number): string {
   return draw(source, base62, length);
 }

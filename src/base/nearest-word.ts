@@ -1,6 +1,6 @@
-// Which known word somebody may have meant by one that is not known: for messages, never to act upon.
+// Finds the known word closest to a misspelled one. The result is only for "did you mean" hints and must not affect behaviour.
 
-/** Null when none is near. Upper and lower case, dashes and underscores are the same. */
+/** Returns null if no word is close. Ignores case, and treats dashes and underscores as equal. */
 export function nearestWord(word: string, known: readonly string[]): string | null {
   const plain = plainOf(word);
   let nearest: string | null = null;
@@ -19,7 +19,7 @@ function plainOf(word: string): string {
   return word.toLowerCase().replaceAll("-", "_");
 }
 
-/** Letters to add, leave out, exchange, or swap with their neighbour. */
+/** Returns the edit distance, counting insertions, deletions, substitutions and swaps of adjacent letters. */
 function distanceBetween(one: string, other: string): number {
   let beforeLast: readonly number[] = [];
   let last: readonly number[] = Array.from({ length: other.length + 1 }, (_, index) => index);

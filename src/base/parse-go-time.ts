@@ -1,9 +1,9 @@
-// Times and durations as Go writes them, read back: the other direction of go-time.ts. It knows no clock and no zone.
+// Parses times and durations in Go's notation. This is the inverse of go-time.ts.
 
 import { bigNanosPerSecond } from "./time-units.ts";
 
 const secondsPerDay = 86_400;
-/** Days of one Gregorian cycle of 400 years, and from its start (a 1 March) to 1 January 1970. */
+/** The days in a 400-year Gregorian cycle, and the days from 1 March of year 0 to 1 January 1970. */
 const daysPerCycle = 146_097;
 const daysBeforeEpoch = 719_468;
 const maxDuration = (1n << 63n) - 1n;
@@ -22,7 +22,7 @@ const unitNanos: Readonly<Record<string, bigint>> = {
   h: 3_600n * bigNanosPerSecond,
 };
 
-/** RFC 3339 to nanoseconds since 1970 (below 0 before it); null when it is no such time. */
+/** Parses RFC 3339 into nanoseconds since 1970 (negative for earlier times). Returns null if the text is invalid. */
 export function parseGoTime(text: string): bigint | null {
   const found = timeForm.exec(text);
   if (found === null) {
@@ -44,7 +44,7 @@ export function parseGoTime(text: string): bigint | null {
   return BigInt(seconds) * bigNanosPerSecond + BigInt(fraction);
 }
 
-/** "1h2m3.5s", "-2ms", "0" to nanoseconds; null when it is no duration or longer than 63 bits. */
+/** Parses "1h2m3.5s", "-2ms" or "0" into nanoseconds. Returns null if the text is invalid or the value exceeds 63 bits. */
 export function parseGoDuration(text: string): bigint | null {
   const isNegative = text.startsWith("-");
   let rest = isNegative || text.startsWith("+") ? text.slice(1) : text;
@@ -79,7 +79,7 @@ export function daysOfMonth(year: number, month: number): number {
       : 31;
 }
 
-/** Of a civil date of the Gregorian calendar; years are counted from March so that the leap day comes last. */
+/** Converts a Gregorian date to days since 1970. Years are counted from March so that the leap day comes last. */
 export function daysSinceEpoch(year: number, month: number, day: number): number {
   const fromMarch = month > 2 ? year : year - 1;
   const cycle = Math.floor(fromMarch / 400);

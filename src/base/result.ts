@@ -1,4 +1,4 @@
-// Refusals we expect are values, not exceptions.
+// Defines the `Result` type, which returns expected failures ("refusals") as values instead of throwing them.
 
 export type Result<T, Refusal> =
   | { readonly ok: true; readonly value: T }

@@ -1,4 +1,4 @@
-// A bounded first-in first-out list: adding to a full one drops the oldest.
+// Implements a bounded FIFO ring buffer. Adding to a full buffer evicts the oldest item.
 
 import { assert } from "./assert.ts";
 
@@ -17,7 +17,7 @@ export class Ring<T> {
     return this.#size;
   }
 
-  /** Gives the item that had to leave, if one had to. */
+  /** Returns the evicted item, if there is one. */
   add(item: T): T | undefined {
     const place = (this.#first + this.#size) % this.capacity;
     if (this.#size < this.capacity) {
@@ -31,7 +31,7 @@ export class Ring<T> {
     return left;
   }
 
-  /** Takes the oldest item out. */
+  /** Removes and returns the oldest item. */
   take(): T | undefined {
     if (this.#size === 0) {
       return undefined;

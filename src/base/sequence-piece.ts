@@ -1,28 +1,29 @@
-// The pieces that a SequenceSet is made of: a full span, a bitmap, or a short list of runs. It knows one piece at a time.
+// Implements the pieces (containers) of a `SequenceSet`: a full span, a bitmap, or a short list of runs. A sequence number is
+// split into a `key` (the high bits), which selects the piece, and a `low` 16-bit offset within it.
 
-/** Sequences that one piece covers, as a power of two. */
+/** Log2 of the number of sequences per key. */
 const pieceBits = 16;
 export const pieceSize: number = 1 << pieceBits;
 export const bitmapWords: number = pieceSize / 32;
 /** A longer list of runs becomes a bitmap. */
 const maxRuns = 256;
 const lastLow = pieceSize - 1;
-/** Below it, numbers are whole ones of 32 bits. */
+/** Numbers below this limit fit in 32 bits, so bit operations work on them. */
 const smallLimit = 2 ** 32;
 
-/** Covers `spans` times 65,536 sequences from `key * 65,536` on. Only a full one spans more than one. */
+/** Covers `spans * 65,536` sequences starting at `key * 65,536`. Only a full piece can have more than one span. */
 export interface SequencePiece {
   readonly key: number;
   readonly spans: number;
   count: number;
-  /** Firsts and lasts in turn, when it is neither full nor a bitmap. Runs never touch. */
+  /** Pairs of first and last offsets; null if the piece is full or a bitmap. Runs are never adjacent. */
   runs: Uint16Array<ArrayBuffer> | null;
   runCount: number;
   bits: Int32Array<ArrayBuffer> | null;
 }
 
 export function keyOf(sequence: number): number {
-  // A quotient would be taken for a fraction by the compiler, and all that comes of it.
+  // Shift where possible: the JIT compiler would treat a quotient, and everything derived from it, as floating point.
   return sequence < smallLimit ? sequence >>> pieceBits : Math.floor(sequence / pieceSize);
 }
 
@@ -46,7 +47,7 @@ export function fullPiece(key: number, spans: number): SequencePiece {
   return { key, spans, count: spans * pieceSize, runs: null, runCount: 0, bits: null };
 }
 
-/** All of one key, but such that single ones can be taken out. */
+/** Returns a piece that holds every sequence of one key as a single run, so that sequences can be removed from it. */
 export function wholeRun(key: number): SequencePiece {
   const runs = Uint16Array.of(0, lastLow);
   return { key, spans: 1, count: pieceSize, runs, runCount: 1, bits: null };
@@ -76,7 +77,7 @@ export function holds(piece: SequencePiece, low: number): boolean {
   return run < piece.runCount && (runs[2 * run] ?? 0) <= low;
 }
 
-/** False when it was there already. */
+/** Returns false if the offset was already present. */
 export function addTo(piece: SequencePiece, low: number): boolean {
   if (holds(piece, low)) {
     return false;
@@ -93,7 +94,7 @@ export function addTo(piece: SequencePiece, low: number): boolean {
   return true;
 }
 
-/** It must be there, and the piece not full. */
+/** Removes an offset. The offset must be present and the piece must not be full. */
 export function takeFrom(piece: SequencePiece, low: number): void {
   piece.bits ??= bitsOf(piece);
   piece.runs = null;
@@ -101,7 +102,7 @@ export function takeFrom(piece: SequencePiece, low: number): void {
   piece.count--;
 }
 
-/** Takes out all below `low`. */
+/** Removes all offsets below `low`. */
 export function cutBelow(piece: SequencePiece, low: number): void {
   const bits = bitsOf(piece);
   bits.fill(0, 0, low >>> 5);
@@ -111,7 +112,7 @@ export function cutBelow(piece: SequencePiece, low: number): void {
   piece.runs = null;
 }
 
-/** The first one from `low` on that is there; -1 when there is none. The piece is not full. */
+/** Returns the first present offset at or after `low`, or -1. The piece must not be full. */
 export function nextPresentIn(piece: SequencePiece, low: number): number {
   const { bits, runs } = piece;
   if (bits !== null) {
@@ -124,7 +125,7 @@ export function nextPresentIn(piece: SequencePiece, low: number): number {
   return run < piece.runCount ? Math.max(low, runs[2 * run] ?? 0) : -1;
 }
 
-/** The first one from `low` on that is not there; -1 when all are. The piece is not full. */
+/** Returns the first absent offset at or after `low`, or -1. The piece must not be full. */
 export function nextAbsentIn(piece: SequencePiece, low: number): number {
   const { bits, runs } = piece;
   if (bits !== null) {
@@ -141,7 +142,7 @@ export function nextAbsentIn(piece: SequencePiece, low: number): number {
   return last === lastLow ? -1 : last + 1;
 }
 
-/** The last one up to `low` that is not there; -1 when all are. The piece is not full. */
+/** Returns the last absent offset at or before `low`, or -1. The piece must not be full. */
 export function previousAbsentIn(piece: SequencePiece, low: number): number {
   const { runs } = piece;
   if (runs !== null) {
@@ -156,7 +157,7 @@ export function previousAbsentIn(piece: SequencePiece, low: number): number {
   return at;
 }
 
-/** How many from `first` to `last`, both included. The piece is not full. */
+/** Counts the present offsets from `first` to `last` inclusive. The piece must not be full. */
 export function countIn(piece: SequencePiece, first: number, last: number): number {
   if (first === 0 && last === lastLow) {
     return piece.count;
@@ -174,7 +175,7 @@ export function countIn(piece: SequencePiece, first: number, last: number): numb
   return count;
 }
 
-/** As a bitmap, of a piece that is not full. */
+/** Returns the piece's contents as a bitmap. The piece must not be full. */
 export function bitsOf(piece: SequencePiece): Int32Array<ArrayBuffer> {
   const bits = piece.bits ?? new Int32Array(bitmapWords);
   const { runs } = piece;
@@ -184,7 +185,7 @@ export function bitsOf(piece: SequencePiece): Int32Array<ArrayBuffer> {
   return bits;
 }
 
-/** Index of the first run that ends at `low` or behind it. */
+/** Returns the index of the first run that ends at or after `low`. */
 function runAt(piece: SequencePiece, runs: Uint16Array, low: number): number {
   let from = 0;
   let to = piece.runCount;
@@ -199,7 +200,7 @@ function runAt(piece: SequencePiece, runs: Uint16Array, low: number): number {
   return from;
 }
 
-/** False when there are too many runs for a list. */
+/** Returns false if adding the offset would exceed `maxRuns`. */
 function addToRuns(piece: SequencePiece, runs: Uint16Array, low: number): boolean {
   const run = runAt(piece, runs, low);
   const joinsBefore = run > 0 && runs[2 * run - 1] === low - 1;
@@ -250,7 +251,7 @@ function setBits(bits: Int32Array, first: number, last: number): void {
 
 const lastOfWord = 31;
 
-/** The first bit from `low` on that is set, or with `flip` -1 that is not; -1 when there is none. */
+/** Returns the first set bit at or after `low` (the first clear bit if `flip` is -1), or -1 if there is none. */
 function nextBit(bits: Int32Array, low: number, flip: number): number {
   let word = low >>> 5;
   let rest = ((bits[word] ?? 0) ^ flip) & (-1 << (low & 31));

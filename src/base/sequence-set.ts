@@ -1,5 +1,5 @@
-// A set of sequence numbers, compact where they are dense or lie in long runs: what a stream has deleted. Whole spans
-// cost a few numbers, the rest is bitmaps of 8 KiB or short lists of runs. It knows nothing of messages.
+// Implements a compact set of sequence numbers, such as the deleted sequences of a stream. Full spans take a few numbers each;
+// the rest is stored as 8 KiB bitmaps or short lists of runs.
 
 import {
   addTo,
@@ -31,17 +31,17 @@ const runsFormat = 0;
 const piecesFormat = 1;
 
 export class SequenceSet {
-  /** Sorted by key, none empty. */
+  /** Sorted by key. No piece is empty. */
   #pieces: SequencePiece[] = [];
   #size = 0;
-  /** Where the last search ended: neighbours are asked for more often than not. */
+  /** Index of the piece found by the last search. Consecutive lookups are usually for nearby sequences. */
   #hint = 0;
 
   get size(): number {
     return this.#size;
   }
 
-  /** Bytes held, roughly. */
+  /** Approximate memory use in bytes. */
   get memoryBytes(): number {
     let bytes = 64;
     for (const piece of this.#pieces) {
@@ -55,7 +55,7 @@ export class SequenceSet {
     return piece !== undefined && holds(piece, lowOf(sequence));
   }
 
-  /** False when it was there already. */
+  /** Returns false if the sequence was already present. */
   add(sequence: number): boolean {
     const key = keyOf(sequence);
     const piece = this.#pieceOf(key) ?? this.#insert(emptyPiece(key));
@@ -69,7 +69,7 @@ export class SequenceSet {
     return true;
   }
 
-  /** Adds all from first to last, both included. */
+  /** Adds every sequence from `first` to `last` inclusive. */
   addRange(first: number, last: number): void {
     let from = first;
     while (from <= last) {
@@ -88,7 +88,7 @@ export class SequenceSet {
     }
   }
 
-  /** False when it was not there. */
+  /** Returns false if the sequence was not present. */
   remove(sequence: number): boolean {
     const key = keyOf(sequence);
     const found = this.#pieceOf(key);
@@ -104,7 +104,7 @@ export class SequenceSet {
     return true;
   }
 
-  /** Removes all from first to last, both included; returns how many there were. */
+  /** Removes every sequence from `first` to `last` inclusive, and returns the number removed. */
   removeRange(first: number, last: number): number {
     const before = this.#size;
     for (let at = this.nextPresent(first); at >= 0 && at <= last; at = this.nextPresent(at + 1)) {
@@ -113,7 +113,7 @@ export class SequenceSet {
     return before - this.#size;
   }
 
-  /** Removes all below `first`; gives how many there were. */
+  /** Removes every sequence below `first`, and returns the number removed. */
   removeBelow(first: number): number {
     const before = this.#size;
     let gone = 0;
@@ -140,7 +140,7 @@ export class SequenceSet {
     this.#hint = 0;
   }
 
-  /** How many lie from first to last, both included. */
+  /** Counts the members from `first` to `last` inclusive. */
   countBetween(first: number, last: number): number {
     let count = 0;
     for (let at = this.#lowerBound(keyOf(first)); at < this.#pieces.length; at++) {
@@ -204,7 +204,10 @@ export class SequenceSet {
     return -1;
   }
 
-  /** Runs in order, from `from` on; ends when `visit` gives false. The set must not change meanwhile. */
+  /**
+   * Visits runs of consecutive members in order, starting at `from`, until `visit` returns false. `visit` must not modify the
+   * set.
+   */
   eachRun(visit: (first: number, last: number) => boolean | undefined, from = 0): void {
     for (let first = this.nextPresent(from); first >= 0; ) {
       const end = this.nextAbsent(first);
@@ -215,7 +218,7 @@ export class SequenceSet {
     }
   }
 
-  /** All of it, for `load`. */
+  /** Serializes the set for `load`, as runs or as pieces, whichever is smaller. */
   dump(): Uint8Array {
     const runs: number[] = [];
     this.eachRun((first, last) => {
@@ -231,7 +234,7 @@ export class SequenceSet {
       : dumpRuns(runs);
   }
 
-  /** Null when the bytes are none of `dump`. */
+  /** Deserializes the output of `dump`. Returns null if the bytes are malformed. */
   static load(bytes: Uint8Array): SequenceSet | null {
     const set = new SequenceSet();
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -311,7 +314,7 @@ export class SequenceSet {
     return piece;
   }
 
-  /** Index of the first piece that ends at the key or behind it. */
+  /** Returns the index of the first piece that ends at or after the key. */
   #lowerBound(key: number): number {
     let low = 0;
     let high = this.#pieces.length;
@@ -359,7 +362,7 @@ export class SequenceSet {
     this.#joinFull(at);
   }
 
-  /** A full piece becomes one with full neighbours. */
+  /** Merges a full piece with adjacent full pieces. */
   #joinFull(index: number): void {
     let at = index;
     const before = this.#pieces[at - 1];
@@ -376,7 +379,7 @@ export class SequenceSet {
     this.#hint = at;
   }
 
-  /** Makes one key of a full piece a piece of its own. */
+  /** Splits one key out of a full piece into a separate piece that can be modified. */
   #splitOut(at: number, key: number): SequencePiece {
     const whole = this.#pieces[at] ?? fullPiece(key, 1);
     const single = wholeRun(key);

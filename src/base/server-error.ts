@@ -1,4 +1,5 @@
-// The root of thrown errors: the world failed, and one place per module decides what that means.
+// Defines the base class of errors caused by the environment (disk, network, configuration) rather than by bugs. Each module
+// handles them in one place.
 
 export class ServerError extends Error {
   readonly code: string;
@@ -9,13 +10,13 @@ export class ServerError extends Error {
   }
 }
 
-/** A socket or listener failed; code is the system's (EADDRINUSE, ...). */
+/** A socket or listener failed. `code` is the system error code, such as EADDRINUSE. */
 export class NetworkError extends ServerError {}
 
-/** A file operation failed; code is the system's (ENOENT, ...). */
+/** A file operation failed. `code` is the system error code, such as ENOENT. */
 export class DiskError extends ServerError {}
 
-/** What the world did not let the work do; null when it is done. Whatever else is thrown is a fault of ours and passes. */
+/** Runs `work` and returns the ServerError it throws, or null on success. Any other exception is a bug and propagates. */
 export function failureOf(work: () => void): ServerError | null {
   try {
     work();

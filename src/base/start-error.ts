@@ -1,8 +1,8 @@
-// The one error that callers of the server must expect.
+// Defines the error that callers must expect when they start or reload a server.
 
 import { ServerError } from "./server-error.ts";
 
-/** The server cannot start, or cannot take over a configuration. */
+/** The server cannot start, or cannot apply a configuration. */
 export class StartError extends ServerError {}
 
 const adviceOn: Readonly<Record<string, string>> = {
@@ -11,7 +11,7 @@ const adviceOn: Readonly<Record<string, string>> = {
   EACCES: "ports below 1024 require elevated privileges",
 };
 
-/** An address that cannot be had. */
+/** Builds the error for an address that cannot be bound, with advice for common causes. */
 export function listenError(message: string, cause: unknown): StartError {
   const advice = cause instanceof ServerError ? adviceOn[cause.code] : undefined;
   return new StartError("listen", advice ? `${message} (${advice})` : message, cause);

@@ -1,4 +1,4 @@
-// Where another machine's, or another program's, syslog is: udp://host:514, tcp://host:514 or unix:///path.
+// Parses the address of a remote syslog server: udp://host:514, tcp://host:514 or unix:///path.
 
 export type SyslogAddress =
   | { readonly network: "udp" | "tcp"; readonly host: string; readonly port: number }
@@ -10,7 +10,7 @@ const onNetwork = /^(udp|tcp):\/\/(?:\[([0-9a-f:.]+)\]|([^/:\s]+)):(\d{1,5})\/?$
 const onMachine = /^unix:\/\/(\/\S+)$/i;
 const highestPort = 65_535;
 
-/** Null when it is none. */
+/** Returns null if the text is not a valid syslog address. */
 export function parseSyslogAddress(text: string): SyslogAddress | null {
   const path = onMachine.exec(text)?.[1];
   if (path !== undefined) {

@@ -1,10 +1,9 @@
-// How long one kind of work may keep a turn of the event loop, and whether that time is over. Who owns the end of the turn
-// says when a new one begins.
+// Limits the time that one kind of work may use in a single turn of the event loop. The owner calls `renew` for each new turn.
 
-/** More waits for the next turn: everybody else has one in between. */
+/** Work beyond this budget is deferred to the next turn, so that other work can run in between. */
 export const turnBudgetMillis = 2;
 
-/** As the clock port has it. */
+/** The subset of the `Clock` port that a budget needs. */
 export interface TurnClock {
   monotonicMillis(): number;
 }
@@ -12,7 +11,7 @@ export interface TurnClock {
 export class TurnBudget {
   readonly #clock: TurnClock;
   readonly #millis: number;
-  /** When the time of this turn is over; null: nobody asked yet. */
+  /** When this turn's budget expires; null until `isSpent` is first read in the turn. */
   #end: number | null = null;
 
   constructor(clock: TurnClock, millis: number = turnBudgetMillis) {
@@ -20,14 +19,14 @@ export class TurnBudget {
     this.#millis = millis;
   }
 
-  /** The turn's time counts from the first question on, which finds it whole. */
+  /** The budget starts at the first read of this property in each turn. */
   get isSpent(): boolean {
     const now = this.#clock.monotonicMillis();
     this.#end ??= now + this.#millis;
     return now >= this.#end;
   }
 
-  /** Another turn. */
+  /** Resets the budget for a new turn. */
   renew(): void {
     this.#end = null;
   }

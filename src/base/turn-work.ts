@@ -1,12 +1,12 @@
-// Work that is too long for one turn of the event loop, cut into steps: in each turn as many jobs get a step as its budget
-// allows, and the next turn goes on with those behind them. It does not know what a step does.
+// Schedules work that is too long for one turn of the event loop as short steps. Each turn runs as many queued steps as its time
+// budget allows, and the next turn continues with the rest, round-robin.
 
 import { TurnBudget, type TurnClock } from "./turn-budget.ts";
 
-/** A millisecond at most. Gives true when there is more to do: it is called again in a later turn, behind the others. */
+/** Must take at most a millisecond. Returns true if work remains; it is then requeued at the back for a later turn. */
 export type Step = () => unknown;
 
-/** So many places of steps that are done are kept before the others move up. */
+/** The queue is compacted when this many finished steps have accumulated at its front. */
 const maxFinishedSteps = 1024;
 
 export class TurnWork {
@@ -14,24 +14,24 @@ export class TurnWork {
   readonly #wake: (run: () => void) => void;
   readonly #run: () => void;
   readonly #steps: Step[] = [];
-  /** Those before it are done. */
+  /** Index of the next step to run. Earlier entries are finished. */
   #next = 0;
   #isAwake = false;
 
-  /** `wake` has its argument called at the next end of a turn. */
+  /** `wake` must call its argument at the next end of a turn. */
   constructor(clock: TurnClock, wake: (run: () => void) => void, millis?: number) {
     this.#budget = new TurnBudget(clock, millis);
     this.#wake = wake;
     this.#run = (): void => this.run();
   }
 
-  /** The step is called in a later turn, behind all that wait. */
+  /** Queues the step for a later turn, after all steps already queued. */
   add(step: Step): void {
     this.#steps.push(step);
     this.#stayAwake();
   }
 
-  /** At once while the turn has time for it, else as the step of a later one. */
+  /** Runs the action immediately if this turn's budget allows, and otherwise queues it. */
   doInTime(action: () => void): void {
     this.begin(() => {
       action();
@@ -39,7 +39,7 @@ export class TurnWork {
     });
   }
 
-  /** As add, but the first step is made at once while the turn has time for it. */
+  /** Like `add`, but runs the first step immediately if this turn's budget allows. */
   begin(step: Step): void {
     if (this.isSpent || step() === true) {
       this.add(step);
@@ -50,18 +50,18 @@ export class TurnWork {
     return this.#steps.length === 0;
   }
 
-  /** Whether this turn's time is over: who would do something at once adds it instead. */
+  /** True if this turn's budget is used up, in which case callers should queue work instead of running it. */
   get isSpent(): boolean {
-    // Somebody must say that the turn is over.
+    // Schedule `run`, which renews the budget at the end of the turn.
     this.#stayAwake();
     return this.#budget.isSpent;
   }
 
-  /** The steps of one turn: at least one, also when all of its time went to what was done at once. */
+  /** Runs one turn's steps. At least one step runs, even if immediate work has used up the budget. */
   run(): void {
     const budget = this.#budget;
     this.#isAwake = true;
-    // What is added meanwhile is of the turn after.
+    // Steps added during this run wait for the next turn.
     const end = this.#steps.length;
     let isOver = budget.isSpent;
     for (let done = 0; this.#next < end && (done === 0 || !isOver); done++) {
@@ -72,7 +72,7 @@ export class TurnWork {
     this.#moveUp();
   }
 
-  /** A step for all that wait now, however long that takes: when nobody else is to have a turn any more. */
+  /** Runs every queued step once, ignoring the budget. Used when no other work needs to run any more. */
   runAll(): void {
     for (const end = this.#steps.length; this.#next < end; ) {
       this.#doNext();

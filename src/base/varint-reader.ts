@@ -1,16 +1,16 @@
-// Reads what varint-writer.ts wrote. Bytes that are none of that are told by `isBroken`, never thrown about.
+// Decodes the output of varint-writer.ts. Malformed input sets `isBroken` and never throws.
 
 import { byteTextAt } from "./byte-text.ts";
 import { wholeNumber } from "./whole-number.ts";
 
-/** 2^53 has eight of seven bits. */
+/** A number up to 2^53 needs at most eight 7-bit groups. */
 const longestNumber = 8;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 export class VarintReader {
   readonly #bytes: Uint8Array;
   #at = 0;
-  /** Something was missing, or no number: all that was read since is 0. */
+  /** Set when the input is truncated or holds an invalid number. Numbers read after that are 0. */
   isBroken = false;
 
   constructor(bytes: Uint8Array) {
@@ -35,7 +35,9 @@ export class VarintReader {
     return value;
   }
 
-  /** Most have one byte, and stay what the runtime takes for whole: places and lengths are counted from them. */
+  /**
+   * Most numbers are one byte. Results keep the runtime's integer representation, because they are used as offsets and lengths.
+   */
   number(): number {
     const first = this.byte();
     if (first < 0x80) {
@@ -60,7 +62,7 @@ export class VarintReader {
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2;
   }
 
-  /** Where they lie. */
+  /** Reads a length-prefixed byte range and returns a view of it, without copying. */
   range(): Uint8Array {
     const length = this.number();
     const start = this.#at;
@@ -73,15 +75,15 @@ export class VarintReader {
   }
 
   /**
-   * Goes over so many ranges, one behind the other: where each begins and its length stand in `into` then, from `from` on. Gives
-   * the length of all.
+   * Skips `count` consecutive length-prefixed ranges and stores the offset and length of each in `into`, starting at index
+   * `from`. Returns their total length.
    */
   skipRanges(count: number, into: Int32Array, from: number): number {
     const bytes = this.#bytes;
     const end = bytes.length;
     let sum = 0;
     for (let place = from; place < from + count * 2; place += 2) {
-      // Most lengths have one byte or two, and are read here.
+      // Fast path for lengths of one or two bytes, which are the most common.
       const low = bytes[this.#at] ?? 0xff;
       const high = low < 0x80 ? 0 : (bytes[this.#at + 1] ?? 0xff);
       let length = low & 0x7f;

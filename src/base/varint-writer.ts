@@ -1,4 +1,4 @@
-// Whole numbers as bytes, seven bits at a time, low ones first, into a buffer that grows. Numbers up to 2^53.
+// Encodes integers up to 2^53 as varints (seven bits per byte, least significant first) into a growing buffer.
 
 import { type CopyBytes, copyBytes } from "./bytes.ts";
 
@@ -30,7 +30,7 @@ export class VarintWriter {
     this.#length++;
   }
 
-  /** 0 or above. */
+  /** Writes a non-negative integer. */
   number(value: number): void {
     this.#reserve(8);
     let rest = value;
@@ -44,12 +44,12 @@ export class VarintWriter {
     this.#length = at + 1;
   }
 
-  /** Also below 0, up to half as far. */
+  /** Writes a signed integer with zigzag encoding. Its magnitude is limited to half the unsigned range. */
   signed(value: number): void {
     this.number(value < 0 ? -value * 2 - 1 : value * 2);
   }
 
-  /** bytes[start, start + length) behind their length. */
+  /** Writes the length, followed by bytes[start, start + length). */
   range(bytes: Uint8Array, start: number, length: number): void {
     this.number(length);
     this.#reserve(length);
@@ -61,7 +61,7 @@ export class VarintWriter {
     this.#length += length;
   }
 
-  /** Byte text behind its length. */
+  /** Writes the length, followed by the byte text. */
   text(byteText: string): void {
     const { length } = byteText;
     this.number(length);
@@ -76,7 +76,7 @@ export class VarintWriter {
     this.#length = 0;
   }
 
-  /** Gives its memory back when it grew beyond `most`. */
+  /** Clears the writer, and releases its buffer if it has grown beyond `max` bytes. */
   trim(max: number): void {
     this.#length = 0;
     if (this.#bytes.length > max) {

@@ -1,13 +1,14 @@
-// Whole numbers as the runtime keeps them best. What comes out of an array of doubles, out of a division or a sum with a
-// large number is a fraction for its compiler, also when it is not; and whatever meets both kinds is compiled for both.
+// Converts numbers to the runtime's int32 representation where possible. The JIT compiler treats a value read from an array of
+// doubles, a quotient, or a sum with a large number as floating point even if it is integral, and code that receives both
+// representations is compiled for both.
 
-/** The same number. */
+/** Returns the same value, as an int32 if it fits. */
 export function wholeNumber(value: number): number {
   const small = value | 0;
   return small === value ? small : large(value);
 }
 
-/** A call, so that the compiler leaves the other kind out for as long as there is none. */
+/** A separate function, so that the JIT compiler omits the floating-point path until it is first taken. */
 function large(value: number): number {
   return value;
 }

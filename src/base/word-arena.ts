@@ -1,13 +1,13 @@
-// Memory for many small records of whole 32-bit words that refer to each other by number: pages off the heap of objects,
-// and lists of what was freed, by size. It knows nothing of what the records mean; a record never crosses a page.
+// Allocates many small records of 32-bit words outside the object heap. Records refer to each other by integer reference. Memory
+// is held in pages, with one free list per record size. A record never crosses a page boundary.
 
 import { assert } from "./assert.ts";
 
-/** Words of a page, as a power of two: 1 MiB. */
+/** Log2 of the number of words per page. A page is 1 MiB. */
 const pageBits = 18;
 const pageWords = 1 << pageBits;
 const fewestWords = 64;
-/** Number 0 means none, so the first word is never given away. */
+/** Reference 0 means null, so the first word is never allocated. */
 const reservedWords = 1;
 /** References are 31 bits. */
 const maxPages = 1 << (31 - pageBits);
@@ -15,18 +15,18 @@ const noWords: Uint32Array<ArrayBuffer> = new Uint32Array(0);
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 
 export class WordArena {
-  /** The largest record it can hold. */
+  /** The maximum record size in words. */
   static readonly maxWords: number = pageWords - reservedWords;
 
   #words: Uint32Array<ArrayBuffer>[] = [];
   #bytes: Uint8Array<ArrayBuffer>[] = [];
-  /** Where the last page is still free. */
+  /** Offset of the first unallocated word in the last page. */
   #end = reservedWords;
-  /** Of each size, the first freed record; it holds the next one in its first word. */
+  /** The head of the free list for each size. A freed record stores the reference of the next in its first word. */
   readonly #free: Map<number, number> = new Map();
   #freeWords = 0;
 
-  /** Words in records, without those that were freed. */
+  /** The number of words in live records. */
   get usedWords(): number {
     const full = Math.max(0, this.#words.length - 1) * pageWords;
     return this.#words.length === 0 ? 0 : full + this.#end - reservedWords - this.#freeWords;
@@ -36,7 +36,7 @@ export class WordArena {
     return this.#words.reduce((sum, page) => sum + page.byteLength, 64);
   }
 
-  /** The page of a record; `offset` says where in it. Valid until the next allocation. */
+  /** Returns the page that contains a record; `offset` gives its position there. Valid until the next allocation. */
   wordsOf(reference: number): Uint32Array<ArrayBuffer> {
     return this.#words[reference >>> pageBits] ?? noWords;
   }
@@ -45,12 +45,12 @@ export class WordArena {
     return this.#bytes[reference >>> pageBits] ?? noBytes;
   }
 
-  /** In words. */
+  /** Returns a record's offset within its page, in words. */
   static offset(reference: number): number {
     return reference & (pageWords - 1);
   }
 
-  /** Gives a record whose words may hold anything. */
+  /** Allocates an uninitialized record of `size` words and returns its reference. */
   allocate(size: number): number {
     const freed = this.#free.get(size) ?? 0;
     if (freed === 0) {
@@ -75,14 +75,14 @@ export class WordArena {
     this.#end = reservedWords;
   }
 
-  /** The pages as they lie, for `load`; what was freed is not kept. Views: write them before the next change. */
+  /** Returns the raw pages for `load`, without the free lists. These are views, so write them out before the next change. */
   dump(): readonly Uint8Array[] {
     return this.#bytes.map((page, index) =>
       index === this.#bytes.length - 1 ? page.subarray(0, this.#end * 4) : page,
     );
   }
 
-  /** Replaces all. Gives false when the lengths cannot be those of `dump`. */
+  /** Replaces the contents with pages from `dump`. Returns false if their lengths are invalid. */
   load(pages: readonly Uint8Array[], freeWords: number): boolean {
     this.clear();
     for (const [index, page] of pages.entries()) {
@@ -144,7 +144,7 @@ export class WordArena {
   }
 }
 
-/** The first page begins small and doubles. */
+/** The first page starts small and doubles as needed. Later pages have the full size. */
 function capacityFor(words: number, page: number): number {
   let capacity = page === 0 ? fewestWords : pageWords;
   while (capacity < words) {

@@ -1,5 +1,5 @@
-// Reads the words of a command line as Go's flag package does: one dash or two, a value behind `=` or a blank.
-// It acts on nothing and knows no file; which flags there are is told by config/flags.ts.
+// Parses the command line like Go's flag package: one or two dashes, and a value after `=` or in the next argument. It has no
+// side effects. The flags are defined in config/flags.ts.
 
 import { nearestWord } from "../base/nearest-word.ts";
 import { type FlagDefinition, type Flags, flagDefinitions } from "../config/flags.ts";
@@ -10,9 +10,9 @@ export type Request =
   | { readonly kind: "version" }
   | { readonly kind: "help" }
   | { readonly kind: "tls-help" }
-  /** A flag that is not one, or a value that does not fit. */
+  /** An unknown flag or an invalid value. */
   | { readonly kind: "misused"; readonly message: string }
-  /** A word that means nothing here. */
+  /** An unrecognized command. */
   | { readonly kind: "refused"; readonly message: string }
   | { readonly kind: "signal"; readonly command: string }
   | { readonly kind: "check"; readonly flags: Flags }
@@ -27,7 +27,7 @@ interface Scan {
   readonly words: readonly string[];
 }
 
-/** Thrown inside this file only: how the command line was misused. */
+/** A command-line usage error. It is thrown and caught within this file. */
 class Misuse extends Error {}
 
 const definitions: ReadonlyMap<string, FlagDefinition> = new Map(
@@ -71,7 +71,7 @@ function requestOf(scan: Scan): Request {
   if (typeof command === "string" && command !== "") {
     return { kind: "signal", command };
   }
-  // Every field was filled by a flag of its own kind, as the definitions say.
+  // The cast is safe: each field was set by a flag whose definition has the matching type.
   const flags = { ...scan.fields, unsupported: scan.unsupported } as Flags;
   return { kind: asks("t") ? "check" : "serve", flags };
 }
@@ -109,7 +109,7 @@ function scanArguments(args: readonly string[]): Scan {
   return { ...scan, words: args.slice(index) };
 }
 
-/** Takes one flag and gives how many of the words behind it belong to it. */
+/** Parses one flag and returns the number of following arguments that it consumed. */
 function takeFlag(scan: Omit<Scan, "words">, arg: string, next: string | undefined): 0 | 1 {
   const text = arg.startsWith("--") ? arg.slice(2) : arg.slice(1);
   if (text === "" || text.startsWith("-") || text.startsWith("=")) {
@@ -146,7 +146,7 @@ function record(
   for (const field of definition.fields) {
     scan.fields[field] = value;
   }
-  // Nought, nothing and no ask for nothing that would be missed.
+  // An unsupported flag set to 0, "" or false requests nothing, so it is accepted.
   if (definition.meaning === "unsupported" && value !== false && value !== "" && value !== 0) {
     scan.unsupported.push(name);
   }

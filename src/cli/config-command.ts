@@ -1,4 +1,5 @@
-// `config check`, `config show` and `config schema`: what a configuration file is worth, before a server runs by it.
+// Implements the `config check`, `config show` and `config schema` commands, which inspect a configuration without starting a
+// server.
 
 import { ConfigError } from "../config/config-error.ts";
 import type { Flags } from "../config/flags.ts";
@@ -14,7 +15,7 @@ import { configSchema } from "../config/report/schema.ts";
 import { formatConfig, type ShownValue } from "../config/report/show.ts";
 import { parseArguments } from "./arguments.ts";
 
-/** What stands on stdout, and the exit code. */
+/** The text for stdout, and the exit code. */
 export interface CommandOutput {
   readonly text: string;
   readonly code: number;
@@ -22,7 +23,7 @@ export interface CommandOutput {
 
 export interface ConfigCommandDeps {
   readonly ports: ConfigPorts;
-  /** What only a server made of the options finds wrong, by line. */
+  /** Returns the errors that are only detected by constructing a server from the options, one message per element. */
   readonly errorsOf: (options: Options) => readonly string[];
 }
 
@@ -65,7 +66,7 @@ function json(value: unknown): string {
   return `${JSON.stringify(value, null, 2)}\n`;
 }
 
-/** Null without a file. */
+/** Returns null if the file is missing or the flags request another command, and the output to print if a flag is invalid. */
 function flagsOf(
   words: readonly string[],
 ): (Flags & { readonly config: string }) | CommandOutput | null {

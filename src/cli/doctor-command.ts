@@ -1,4 +1,4 @@
-// `doctor`: what is wrong with a store or a running server, what was lost, and what can be done.
+// Implements the `doctor` command, which reports problems and data loss in a store or a running server and suggests fixes.
 
 import { DiskError, messageOf, ServerError } from "../base/server-error.ts";
 import { type ConfigPorts, configure } from "../config/load.ts";
@@ -22,7 +22,7 @@ interface Asked {
   readonly isJson: boolean;
 }
 
-/** Gives the exit code: 1 when something is wrong. */
+/** Returns the exit code, which is 1 if there is any error. */
 export async function doctorCommand(
   args: readonly string[],
   host: Host,

@@ -1,5 +1,5 @@
 #!/usr/bin/env bun
-// The program: from the words of the command line to a running server and its exit code.
+// This is the executable's entry point. It parses the command line, runs the server or a subcommand, and sets the exit code.
 
 import type { Gradual } from "../base/gradual.ts";
 import { failureOf, ServerError } from "../base/server-error.ts";
@@ -24,7 +24,7 @@ import { usage } from "./usage.ts";
 
 const host: BunHost = new BunHost("midge");
 const program: string = host.process.executableName;
-/** Every other failure ends with 1. */
+/** The exit code for an internal error. Every other failure exits with 1. */
 const errorExitCode = 2;
 
 function print(text: string): 0 {
@@ -68,7 +68,7 @@ const ports: ConfigPorts = {
   crypto: host.crypto,
 };
 
-/** Throws ServerError with what is wrong with the configuration. */
+/** Throws ServerError if the configuration is invalid. */
 function readOptions(flags: Flags): LoadedOptions {
   return configure(flags, ports);
 }
@@ -87,14 +87,14 @@ function check(flags: Flags): 0 | 1 {
   if (warnings.length > 0) {
     return fail(warnings.join("\n"));
   }
-  // Some faults show only when the accounts are joined.
+  // Some errors are only detected when the accounts' imports and exports are connected.
   makeServer(loaded, null);
   const what = `configuration file ${options.configFile} is valid (${options.configDigest})`;
   process.stderr.write(`${program}: ${what}\n`);
   return 0;
 }
 
-/** Throws ServerError; a fault of the accounts names their place in the file. */
+/** Throws ServerError. Account errors are prefixed with the location of the accounts in the configuration file. */
 function makeServer(loaded: LoadedOptions, reread: (() => Gradual<Options>) | null): Server {
   try {
     return new Server(loaded.options, host, reread);
@@ -205,13 +205,13 @@ async function main(): Promise<number> {
   }
 }
 
-/** Also stops what a top-level await waits for, which the runtime alone would not. */
+/** Exits explicitly, because the runtime would keep running while a top-level await is pending. */
 function stopBecauseOf(error: unknown): never {
   host.log.fatal(`A fault of the server (an internal error) is stopping it: ${traceOf(error)}`);
   process.exit(errorExitCode);
 }
 
-/** With everything that led to it. */
+/** Returns the stack trace of the error and of its chain of causes. */
 function traceOf(error: unknown): string {
   if (!(error instanceof Error)) {
     return String(error);

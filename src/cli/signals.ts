@@ -1,15 +1,15 @@
-// Signals in both directions: what this process does on receiving one, and sending one to a server that runs (-sl).
+// Handles the signals that this process receives, and sends signals to a running server (-sl).
 
 import { nearestWord } from "../base/nearest-word.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
 import type { Log } from "../ports/log.ts";
 
-/** What a server must offer to be steered by signals. */
+/** The server operations that signals trigger. */
 export interface SignalTarget {
   readonly isLameDuck: boolean;
   readonly reloads: {
-    /** Rejects with ServerError when the new configuration cannot be had; the old one stays in force. */
+    /** Requests a reload. Rejects with ServerError if it fails, in which case the old configuration stays in effect. */
     add(): Promise<void>;
   };
   lameDuck(): void;
@@ -27,7 +27,7 @@ const names: Readonly<Record<Handled, string>> = {
   SIGUSR2: "user defined signal 2",
 };
 
-/** What delivers signals; the process itself, or a test. */
+/** The source of signals: the process, or a fake in tests. */
 export interface SignalSource {
   on(signal: Handled, action: () => void): unknown;
 }
@@ -35,7 +35,7 @@ export interface SignalSource {
 export function handleSignals(source: SignalSource, server: SignalTarget, log: Log): void {
   const actions: Readonly<Record<Handled, () => void | Promise<void>>> = {
     SIGINT: () => server.stop(),
-    // A server that is already leaving must not be hurried by the supervisor that asked it to leave.
+    // Ignore SIGTERM in lame duck mode, so that a supervisor does not cut short the graceful shutdown it requested.
     SIGTERM: () => (server.isLameDuck ? undefined : server.stop()),
     SIGHUP: () => reload(server, log),
     SIGUSR1: () => server.reopenLog(),
@@ -69,18 +69,18 @@ const commands: Readonly<Record<string, string>> = {
   ldm: "SIGUSR2",
 };
 
-/** The running processes as -sl needs them. */
+/** The operations on running processes that -sl needs. */
 export interface ProcessTable {
   readonly program: string;
-  /** Other processes of this program's name; null when they cannot be found out. */
+  /** Returns the IDs of other processes with this program's name, or null if they cannot be listed. */
   others(): readonly number[] | null;
-  /** Null when it was sent, else why not. */
+  /** Returns null if the signal was sent, and otherwise the reason for the failure. */
   send(pid: number, signal: string): string | null;
   /** The text of a file, null when it cannot be read. */
   read(path: string): string | null;
 }
 
-/** Sends what `-sl command[=pid]` asks for; refused with the text to print. */
+/** Sends the signal requested by `-sl command[=pid]`. On failure, the refusal is the message to print. */
 export function sendSignal(request: string, table: ProcessTable): Result<null, string> {
   const [command = "", target = "", ...rest] = request.split("=");
   if (rest.length > 0) {

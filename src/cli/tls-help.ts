@@ -1,4 +1,4 @@
-// What --help_tls prints: a tls block to begin with, and the names that it may use on this runtime.
+// Builds the output of --help_tls: an example tls block, and the cipher suites and curves that this runtime supports.
 
 import { cipherSuites, curves, laterSuites } from "../config/options/cipher-suites.ts";
 

@@ -1,4 +1,4 @@
-// What -h prints: every flag that is served, and those that are not yet.
+// Builds the output of -h, which lists the supported flags and those that are recognized but not supported.
 
 const text = `
 Usage: PROGRAM [flags]

@@ -1,5 +1,6 @@
-// The process behind `startServer` of midge/node. Lines come by standard input: first the options, then "reload" for each
-// time; one line of JSON answers each. The end of the input is the end of the server, and also comes when the parent is killed.
+// Runs the child process for `startServer` of midge/node. It reads lines from stdin: first the options, then "reload" for each
+// reload. It responds to each with one line of JSON. The server stops when stdin closes, which also happens if the parent is
+// killed.
 
 import { createInterface } from "node:readline";
 import { createServer, type EmbeddedServer, ServerError } from "../index.ts";
@@ -8,7 +9,7 @@ function answer(value: object): void {
   process.stdout.write(`${JSON.stringify(value)}\n`);
 }
 
-/** Answers with what the work gives, or with why it was refused; null then. */
+/** Runs `work` and writes its result, or its ServerError, as the response. Returns null after a ServerError. */
 async function answered<T extends object>(
   work: () => T | Promise<T>,
   describe: (value: T) => object,
@@ -53,7 +54,7 @@ async function serve(): Promise<void> {
   await server.stop();
 }
 
-// A terminal interrupts the parent and all its children; the parent decides what that means.
+// A terminal sends SIGINT to the parent and all its children. Ignore it and let the parent decide.
 process.on("SIGINT", () => undefined);
 await serve();
 process.exit(0);

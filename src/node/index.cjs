@@ -1,5 +1,5 @@
-// midge/node: a server for programs on Node.js, in a process of its own that ends with the program. Plain JavaScript in the
-// module format that import and require both take, since Node.js loads nothing else from node_modules.
+// Implements midge/node, which runs a server for a Node.js program in a child process that exits with the program. This is plain
+// CommonJS because both import and require accept it, and Node.js does not load TypeScript from node_modules.
 "use strict";
 
 const { spawn } = require("node:child_process");
@@ -7,7 +7,7 @@ const { once } = require("node:events");
 const { join } = require("node:path");
 const { createInterface } = require("node:readline");
 
-/** A server that has not ended by then is killed. */
+/** A server that has not stopped within this time is killed. */
 const stopLimitMillis = 10_000;
 
 class ServerError extends Error {
@@ -18,7 +18,7 @@ class ServerError extends Error {
   }
 }
 
-/** The process, as questions and answers. While nobody waits for it, it does not keep the program alive. */
+/** A request/response channel to the child process. It keeps the program alive only while a request or a stop is pending. */
 class Child {
   #process;
   #waiting = [];
@@ -30,7 +30,7 @@ class Child {
     createInterface({ input: child.stdout }).on("line", (line) => {
       this.#waiting.shift()?.(JSON.parse(line));
     });
-    // A process that has ended takes nothing more; whoever waits for an answer hears of it below.
+    // Writes fail once the child has exited. The close handler below fails the pending requests.
     child.stdin.on("error", () => undefined);
     this.#ended = once(child, "close").then(([code, signal]) => {
       const message = `the server's process ended with ${signal ?? `exit code ${code}`}`;
@@ -41,7 +41,7 @@ class Child {
     });
   }
 
-  /** Sends a line; the answer, or a ServerError. */
+  /** Sends a line and returns the response. Throws ServerError if the request fails. */
   async ask(line) {
     if (this.#process.exitCode !== null || this.#process.signalCode !== null) {
       throw new ServerError({ code: "ended", message: await this.#ended });
@@ -97,7 +97,7 @@ async function startServer(options = {}) {
       await child.ask("reload");
     },
     stop,
-    // Older versions of Node.js do not know the symbol, and their programs no `await using`.
+    // Older versions of Node.js have neither this symbol nor `await using`.
     ...(Symbol.asyncDispose === undefined ? {} : { [Symbol.asyncDispose]: stop }),
   };
 }

@@ -1,4 +1,5 @@
-// What a program on Node.js gets when it imports "midge" itself. The names let the import get as far as the message.
+// Throws a helpful error when a Node.js program imports "midge" instead of "midge/node". The exports are declared so that named
+// imports resolve and the error is reached.
 "use strict";
 
 exports.createServer = undefined;

@@ -1,10 +1,10 @@
-// Wall time and monotonic time, as the server asks for them.
+// Defines the interface for reading wall-clock time and monotonic time.
 
 export interface Clock {
   /** Wall time in milliseconds since 1970. */
   wallMillis(): number;
-  /** Wall time in nanoseconds since 1970, as fine as the host can tell. */
+  /** Wall time in nanoseconds since 1970, at the best resolution that the host offers. */
   wallNanos(): bigint;
-  /** Never goes back; milliseconds with a fraction. */
+  /** Monotonic time in fractional milliseconds. */
   monotonicMillis(): number;
 }

@@ -1,7 +1,7 @@
-// Compressing whole byte sequences, and what streams of them are made with.
+// Defines the interface for compression: gzip for whole buffers, and the WASM module for S2 streams.
 
 export interface Compression {
   gzip(bytes: Uint8Array): Uint8Array;
-  /** The module for blocks of S2, compiled. */
+  /** The compiled WASM module that encodes and decodes S2 blocks. */
   readonly s2Module: WebAssembly.Module;
 }

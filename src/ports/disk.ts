@@ -1,19 +1,19 @@
-// Files and directories. Paths are strings; text is UTF-8. Every failure throws DiskError with the system's code, or is
-// given to the callback of what runs in the background. What was not synced may be lost, in any part, with the power.
+// Defines the interface to files and directories. Text is UTF-8. A failure throws DiskError with the system error code;
+// background operations pass it to their callback. Any part of the data that has not been synced may be lost on power failure.
 
 import type { DiskError } from "../base/server-error.ts";
 
 export interface Disk {
-  /** False: what a sync says to be done may be in a cache of the drive, and go with the power. */
+  /** False if synced data may still be in the drive's cache, where a power failure can lose it. */
   readonly syncsReachDisk: boolean;
-  /** Files and sockets together that the process may have open. */
+  /** The process's limit on open file descriptors, including sockets. */
   readonly maxOpenFiles: number;
   /**
-   * `giveUp` closes a file that can be opened again, and says whether there was one: it is asked when the system gives no
-   * more. `kept` places are for files, however many sockets there are. Until disposed.
+   * Reserves `kept` file descriptors for files, so that sockets cannot use them up, until the result is disposed. When
+   * descriptors run out, `giveUp` is called to close a file that can be reopened later; it returns whether it closed one.
    */
   shareFiles(kept: number, giveUp: () => boolean): Disposable;
-  /** UTF-8, or UTF-16 as editors save it, without its byte-order mark. Throws DiskError, code ENOENT when there is none. */
+  /** Reads a UTF-8 or UTF-16 file and strips any byte-order mark. Throws DiskError, with code ENOENT if the file is missing. */
   readText(path: string): string;
   readBytes(path: string): Uint8Array;
   writeText(path: string, text: string, mode?: number): void;
@@ -25,23 +25,23 @@ export interface Disk {
   size(path: string): number;
   list(path: string): readonly string[];
   makeDirectory(path: string): void;
-  /** `second` as seen from the folder of `first`, unless it is absolute. */
+  /** Resolves `second` relative to the directory that contains `first`, unless `second` is absolute. */
   beside(first: string, second: string): string;
   absolute(path: string): string;
-  /** "read" and "update" want the file to be there; "create" makes it, or empties the one that is there. */
+  /** "read" and "update" require the file to exist. "create" creates the file or truncates an existing one. */
   openFile(path: string, access: FileAccess): DiskFile;
   /**
-   * Names made, changed and removed in this folder before the call survive a loss of power when onDone is called, as far as
-   * the file system can promise that: some, of networks and of programs, know no sync of a folder.
+   * Syncs a directory. Entries created, renamed or removed before the call are durable when `onDone` is called, if the file
+   * system supports it. Some network and user-space file systems cannot sync directories.
    */
   syncDirectory(path: string, onDone: OnSynced): void;
-  /** The same, waited for. */
+  /** The synchronous version of `syncDirectory`. */
   syncDirectoryNow(path: string): void;
-  /** Everything that was written on the volume of this path until now, by whomever, survives a loss of power. */
+  /** Makes all earlier writes to the volume that holds this path durable, including those of other processes. */
   syncVolumeNow(path: string): void;
-  /** With all that is in it. Nothing happens when there is none. */
+  /** Removes a directory recursively. Does nothing if it does not exist. */
   removeDirectory(path: string): void;
-  /** The same, while other work goes on. What is in the folder goes in any order, or stays where that fails. */
+  /** Like `removeDirectory`, in the background. Entries are removed in any order, and some may remain after a failure. */
   removeInBackground(path: string, onDone: (failure: DiskError | null) => void): void;
   /** Held until disposed or the process ends. Throws DiskError, code EWOULDBLOCK when another process holds it. */
   lock(path: string): FileLock;
@@ -50,13 +50,13 @@ export interface Disk {
 }
 
 export interface FileLock extends Disposable {
-  /** False: the file system knows no locks, and others are not kept out. */
+  /** False if the file system does not support locks, so other processes are not excluded. */
   readonly isExclusive: boolean;
 }
 
 export type FileAccess = "read" | "update" | "create";
 
-/** Null when it worked. Never called before the function that took it has returned. */
+/** Receives null on success. Never called before the function that it was passed to has returned. */
 export type OnSynced = (failure: DiskError | null) => void;
 
 export interface DiskSpace {
@@ -64,19 +64,19 @@ export interface DiskSpace {
   readonly total: number;
 }
 
-/** A file that is read and written at places. It is not disposed while a sync of it runs. */
+/** A file with positional reads and writes. It must not be disposed while a sync is in progress. */
 export interface DiskFile extends Disposable {
   readonly path: string;
   size(): number;
-  /** Gives how many bytes came into into[start, start + length): fewer only at the end of the file. */
+  /** Reads into into[start, start + length) and returns the byte count, which is short only at the end of the file. */
   read(into: Uint8Array, start: number, length: number, position: number): number;
   write(bytes: Uint8Array, start: number, length: number, position: number): void;
-  /** One part behind the other, in as few calls of the system as it allows. */
+  /** Writes the parts consecutively, in as few system calls as possible. */
   writeAll(parts: readonly Uint8Array[], position: number): void;
   truncate(length: number): void;
-  /** What was written before the call survives a loss of power when onDone is called; it runs in the background. */
+  /** Syncs in the background. Data written before the call is durable when `onDone` is called. */
   sync(onDone: OnSynced): void;
-  /** The same, waited for. */
+  /** The synchronous version of `sync`. */
   syncNow(): void;
 }
 

@@ -1,4 +1,4 @@
-// The bundle of all ports, and the compiled WASM module, that a server is built from.
+// Defines `Host`, the set of ports (interfaces to the environment) and compiled WASM modules from which a server is built.
 
 import type { Clock } from "./clock.ts";
 import type { Compression } from "./compression.ts";
@@ -20,7 +20,10 @@ export interface Host {
   readonly timers: Timers;
   readonly random: Random;
   readonly network: Network;
-  /** Nothing is called back before this has returned, closing excepted. Gives the end that `dial` answers for. */
+  /**
+   * Opens an in-process connection and returns the end handled by `pipe.dial`. No handler except `close` is called before it
+   * returns.
+   */
   readonly openPipe: (pipe: Pipe) => Socket;
   readonly websockets: Websockets;
   readonly disk: Disk;
@@ -38,6 +41,6 @@ export interface Host {
   readonly fabricModule: WebAssembly.Module;
   /** The checksum module, compiled. */
   readonly checksumModule: WebAssembly.Module;
-  /** Addresses that a fabric reserves: the most it may ever use. */
+  /** The address space in bytes that a fabric reserves, which is the most memory it can ever use. */
   readonly fabricBytes: number;
 }

@@ -1,4 +1,4 @@
-// Asking others over HTTP.
+// Defines the interface for outgoing HTTP requests.
 
 import type { TlsSettings } from "./tls.ts";
 
@@ -8,15 +8,15 @@ export interface HttpClientResponse {
 }
 
 export interface HttpRequestOptions {
-  /** For everything, the last byte included. */
+  /** Applies to the whole request, up to the last byte of the response. */
   readonly timeoutMillis: number;
-  /** Of the body; a longer one rejects. */
+  /** The maximum size of the response body. The request fails if the body is larger. */
   readonly maxBytes: number;
-  /** Of https: addresses; null is what the host does for everybody. */
+  /** TLS settings for https: URLs. Null selects the host's defaults. */
   readonly tls: TlsSettings | null;
 }
 
 export interface HttpClient {
-  /** Follows redirections. Rejects, with a reason that names no secret, when there is no whole answer in time. */
+  /** Follows redirects. Rejects if no complete response arrives in time; the error message contains no secrets. */
   get(url: string, options: HttpRequestOptions): Promise<HttpClientResponse>;
 }

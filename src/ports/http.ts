@@ -1,40 +1,40 @@
-// Answering HTTP requests, in clear or over TLS.
+// Defines the interface for serving HTTP and HTTPS requests.
 
 import type { TlsSettings } from "./tls.ts";
 
 export interface HttpRequest {
   readonly method: string;
-  /** Path without the query, its escapes resolved. */
+  /** The percent-decoded path, without the query. */
   readonly path: string;
-  /** Behind the question mark, as it was sent; "" without one. */
+  /** The raw query string after the question mark, or "" if there is none. */
   readonly query: string;
   readonly remoteAddress: string;
-  /** By its name in small letters; "" when it was not sent. Good only until the request is answered. */
+  /** Returns a header by its lower-case name, or "" if it is absent. Valid only until the response is sent. */
   header(name: string): string;
-  /** What came with it; null when that is more than so many bytes. */
+  /** Reads the request body. Resolves to null if it is larger than `maxBytes`. */
   body(maxBytes: number): Promise<Uint8Array | null>;
 }
 
-/** What an answer that only reads needs to know. */
+/** A request without its body, which is all that read-only endpoints need. */
 export type HttpRequestHead = Omit<HttpRequest, "body">;
 
 export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
-  /** Pieces are asked for while they are sent, a few in each turn. */
+  /** An iterable is consumed while the response is being sent, a few pieces per turn. */
   readonly body: string | Uint8Array | Iterable<string>;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** At once, or when somebody else has answered: other requests do not wait for it. */
+/** A response, or a promise of one. A pending response does not block other requests. */
 export type HttpReply = HttpResponse | Promise<HttpResponse>;
 
 export interface HttpListener extends Disposable {
   readonly host: string;
   readonly port: number;
   /**
-   * For connections that come from now on, of a listener that had TLS from the beginning. Throws NetworkError when its
-   * address cannot be had again.
+   * Replaces the TLS settings for new connections. The listener must have been started with TLS. Throws NetworkError if its
+   * address cannot be bound again.
    */
   renewTls(settings: TlsSettings): void;
 }
@@ -42,11 +42,11 @@ export interface HttpListener extends Disposable {
 export interface HttpAddress {
   readonly host: string;
   readonly port: number;
-  /** Null serves in clear. Clients are not asked for certificates, and curves are not chosen. */
+  /** Null serves plaintext. Client certificates are not requested, and curve preferences are ignored. */
   readonly tls: TlsSettings | null;
 }
 
 export interface Http {
-  /** Throws NetworkError when the address cannot be had. */
+  /** Throws NetworkError if the address cannot be bound. */
   serve(address: HttpAddress, answer: (request: HttpRequest) => HttpReply): HttpListener;
 }

@@ -1,7 +1,7 @@
-// A leveled log. Whoever logs gives the finished line; nothing secret may be in it.
+// Defines the interface of the leveled log. Callers pass complete lines, which must not contain secrets.
 
 export interface Log {
-  /** Whether debug lines are wanted; ask before building a costly one. */
+  /** Whether debug logging is enabled. Check it before building an expensive line. */
   readonly isDebug: boolean;
   readonly isTrace: boolean;
   notice(text: string): void;
@@ -12,30 +12,33 @@ export interface Log {
   trace(text: string): void;
 }
 
-/** How a log looks and where it goes. */
+/** The log's level, format and destination. */
 export interface LogSettings {
   readonly isDebug: boolean;
   readonly isTrace: boolean;
   readonly logTime: boolean;
   readonly logTimeUtc: boolean;
-  /** A line each, or a JSON object each. */
+  /** Each entry is written as a line of text or as a JSON object. */
   readonly format: "text" | "json";
-  /** Null: to the two below, or to stderr. */
+  /** The log file. If null, the log goes to remote syslog, local syslog or stderr, in that order of preference. */
   readonly file: string | null;
-  /** Of another machine: udp://host:514 and the like. */
+  /** The address of a remote syslog server, such as udp://host:514. */
   readonly remoteSyslog: string | null;
-  /** To the log of this machine. */
+  /** Log to the local syslog. */
   readonly syslog: boolean;
-  /** Bytes after which the file is set aside and a new one begun; 0 is never. */
+  /** The size in bytes at which the file is rotated. 0 disables rotation. */
   readonly sizeLimit: number;
-  /** How many files are kept, the current one included; 0 is all. */
+  /** The number of log files to keep, including the current one. 0 keeps all. */
   readonly maxFiles: number;
 }
 
 /** A log whose settings may change while the server runs. */
 export interface AdjustableLog extends Log {
-  /** Throws DiskError when the file, or the system's log, cannot be opened; the old settings stay then. */
+  /** Throws DiskError if the file or syslog cannot be opened, in which case the old settings stay in effect. */
   configure(settings: LogSettings): void;
-  /** Opens the file anew, after somebody moved it. False when there is no file. Throws DiskError; the old one stays then. */
+  /**
+   * Reopens the log file after external rotation. Returns false if no file is configured. On failure, throws DiskError and keeps
+   * the old file.
+   */
   reopen(): boolean;
 }

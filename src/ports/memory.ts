@@ -1,16 +1,16 @@
-// Memory as the system sees it.
+// Defines the interface for managing memory pages and garbage collection.
 
 export interface Memory {
-  /** The pages that lie wholly in bytes[offset, offset + length) go back to the system; they read as zeros afterwards. */
+  /** Returns the pages entirely within bytes[offset, offset + length) to the operating system. They read as zeros afterwards. */
   release(bytes: Uint8Array, offset: number, length: number): void;
-  /** The system finds the pages of bytes[offset, offset + length) now, and not when they are written to; a hint. */
+  /** Hints that the pages of bytes[offset, offset + length) should be faulted in now rather than on first write. */
   prepare(bytes: Uint8Array, offset: number, length: number): void;
-  /** bytes[start, end) of `from` to `place` in `into`, which has room: a short range costs less than a view of it. */
+  /** Copies from[start, end) to offset `place` of `into`, which must have space. For short ranges this is cheaper than a view. */
   copy(from: Uint8Array, start: number, end: number, into: Uint8Array, place: number): void;
-  /** Memory that was never used is to come in large pages, where the system has them. */
+  /** Requests huge pages for the untouched memory in this range, if the system supports them. */
   preferLargePages(bytes: Uint8Array): void;
-  /** Frees what nobody refers to any more, now: nothing else is done meanwhile. */
+  /** Runs the garbage collector synchronously, blocking all other work. */
   collect(): void;
-  /** The same soon, while the program goes on. */
+  /** Requests a garbage collection that runs concurrently with the program. */
   collectInBackground(): void;
 }

@@ -1,4 +1,5 @@
-// Listening, dialling and sockets. A socket buffers nothing: what write did not take, the caller still has.
+// Defines the interfaces for listening, dialling and sockets. Sockets do not buffer: the caller keeps any bytes that `write` did
+// not accept.
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { TlsSession } from "./tls.ts";
@@ -8,7 +9,7 @@ export interface SocketHandlers {
   data(chunk: Uint8Array): void;
   /** The socket can take bytes again after a short write. */
   drain(): void;
-  /** Called exactly once, whoever ended the connection. `error` is given when it broke. */
+  /** Called exactly once, whichever side ended the connection. `error` is set if the connection failed. */
   close(error?: Error): void;
 }
 
@@ -21,48 +22,48 @@ export interface Socket {
   readonly kind: "tcp" | "in-process" | "websocket";
   /** The TLS session that carries this socket, if there is one. Set after the handshake, before the socket is used. */
   tls?: TlsSession | null;
-  /** Writes bytes[offset, offset + length), length > 0. Gives the count taken: 0 would block, -1 closed. */
+  /** Writes bytes[offset, offset + length), length > 0. Returns the bytes accepted: 0 if it would block, -1 if closed. */
   write(bytes: Uint8Array, offset: number, length: number): number;
   /** No more data() until resume(). A paused socket may not notice that the peer left. */
   pause(): void;
   resume(): void;
-  /** Sends FIN behind what was written; data still arrives. Where the wire has words for it, the peer is told why. */
+  /** Sends FIN after the written data; data can still be received. The peer gets the reason if the transport supports that. */
   shutdown(reason?: string): void;
   /** Ends both directions after what was written. */
   end(reason?: string): void;
   /** Resets the connection. */
   terminate(): void;
-  /** What happens from now on is told to these, in the place of those that answered, or will, for it. */
+  /** Sends all future events to these handlers, replacing those that were, or are about to be, returned for this socket. */
   redirect(handlers: SocketHandlers): void;
 }
 
-/** Two ends inside this program. */
+/** Describes an in-process connection. */
 export interface Pipe {
-  /** Answers for the end that is given to a server. */
+  /** Returns the handlers for the server's end. */
   readonly accept: (socket: Socket) => SocketHandlers;
-  /** Answers for the other one. */
+  /** Returns the handlers for the client's end. */
   readonly dial: (socket: Socket) => SocketHandlers;
-  /** Where the server finds the other end to be. */
+  /** The remote address that the server sees. */
   readonly address?: string;
-  /** How many bytes one direction holds before writes come up short. */
+  /** The bytes that each direction buffers before writes become partial. */
   readonly capacity?: number;
 }
 
 export interface ListenAddress {
   readonly host: string;
-  /** 0 asks for a free port. */
+  /** 0 selects a free port. */
   readonly port: number;
 }
 
 export interface Listener extends Disposable {
   readonly host: string;
   readonly port: number;
-  /** Stops accepting; accepted sockets live on. Same as disposing. */
+  /** Stops accepting connections; accepted sockets stay open. Same as disposing. */
   stop(): void;
 }
 
 export interface DialAddress {
-  /** A name, or an address. */
+  /** A host name or an IP address. */
   readonly host: string;
   /** The address to connect to, if the caller has resolved `host`. TLS still verifies `host`. */
   readonly ip?: string;
@@ -71,11 +72,11 @@ export interface DialAddress {
 }
 
 export interface Network {
-  /** Throws NetworkError (code EADDRINUSE, EACCES, ...) when the address cannot be had. */
+  /** Throws NetworkError (code EADDRINUSE, EACCES, ...) if the address cannot be bound. */
   listen(address: ListenAddress, accept: (socket: Socket) => SocketHandlers): Listener;
   /**
-   * Connects to somebody who listens. Once, and not before this returns, either `open` is called when the connection is up,
-   * or `fail` with why it is not: ECONNREFUSED, ENOTFOUND, ETIMEDOUT... Disposing before that gives up, and none is called.
+   * Opens a connection. Exactly one callback is called, never before `dial` returns: `open` on success, or `fail` with the error
+   * (ECONNREFUSED, ENOTFOUND, ETIMEDOUT, ...). Disposing earlier cancels the attempt, and neither is called.
    */
   dial(
     address: DialAddress,

@@ -1,17 +1,17 @@
-// What the server knows of the process it runs in.
+// Defines the interface for information about the server's process and machine.
 
 export interface ProcessInfo {
   readonly pid: number;
   readonly executableName: string;
   readonly hostName: string;
   readonly cores: number;
-  /** Bytes of memory that the machine has, or that the process is held to when that is less. */
+  /** The machine's memory in bytes, or the process's memory limit if that is lower. */
   readonly memoryBytes: number;
-  /** Bytes in memory now. */
+  /** The current resident set size. */
   residentBytes(): number;
-  /** Share of one core used lately, in percent: since a call that is half a second ago or longer. */
+  /** Recent CPU use as a percentage of one core, measured since an earlier call at least half a second ago. */
   cpuPercent(): number;
-  /** Processor time used since the process began, of all cores together. */
+  /** CPU time used since the process started, summed over all cores. */
   cpuSeconds(): number;
   environment(name: string): string | undefined;
 }

@@ -1,4 +1,4 @@
-// Random bytes and integers; a simulation gives them from its seed.
+// Defines the source of random bytes and integers. Simulations derive them from a seed.
 
 export interface Random {
   bytes(length: number): Uint8Array;

@@ -1,10 +1,10 @@
-// Calls in the future. Disposing a timer cancels it.
+// Defines the interface for timers. Disposing a timer cancels it.
 
 export interface Timers {
   /** One call after at least `millis`. */
   after(millis: number, action: () => void): Disposable;
   /** A call every `millis` until disposed. */
   every(millis: number, action: () => void): Disposable;
-  /** One call when all sockets readable in this turn were handed over. Cannot be cancelled. */
+  /** Calls `action` once, after all sockets that are readable in this turn have been processed. Cannot be cancelled. */
   endOfTurn(action: () => void): void;
 }

@@ -1,26 +1,26 @@
-// TLS over connections that are open already: peers of this protocol greet each other in clear first, or may.
+// Defines the interface for upgrading an open connection to TLS, because NATS peers may exchange INFO in plaintext first.
 
 import type { Result } from "../base/result.ts";
 import type { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "./network.ts";
 
-/** What one side shows, and what it asks of the other. Certificates and keys are in PEM. */
+/** One side's own certificate and its requirements for the peer. Certificates and keys are PEM-encoded. */
 export interface TlsSettings {
-  /** With those that signed it, its own first; null shows none, which only a client may. */
+  /** The certificate chain, leaf first. Null presents no certificate, which only a client may do. */
   readonly certificate: string | null;
   readonly key: string | null;
-  /** Who may have signed the peer's; null are those that the system trusts. */
+  /** The CA certificates for verifying the peer. Null selects the system's trust store. */
   readonly authorities: string | null;
-  /** Only a peer with a certificate that one of them signed is let in. Else any will do, or none. */
+  /** If true, the peer must present a certificate signed by one of the CAs. Otherwise any certificate, or none, is accepted. */
   readonly verifiesPeer: boolean;
   readonly minVersion: "1.2" | "1.3";
-  /** What may be agreed on below TLS 1.3, by OpenSSL's names. Without them, whatever is safe. */
+  /** The cipher suites allowed below TLS 1.3, by OpenSSL name. If absent, safe defaults apply. */
   readonly ciphers?: readonly string[];
-  /** The groups for exchanging keys, the best first. Without them, whatever is safe. */
+  /** The key exchange groups in order of preference. If absent, safe defaults apply. */
   readonly curves?: readonly string[];
 }
 
-/** What a certificate says of itself. */
+/** The expiry time and host names of a certificate. */
 export interface CertificateInfo {
   readonly expiresAtMillis: number;
   isFor(hostName: string): boolean;
@@ -29,7 +29,7 @@ export interface CertificateInfo {
 export interface Handshake {
   readonly side: "client" | "server";
   readonly settings: TlsSettings;
-  /** Whom a client means, which the certificate must say if it is verified; a server gives null. */
+  /** For a client, the host name that a verified server certificate must match. Null for a server. */
   readonly serverName: string | null;
   /** Bytes of the handshake that were read from the socket already. */
   readonly received: Uint8Array | null;
@@ -38,27 +38,27 @@ export interface Handshake {
 
 export interface PeerCertificate {
   readonly der: Uint8Array;
-  /** SHA-256 of all of it, and of its public key with the algorithm, in hex. */
+  /** Hex SHA-256 digests of the whole certificate and of its SubjectPublicKeyInfo. */
   readonly digest: string;
   readonly publicKeyDigest: string;
-  /** Each part as "CN=ann", in the order of the certificate. */
+  /** The subject's RDNs, such as "CN=ann", in certificate order. */
   readonly subject: readonly string[];
-  /** As OpenSSL writes them: "DNS:a.example, email:ann@example.com"; "" without any. */
+  /** The subject alternative names in OpenSSL's format, "DNS:a.example, email:ann@example.com", or "" if there are none. */
   readonly alternativeNames: string;
 }
 
 export interface TlsSession {
-  /** "1.3" */
+  /** For example "1.3". */
   readonly version: string;
-  /** By its name in the standards: "TLS_AES_128_GCM_SHA256" */
+  /** The IANA name, for example "TLS_AES_128_GCM_SHA256". */
   readonly cipher: string;
-  /** Whom the client meant, if it said so. */
+  /** The server name (SNI) that the client sent, if any. */
   readonly serverName: string | null;
-  /** Null: none was asked for, or shown. */
+  /** Null if no certificate was requested or presented. */
   readonly peerCertificate: PeerCertificate | null;
   /**
-   * In DER, the peer's certificate, who signed it, and so on up to one that is trusted. Empty unless a certificate was
-   * verified, and when the connection is over.
+   * Returns the DER certificates from the peer's up to a trusted CA. The result is empty if no certificate was verified or the
+   * connection has closed.
    */
   readonly verifiedChain: () => readonly Uint8Array[];
   /** Whether the current `pinned_certs` of the listener or remote still allow the peer. Added after the handshake. */
@@ -67,15 +67,15 @@ export interface TlsSession {
 
 export interface Tls {
   /**
-   * Whether connections can be secured with them, and the facts of the certificate if there is one. A refusal says what is
-   * wrong, and shows nothing of a key.
+   * Validates the settings, and returns information about the certificate if there is one. A refusal describes the problem
+   * without revealing key material.
    */
   examine(settings: TlsSettings): Result<CertificateInfo | null, string>;
   /**
-   * The connection of `socket` goes on encrypted, as another socket; the old one takes and tells nothing more. It must not be
-   * paused, and everything written to it must have been taken. Once, and not before this returns, either `open` is called
-   * when both sides agree, or `fail` with why they do not; the connection has ended then. Disposing before that ends it too,
-   * and none is called.
+   * Upgrades `socket` to TLS. The connection continues as a new socket; the old one accepts no more writes and emits no more
+   * events. The socket must not be paused or have unwritten data. Exactly one callback is called, never before `secure` returns:
+   * `open` after a successful handshake, or `fail` after the connection has been closed. Disposing earlier also closes the
+   * connection, and neither is called.
    */
   secure(
     socket: Socket,

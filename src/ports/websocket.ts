@@ -1,5 +1,5 @@
-// Websockets: an HTTP request is judged, and if it may, becomes a wire that carries messages both ways. Frames, masks and
-// compression are the host's; what the messages mean is not.
+// Defines the interface for WebSockets. The caller validates an HTTP upgrade request, and an accepted request becomes a `Wire`
+// that carries messages in both directions. The host handles framing, masking and compression.
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "./network.ts";
@@ -7,13 +7,13 @@ import type { TlsSession } from "./tls.ts";
 
 export interface UpgradeRequest {
   readonly method: string;
-  /** Without the query; escapes as they were sent. */
+  /** The path without the query, not percent-decoded. */
   readonly path: string;
   readonly remoteAddress: string;
   readonly remotePort: number;
-  /** Null: it came in clear. */
+  /** Null for a plaintext connection. */
   readonly tls: TlsSession | null;
-  /** By any spelling of its name; several of one name are joined by ", ". Null when there is none. */
+  /** Looks up a header case-insensitively. Repeated headers are joined with ", ". Returns null if the header is absent. */
   header(name: string): string | null;
 }
 
@@ -26,11 +26,11 @@ export type UpgradeResponse =
     }
   | {
       readonly kind: "accepted";
-      /** Beside those that the protocol needs. */
+      /** Response headers in addition to those that the WebSocket protocol requires. */
       readonly headers: Readonly<Record<string, string>>;
-      /** Frames of this peer come without masks, as it asked for and is told. */
+      /** The peer requested, and is granted, permission to send unmasked frames. */
       readonly isUnmasked?: boolean;
-      /** Called once when the wire is up. */
+      /** Called once when the WebSocket is established. */
       readonly open: (wire: Wire) => WireHandlers;
     };
 
@@ -40,42 +40,45 @@ export interface Wire {
   readonly remotePort: number;
   readonly localAddress: string;
   readonly localPort: number;
-  /** Sent bytes that the system has not taken yet. */
+  /** Bytes passed to `send` that the operating system has not accepted yet. */
   readonly bufferedBytes: number;
-  /** Sends one binary message, compressed if both sides agreed on that. The bytes are not needed afterwards. */
+  /** Sends one binary message, compressed if that was negotiated. The caller may reuse the bytes afterwards. */
   send(bytes: Uint8Array, isWorthCompressing: boolean): void;
-  /** No more messages until resume(), but for those that were read already. */
+  /** Stops delivering messages until resume(), except for those already read. */
   pause(): void;
   resume(): void;
-  /** Says why behind all that was sent, and ends. */
+  /** Sends a close frame after all pending data, and ends the connection. */
   close(code: number, reason: string): void;
-  /** Ends without a word. */
+  /** Ends the connection without a close frame. */
   terminate(): void;
 }
 
 export interface WireHandlers {
   /**
-   * The next bytes that messages carry, be they binary or text: as they come, wherever a message begins or ends. They
-   * belong to the receiver.
+   * Delivers the next payload bytes of binary or text messages as they arrive, regardless of message boundaries. The receiver may
+   * keep the bytes.
    */
   message(bytes: Uint8Array): void;
-  /** All that was sent is with the system. */
+  /** The operating system has accepted all sent data. */
   drain(): void;
-  /** Called exactly once, whoever ended it. `error` is given when it broke, or the peer the rules of websockets. */
+  /** Called exactly once, whichever side closed. `error` is set if the connection failed or the peer violated the protocol. */
   close(error?: Error): void;
 }
 
 export interface WebsocketServing {
   readonly host: string;
-  /** 0 asks for a free port. */
+  /** 0 selects a free port. */
   readonly port: number;
-  /** Agrees on permessage-deflate with peers that offer it. */
+  /** Negotiates permessage-deflate with peers that offer it. */
   readonly compresses: boolean;
-  /** Asked at each compressed message, which must be whole to be read: a longer one, packed or not, ends the wire. */
+  /**
+   * Called for each compressed message, which must be buffered whole. A message that exceeds the limit, before or after
+   * decompression, closes the connection.
+   */
   readonly maxCompressedBytes: () => number;
-  /** Who has not sent a whole request by then is closed. */
+  /** A peer that has not sent a complete upgrade request within this time is disconnected. */
   readonly requestTimeoutMillis: number;
-  /** Who hears a new connection until it is encrypted, and then gives it to `accept`. Null leaves all in clear. */
+  /** Handles a new connection until its TLS handshake completes, then passes it to `accept`. Null serves plaintext. */
   readonly secure:
     | ((
         socket: Socket,
@@ -87,28 +90,28 @@ export interface WebsocketServing {
 export interface WebsocketListener extends Disposable {
   readonly host: string;
   readonly port: number;
-  /** Stops accepting; open wires live on. Disposing ends them too. */
+  /** Stops accepting connections; open WebSockets stay open. Disposing closes them too. */
   stop(): void;
 }
 
-/** What one says who wants a websocket. */
+/** The parameters of an outgoing upgrade request. */
 export interface WebsocketRequest {
-  /** With its port. */
+  /** The Host header, including the port. */
   readonly host: string;
   readonly path: string;
   /** Offers permessage-deflate. */
   readonly compresses: boolean;
-  /** As for who serves. */
+  /** See `WebsocketServing.maxCompressedBytes`. */
   readonly maxCompressedBytes: () => number;
-  /** Asks to send frames without masks. */
+  /** Requests permission to send unmasked frames. */
   readonly isUnmasked: boolean;
   readonly timeoutMillis: number;
 }
 
 export interface Websockets {
   /**
-   * Asks the other side of an open connection for a websocket. Gives who hears that connection from now on. Once, and not
-   * before this returns, `open` is called when the wire is up, or `fail`.
+   * Sends an upgrade request over an open connection and returns the socket's new handlers. Exactly one of `open` and `fail` is
+   * called, never before `ask` returns.
    */
   ask(
     socket: Socket,
@@ -117,7 +120,7 @@ export interface Websockets {
     fail: (error: NetworkError) => void,
   ): SocketHandlers;
 
-  /** Throws NetworkError when the address cannot be had. */
+  /** Throws NetworkError if the address cannot be bound. */
   serve(
     serving: WebsocketServing,
     validate: (request: UpgradeRequest) => UpgradeResponse,

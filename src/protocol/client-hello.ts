@@ -1,19 +1,19 @@
-// Reads from the first bytes of a TLS connection which server the client means, so that the right certificate can be shown.
-// What is no well-formed hello names nobody: the handshake itself will find out.
+// Extracts the server name (SNI) from a TLS ClientHello, so that the server can choose a certificate. A malformed hello yields no
+// name; the TLS handshake reports the error.
 
 const recordHeader = 5;
 const handshakeHeader = 4;
 const handshakeRecord = 22;
 const clientHello = 1;
 const serverNameExtension = 0;
-/** Behind the header of the handshake: version and random. */
+/** The length of the version and random fields that follow the handshake header. */
 const fixedPart = 34;
-/** A longer hello names nobody. */
+/** A longer hello is treated as having no server name. */
 export const maxHelloBytes: number = 16 * 1024;
 
 const decoder: TextDecoder = new TextDecoder("latin1");
 
-/** Undefined as long as more must come; null when it names nobody. */
+/** Returns undefined if more bytes are needed, and null if the hello has no server name. */
 export function serverNameIn(bytes: Uint8Array): string | null | undefined {
   const hello = helloIn(bytes);
   return hello instanceof Uint8Array ? nameIn(hello) : hello;
@@ -52,7 +52,7 @@ function nameIn(hello: Uint8Array): string | null {
   while (at + 4 <= hello.length) {
     const length = numberAt(hello, at + 2, 2);
     if (numberAt(hello, at, 2) === serverNameExtension) {
-      // A list with one entry: its length, the kind of name, the name's length, the name.
+      // The extension is a list with one entry: list length, name type, name length, name.
       const start = at + 9;
       const end = start + numberAt(hello, at + 7, 2);
       return end <= hello.length && end > start
@@ -64,7 +64,7 @@ function nameIn(hello: Uint8Array): string | null {
   return null;
 }
 
-/** Big end first; what lies behind the end counts as nought. */
+/** Reads a big-endian integer. Bytes past the end count as zero. */
 function numberAt(bytes: Uint8Array, at: number, size: number): number {
   let value = 0;
   for (let index = at; index < at + size; index++) {

@@ -1,4 +1,4 @@
-// Why a connection ended, in the words that monitoring and disconnect events use. It does not decide; it names.
+// Lists the reasons for closing a connection, as worded in monitoring and in disconnect events.
 
 export const closedReason = {
   clientClosed: "Client Closed",

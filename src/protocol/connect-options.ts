@@ -1,4 +1,4 @@
-// What a client says of itself in CONNECT. It decodes and judges what can be judged without knowing users or accounts.
+// Decodes a client's CONNECT options and performs the checks that do not depend on users or accounts.
 
 import { Fields, isJsonObject, type JsonObject, parseJson } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -19,7 +19,7 @@ export interface ConnectOptions {
   readonly name: string;
   readonly lang: string;
   readonly version: string;
-  /** 0, or 1 for clients that take INFO at any time. */
+  /** 0, or 1 for clients that accept asynchronous INFO messages. */
   readonly protocol: number;
   readonly account: string;
   readonly isNewAccount: boolean;
@@ -29,7 +29,7 @@ export interface ConnectOptions {
   readonly proxySignature: string;
 }
 
-/** What holds before CONNECT, and for fields that CONNECT does not name. */
+/** The options in effect before CONNECT, and the defaults for fields that CONNECT omits. */
 export const connectDefaults: ConnectOptions = {
   echo: true,
   verbose: true,
@@ -53,14 +53,14 @@ export const connectDefaults: ConnectOptions = {
   proxySignature: "",
 };
 
-/** From this protocol on a client takes INFO at any time. */
+/** The lowest client protocol version that accepts asynchronous INFO messages. */
 export const protocolWithInfo = 1;
 
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /**
- * Reads the JSON of a CONNECT. A second CONNECT changes only what it names, so it is given the `previous` options. The
- * refusal is for the log and quotes nothing of the text, which may hold secrets; the client is told nothing.
+ * Decodes the JSON of a CONNECT. A repeated CONNECT changes only the fields it contains, so the rest come from `previous`. The
+ * refusal is for the log, not the client, and never quotes the input, which may contain secrets.
  */
 export function decodeConnect(
   json: Uint8Array,
@@ -79,7 +79,7 @@ export function decodeConnect(
   return decodeFields(withoutNulls(parsed.value), previous);
 }
 
-/** What makes a CONNECT unacceptable even to an authenticated client; null when nothing does. In the order of checks. */
+/** Returns the first violation that makes a CONNECT invalid even for an authenticated client, or null. */
 export function connectError(
   options: ConnectOptions,
   serverHasHeaders: boolean,
@@ -96,7 +96,7 @@ export function connectError(
   return null;
 }
 
-/** What a second CONNECT names may change who it is; without credentials the client stays who it was. */
+/** Returns whether a CONNECT has credentials. A repeated CONNECT can change the client's identity only if it does. */
 export function namesCredentials(options: ConnectOptions): boolean {
   const { user, password, token, nkey, jwt, signature } = options;
   return [user, password, token, nkey, jwt, signature].some((text) => text !== "");
@@ -115,7 +115,7 @@ export function withoutSecrets(options: ConnectOptions): ConnectOptions {
   };
 }
 
-/** How log lines name the client's program: "v1.2:lang:name", as far as it told. */
+/** Labels the client for log lines as "v1.2:lang:name", omitting the parts that it did not send. */
 export function clientLabel(options: ConnectOptions): string {
   const version = options.version === "" ? "" : `v${options.version}`;
   return [version, options.lang, options.name].filter((part) => part !== "").join(":");
@@ -126,7 +126,7 @@ function parse(text: string): Result<unknown, string> {
   return parsed.ok ? parsed : refused("invalid CONNECT: not valid JSON");
 }
 
-/** null leaves a field as it was. */
+/** Drops null fields, because null leaves a field unchanged. */
 function withoutNulls(object: JsonObject): JsonObject {
   return Object.fromEntries(Object.entries(object).filter(([, value]) => value !== null));
 }
@@ -163,7 +163,10 @@ function decodeFields(
   return problem === null ? accepted(options) : refused(`invalid CONNECT: ${problem}`);
 }
 
-/** Routes and leafnodes send lists of subjects; from a client they mean nothing but must have their form. */
+/**
+ * Checks the import and export subject lists that routes and leaf nodes send. From a client they are ignored but must be well
+ * formed.
+ */
 function subjectListsProblem(fields: Fields): string | null {
   for (const name of ["import", "export"]) {
     const lists = fields.object(name);

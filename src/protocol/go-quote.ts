@@ -1,5 +1,4 @@
-// Quotes text as clients expect it inside error texts: in double quotes, with the escapes of Go's %q. It knows the
-// escapes and nothing of where they are used.
+// Quotes text like Go's %q, which is the format that clients expect inside error messages.
 
 const decoder: TextDecoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 const printable = /^[\p{L}\p{M}\p{N}\p{P}\p{S} ]$/u;
@@ -66,7 +65,7 @@ function hex(value: number, digits: number): string {
   return value.toString(16).padStart(digits, "0");
 }
 
-/** The UTF-8 character that begins there, or null when none does. */
+/** Decodes the UTF-8 character at offset `at`. Returns null if the bytes there are invalid. */
 function characterAt(
   bytes: Uint8Array,
   at: number,

@@ -1,8 +1,8 @@
-// Header blocks of messages: NATS/1.0, perhaps a status, then `Key: value` lines up to an empty one. Reads and edits
-// them as bytes, and bears any bytes: what is malformed is kept and simply not found. Keys are case-sensitive.
+// Reads and edits message header blocks as bytes. A block is NATS/1.0, an optional status, and `Key: value` lines up to an empty
+// line. Any input is tolerated: malformed lines are preserved but never match. Keys are case-sensitive.
 
 export interface HeaderStatus {
-  /** 0 when the block has none. */
+  /** 0 if the block has no status. */
   readonly code: number;
   readonly description: string;
 }
@@ -19,13 +19,13 @@ const empty: Uint8Array = new Uint8Array(0);
 
 interface Line {
   readonly start: number;
-  /** Without the line end. */
+  /** The offset of the line's CRLF. */
   readonly end: number;
-  /** Behind the line end. */
+  /** The offset just after the line's CRLF. */
   readonly next: number;
 }
 
-/** A block of these lines, in this order. A status gives `NATS/1.0 <status>`. */
+/** Builds a block from these entries, in order. With a status, the first line is `NATS/1.0 <status>`. */
 export function headerBlock(
   entries: readonly (readonly [key: string, value: string])[],
   status = "",
@@ -45,7 +45,7 @@ export function statusOf(block: Uint8Array): HeaderStatus {
   return { code: Number(found?.[1] ?? 0), description: (found?.[2] ?? "").trim() };
 }
 
-/** The first value of the key, without the blanks before it, or null. */
+/** Returns the first value of the key without leading spaces, or null. */
 export function headerValue(block: Uint8Array, key: string): string | null {
   const wanted = encoder.encode(key);
   for (const line of headerLinesOf(block)) {
@@ -80,25 +80,25 @@ export function headerEntries(block: Uint8Array): readonly (readonly [string, st
   return entries;
 }
 
-/** The block with one more line at its end; an empty block becomes one of this line. */
+/** Returns the block with a header appended. If the block is empty, creates a new one. */
 export function withHeader(block: Uint8Array, key: string, value: string): Uint8Array {
   const line = encoder.encode(`${headerLine(key, value)}\r\n`);
   const kept = block.length === 0 ? encoder.encode(`${versionLine}\r\n`) : withoutEnd(block);
   return joined([kept, line]);
 }
 
-/** As withHeader, but it is then the only line of that key. */
+/** Like `withHeader`, but first removes any existing values of the key. */
 export function withOnlyHeader(block: Uint8Array, key: string, value: string): Uint8Array {
   return withHeader(withoutHeader(block, key), key, value);
 }
 
-/** Without the lines of that key. A block that then says nothing, not even a status, becomes an empty one. */
+/** Removes all lines with this key. Returns an empty array if neither a header nor a status remains. */
 export function withoutHeader(block: Uint8Array, key: string): Uint8Array {
   const wanted = encoder.encode(key);
   return withoutLines(block, (line) => isLineOf(block, line, wanted));
 }
 
-/** As withoutHeader, of all keys that are unwanted. A line without a colon stays. */
+/** Like `withoutHeader`, for every key that matches `isUnwanted`. Lines without a colon are kept. */
 export function withoutHeaders(
   block: Uint8Array,
   isUnwanted: (key: string) => boolean,
@@ -126,12 +126,12 @@ function withoutLines(block: Uint8Array, isUnwanted: (line: Line) => boolean): U
   return left.length <= versionLine.length + 4 ? empty : left;
 }
 
-/** A value cannot break out of its line. */
+/** Replaces CR and LF in the value, so that it cannot inject another header line. */
 function headerLine(key: string, value: string): string {
   return `${key}: ${value.replace(/[\r\n]/g, " ").trim()}\r\n`;
 }
 
-/** Without the empty line that ends it. */
+/** Returns the block without its terminating empty line. */
 function withoutEnd(block: Uint8Array): Uint8Array {
   const endsLine = (length: number): boolean =>
     block[length - 2] === carriageReturn && block[length - 1] === lineFeed;
@@ -151,7 +151,7 @@ function* linesOf(block: Uint8Array): Generator<Line, undefined> {
   return undefined;
 }
 
-/** All lines behind the first. */
+/** Yields every line after the version line. */
 function* headerLinesOf(block: Uint8Array): Generator<Line, undefined> {
   let isFirst = true;
   for (const line of linesOf(block)) {
