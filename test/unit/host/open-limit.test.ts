@@ -31,7 +31,7 @@ test("the limit of the process is known", () => {
 });
 
 const printLimit =
-  'import { OpenLimit } from "../../../src/host/open-limit.ts"; console.log(new OpenLimit().most)';
+  'import { OpenLimit } from "../../../src/host/open-limit.ts"; console.log(new OpenLimit().max)';
 
 test("who shares files closes one, and the open succeeds", () => {
   const limit = new OpenLimit(100);

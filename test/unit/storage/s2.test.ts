@@ -92,7 +92,7 @@ describe("a block of S2", () => {
       }
     }
     expect(() => decodeS2(hex("ffffffffff7f"), 100)).toThrow(S2Error);
-    expect(() => decodeS2(good, 100)).toThrow("longer than 100");
+    expect(() => decodeS2(good, 100)).toThrow("exceeds the limit of 100");
   });
 });
 

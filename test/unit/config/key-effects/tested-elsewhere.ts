@@ -93,7 +93,7 @@ export const pointers: readonly Pointer[] = [
   ["tls: timeout", tls, "handshakes that are none, or end half way, are closed in time"],
   [
     "tls: connection_rate_limit",
-    "unit/server/listener-security",
+    "unit/tls/listener-security",
     "so many handshakes may begin within a second",
   ],
   [

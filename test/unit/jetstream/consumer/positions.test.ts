@@ -307,7 +307,7 @@ test("a state that makes no sense is told of, and the consumer starts anew", () 
   fetched(rig, 1);
   rig.journal.replace(new Uint8Array([7, 7, 7]));
   rig.crash();
-  expect(rig.log.lines.join()).toContain("its state cannot be read");
+  expect(rig.log.lines.join()).toContain("its stored state cannot be read");
   expect(streams(fetched(rig, 9))).toEqual([1, 2]);
 });
 
