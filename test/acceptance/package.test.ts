@@ -67,6 +67,7 @@ describe("the package", () => {
       [
         "LICENSE",
         "README.md",
+        "SECURITY.md",
         "dist",
         "docs",
         "package.json",

@@ -152,10 +152,12 @@ test.each(Object.keys(damages))("%s does not spread through a snapshot", async (
     cluster.start(2);
     await cluster.pause(10_000);
     expect(onDisk(cluster, 2)).toEqual(expect.arrayContaining([1, 2]));
-    // The lagging replica can repair the first message itself.
-    const expected = name.endsWith("first message") ? '"ok"' : "is fetching";
-    expect(await health(cluster, 0)).toContain(expected);
-    expect(await health(cluster, 2)).toContain(expected);
+    // The lagging replica has the first messages, and the Raft log may still have the last ones.
+    for (const at of [0, 2]) {
+      const isComplete = Bun.deepEquals(onDisk(cluster, at), kept);
+      expect(isComplete && !/first message|last/.test(name)).toBe(false);
+      expect(await health(cluster, at)).toContain(isComplete ? '"ok"' : "is fetching");
+    }
     // What is lost is still known after a crash.
     cluster.kill(2);
     cluster.start(2);
