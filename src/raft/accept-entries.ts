@@ -1,4 +1,5 @@
-// How a member takes entries from its leader: what both have stays, what differs goes, what is damaged is filled.
+// Applies a leader's append request to a follower's log: keeps matching entries, truncates conflicting ones and repairs damaged
+// ones.
 
 import { entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
@@ -6,14 +7,14 @@ import type { Append, Place } from "./message.ts";
 
 export interface Acceptance {
   readonly isAccepted: boolean;
-  /** As in an answer. */
+  /** Has the same meaning as `Appended.index`. */
   readonly index: number;
   readonly hint: Place;
 }
 
 const noHint: Place = { index: 0, term: 0 };
 
-/** Null: what is committed here would have to go. */
+/** Returns null if accepting the entries would truncate a committed entry. */
 export function acceptEntries(store: MemberStore, message: Append): Acceptance | null {
   const { log } = store;
   const { previousIndex, previousTerm, entries } = message;
@@ -42,7 +43,7 @@ export function acceptEntries(store: MemberStore, message: Append): Acceptance |
   return { isAccepted: true, index: Math.max(same, store.committed), hint: noHint };
 }
 
-/** The last place that may be common: entries of later terms than the leader's are not. */
+/** Finds the last position at which both logs may match. Entries with a term above the leader's `previousTerm` cannot match. */
 function hintFor({ log }: MemberStore, { previousIndex, previousTerm }: Append): Place {
   let index = Math.min(previousIndex - 1, log.lastIndex);
   while (index > log.marker.index && log.termAt(index) > previousTerm) {

@@ -1,4 +1,4 @@
-// What a member wants to have done, in this order. Nothing else leaves it.
+// Defines the actions that a Raft node asks its caller to perform, in order. They are the node's only output.
 
 import type { Entry, SnapshotPoint } from "./entry.ts";
 import type { Changes } from "./member-store.ts";
@@ -6,24 +6,24 @@ import type { MemberId } from "./members.ts";
 import type { Message } from "./message.ts";
 
 export type Action =
-  /** To be written and synced; `stored` is called then. */
+  /** Write and sync these changes, then call `stored`. */
   | { readonly kind: "store"; readonly changes: Changes }
-  /** Leaves when all changes up to `after` are durable; 0 is at once. */
+  /** Send the message once all changes up to `after` are durable; 0 means immediately. */
   | {
       readonly kind: "send";
       readonly to: MemberId;
       readonly message: Message;
       readonly after: number;
     }
-  /** Its proposals of this term that are not committed by now may be, or may not. */
+  /** The node is no longer the leader. Its uncommitted proposals of this term may or may not be committed later. */
   | { readonly kind: "stopLeading"; readonly term: number }
-  /** Committed, and durable here: to be applied, all of them, in order. */
+  /** Apply all of these entries in order. They are committed and locally durable. */
   | { readonly kind: "apply"; readonly entries: readonly Entry[] }
-  /** All that was committed before is applied by now: it may be asked, and may propose. */
+  /** The node is the leader and has applied all entries of earlier terms, so it can serve reads and accept proposals. */
   | { readonly kind: "lead"; readonly term: number }
-  /** Reads may be answered from what is applied by now. */
+  /** The reads with these tickets may be served from the applied state. */
   | { readonly kind: "read"; readonly tickets: readonly number[] }
-  /** The log begins behind what is here: `copied` is called with the state at this marker or a later one. */
+  /** Fetch a snapshot at this point or a later one, because the log no longer has the missing entries. Then call `copied`. */
   | { readonly kind: "copy"; readonly from: MemberId; readonly marker: SnapshotPoint }
-  /** Something happened that must never happen. The member takes no part any more. */
+  /** An invariant was violated or storage failed. The node no longer takes part in the group. */
   | { readonly kind: "halt"; readonly reason: string };

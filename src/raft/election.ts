@@ -1,4 +1,5 @@
-// How a member becomes a leader: it asks whether it would be elected, and only then makes a new term. And whom it votes for.
+// Implements Raft elections with pre-vote, for both candidates and voters. A candidate increments its term only after winning a
+// pre-vote.
 
 import type { MemberStore } from "./member-store.ts";
 import { isQuorum, type MemberId, noMember } from "./members.ts";
@@ -10,7 +11,7 @@ const turnTicks = 2;
 interface Candidacy {
   readonly isPre: boolean;
   readonly agreeing: Set<MemberId>;
-  /** Its own vote counts when this is durable. */
+  /** The candidate's own vote counts once this change is durable. */
   readonly change: number;
 }
 
@@ -29,7 +30,7 @@ export class Election {
   readonly #store: MemberStore;
   readonly #outbox: Outbox;
   #candidacy: Candidacy | null = null;
-  /** Who asked last while there was a leader, since that was followed. */
+  /** The last pre-vote request that was rejected because of the current leader. It is reconsidered if that leader is lost. */
   #early: { readonly from: MemberId; readonly message: PreVoteRequest } | null = null;
 
   constructor(self: MemberId, store: MemberStore, outbox: Outbox) {
@@ -38,12 +39,12 @@ export class Election {
     this.#outbox = outbox;
   }
 
-  /** It belongs to those who decide, and nothing that it confirmed is missing. */
+  /** True if this member is needed as a voter and no missing or damaged entry prevents it from voting for itself. */
   get mayCampaign(): boolean {
     return this.#mayElect(this.#logEnd) && this.#store.isNeeded(this.#self);
   }
 
-  /** Of a recovering member: sends pre-vote requests only to exchange log positions with the electorate. */
+  /** Used while recovering: sends pre-vote requests only to exchange log positions with the electorate. */
   poll(): void {
     const term = this.#store.state.term + 1;
     for (const id of this.electorate?.filter((one) => one !== this.#self) ?? []) {
@@ -51,7 +52,10 @@ export class Election {
     }
   }
 
-  /** A member that asks for a pre-vote states its log's end. One that grants a pre-vote has no more than this member. */
+  /**
+   * Records a bound on a member's log. A pre-vote request states the log's end; a granted pre-vote implies a log no newer than
+   * the local one.
+   */
   noteLogEnd(from: MemberId, term: number, end: LogEnd = this.#logEnd): void {
     // A message of an earlier term may predate a leadership that counted on the lost entries.
     if (
@@ -64,8 +68,9 @@ export class Election {
   }
 
   /**
-   * Gives in how many ticks it asks to be elected: all know of the loss and ask one after the other, in the order of the list that they
-   * have, since two at the same time would take each other's votes. Who asked a moment before that was known here has its answer now.
+   * Returns the number of ticks until this member campaigns. All followers notice the loss at about the same time, so they
+   * campaign in the order of the voter list to avoid a split vote. A pre-vote request that arrived just before the loss was
+   * noticed is handled again.
    */
   leaderLost(silent: ReadonlySet<MemberId>): number {
     if (this.#early !== null) {
@@ -80,14 +85,14 @@ export class Election {
     this.#early = null;
   }
 
-  /** Asks whether it would be elected; nothing changes by that. */
+  /** Starts a pre-vote, which changes no persistent state. */
   ask(): void {
     this.#candidacy = { isPre: true, agreeing: new Set(), change: 0 };
     this.#askVoters({ kind: "askPreVote", term: this.#store.state.term + 1, ...this.#logEnd });
     this.agreed(this.#self, true);
   }
 
-  /** `isWanted`: by the leader, who hands over. */
+  /** Starts an election in a new term. `isWanted` means that the leader requested it to transfer leadership. */
   startElection(isWanted: boolean): void {
     const term = this.#store.state.term + 1;
     this.#store.save({ term, vote: this.#self });
@@ -95,7 +100,7 @@ export class Election {
     this.#askVoters({ kind: "askVote", term, isWanted, ...this.#logEnd });
   }
 
-  /** True: it is elected. */
+  /** Counts the candidate's own vote once it is durable. Returns true if that wins the election. */
   stored(change: number): boolean {
     const candidacy = this.#candidacy;
     return candidacy !== null && !candidacy.isPre && change >= candidacy.change
@@ -103,7 +108,7 @@ export class Election {
       : false;
   }
 
-  /** Somebody would vote for it, or does. True: it is elected. */
+  /** Counts a granted vote or pre-vote. Returns true if this member has won the election. */
   agreed(id: MemberId, isPre: boolean): boolean {
     const candidacy = this.#candidacy;
     if (candidacy === null || candidacy.isPre !== isPre) {
@@ -121,7 +126,7 @@ export class Election {
     return !isPre;
   }
 
-  /** `hasLeader`: it follows somebody who is alive, or leads. */
+  /** `hasLeader` is true if this member is the leader or follows a live one. */
   handlePreVote(from: MemberId, message: PreVoteRequest, hasLeader: boolean): void {
     const { term } = this.#store.state;
     this.noteLogEnd(from, message.term, message);
@@ -135,14 +140,15 @@ export class Election {
   }
 
   /**
-   * Who asks counts this member as a voter, which by its own log it is not, and has less. Nobody may be electable without its vote:
-   * so it leads itself until the others have its entries, and then hands over, as a leader that was removed does.
+   * True if the candidate counts this member as a voter, but this member's newer log says that it is not. No candidate may be
+   * electable without its vote, so it becomes the leader until the others have its entries, and then transfers leadership like a
+   * removed leader.
    */
   mustCampaignIn(message: PreVoteRequest): boolean {
     return this.#store.isWhole && !this.#store.isNeeded(this.#self) && this.#isAheadOf(message);
   }
 
-  /** One vote a term, for ever. True: it was given now. */
+  /** Grants at most one vote per term, even across restarts. Returns true if the vote was granted. */
   handleVote(from: MemberId, message: VoteRequest, hasLeader: boolean): boolean {
     const { term, vote } = this.#store.state;
     const isFree = vote === from || (vote === noMember && !hasLeader);

@@ -1,15 +1,15 @@
-// What stands in the log of a group. Entries are never changed; one with the same index and term is the same everywhere.
+// Defines Raft log entries and encodes member lists. Entries are immutable, and index and term identify an entry on every member.
 
 import { VarintReader } from "../base/varint-reader.ts";
 import { VarintWriter } from "../base/varint-writer.ts";
 import { type MemberId, type Members, noMember } from "./members.ts";
 
 export const entryKind = {
-  /** Was here and cannot be read: it may be what a majority relies on. Index and term are known. */
+  /** An entry that was stored but is unreadable. A quorum may depend on it. Its index and term are known. */
   damaged: 0,
-  /** What a leader begins with. */
+  /** The empty entry with which a leader starts its term. */
   first: 1,
-  /** Bytes that the group was given. */
+  /** A proposal for the state machine. */
   data: 2,
   members: 3,
 } as const;
@@ -21,7 +21,7 @@ export interface Entry {
   readonly bytes: Uint8Array;
 }
 
-/** All up to this entry, and with it, is in the state and no longer in the log. */
+/** The last entry that was compacted: the state includes all entries up to and including it, and the log no longer does. */
 export interface SnapshotPoint {
   readonly index: number;
   readonly term: number;
@@ -30,7 +30,7 @@ export interface SnapshotPoint {
 
 export const noBytes: Uint8Array = new Uint8Array(0);
 
-/** More members than that are no members. */
+/** A longer member list is invalid. */
 export const maxMembers = 256;
 
 export function writeMembers(writer: VarintWriter, members: Members): void {
@@ -64,7 +64,7 @@ export function encodeMembers(members: Members): Uint8Array {
   return writer.bytes.slice();
 }
 
-/** Null: these are no members. */
+/** Returns null if the bytes are not a valid member list. */
 export function decodeMembers(bytes: Uint8Array): Members | null {
   const reader = new VarintReader(bytes);
   const members = readMembers(reader);

@@ -1,5 +1,5 @@
-// What a leader does and knows: it sends its log to the others, counts who has it, and commits. It is made at the election and
-// dropped with the leadership, so that nothing of it can outlive the term.
+// Implements the Raft leader: replicates the log, tracks each follower's progress and advances the commit index. An instance is
+// created on election and dropped when the leadership ends, so no leader state outlives its term.
 
 import { type Entry, encodeMembers, entryKind, maxMembers, noBytes } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
@@ -18,13 +18,13 @@ import type { Outbox } from "./outbox.ts";
 import { Progress } from "./progress.ts";
 import { Reads } from "./reads.ts";
 
-/** Bytes of entries in one message, but for a single entry that has more. */
+/** Limits the entry bytes in one message. A single entry may exceed it. */
 const maxMessageBytes = 256 * 1024;
-/** Proposals that are not applied yet: more are refused. */
+/** New proposals are rejected while more than this many proposed bytes are not yet applied. */
 const maxProposedBytes = 64 * 1024 * 1024;
-/** So many entries a learner may be behind and become a voter. */
+/** A learner can be promoted to voter if it is at most this many entries behind. */
 const maxLag = 1000;
-/** So long proposals are refused for a member that should take over. */
+/** A leadership transfer, during which proposals are rejected, times out after this many ticks. */
 const maxTransferTicks = 10;
 
 export type ProposalRefusal = "notLeading" | "handingOver" | "full";
@@ -34,17 +34,17 @@ export interface LeaderDeps {
   readonly self: MemberId;
   readonly store: MemberStore;
   readonly outbox: Outbox;
-  /** Members whose servers were not heard of for too long. */
+  /** Members whose servers have missed their heartbeats. */
   readonly silent: ReadonlySet<MemberId>;
 }
 
 export class Leadership {
   readonly term: number;
-  /** Its first own entry is applied, and with it all that was committed before. */
+  /** True once the leader has applied the first entry of its term, and therefore all entries that were committed earlier. */
   isServing = false;
-  /** It does not belong to the voters any more, and that is committed. */
+  /** True once a membership change that removes the leader from the voters is committed. */
   isOver = false;
-  /** What was committed at the last tick. */
+  /** The commit index at the last tick. */
   #tickCommitted = 0;
   readonly #firstIndex: number;
   readonly #self: MemberId;
@@ -56,7 +56,7 @@ export class Leadership {
   #proposedBytes = 0;
   /** Uncommitted ranges of entries that commit in one step, in log order. */
   readonly #groups: { readonly first: number; last: number }[] = [];
-  /** Who should take over; nobody most of the time. */
+  /** The target of a leadership transfer, or `noMember` if none is in progress. */
   #transferee: MemberId = noMember;
   #transferTicks = 0;
   #hasAskedTransferee = false;
@@ -72,19 +72,19 @@ export class Leadership {
     this.#append(entryKind.first, noBytes);
   }
 
-  /** Up to where this member has everything, durable. */
+  /** The highest index up to which the member's durable log matches the leader's. */
   matchOf(id: MemberId): number {
     return id === this.#self ? this.#store.storedIndex : (this.#progress.get(id)?.match ?? 0);
   }
 
-  /** Whether everybody who can has applied all up to here. */
+  /** Whether every reachable follower has applied the log up to `index`. */
   isAppliedByAll(index: number): boolean {
     return [...this.#progress].every(
       ([id, { applied }]) => this.#silent.has(id) || applied >= index,
     );
   }
 
-  /** Somebody has yet to answer, who can. */
+  /** True while the leader waits for a leadership transfer, a read, or a response from a reachable follower. */
   get isBusy(): boolean {
     if (this.#transferee !== noMember || this.#reads.areWaiting) {
       return true;
@@ -110,14 +110,14 @@ export class Leadership {
     }
   }
 
-  /** What was sent to this member may be lost, or it may not know who leads. */
+  /** Probes a member, because messages to it may have been lost or it may not know the leader. */
   probe(id: MemberId): void {
     this.#progress.get(id)?.probe();
   }
 
-  // --- what is wanted
+  // --- requests
 
-  /** Why nothing new should be proposed now. */
+  /** The reason why proposals are currently rejected, or null. */
   get refusal(): ProposalRefusal | null {
     if (!this.isServing) {
       return "notLeading";
@@ -161,7 +161,10 @@ export class Leadership {
     return null;
   }
 
-  /** Who would lead if this one does not want to: `to`, or without one the best. Nobody: that one cannot. */
+  /**
+   * Picks the transferee: `to`, or the most up-to-date voter if `to` is `noMember`. Returns `noMember` if that member cannot
+   * lead.
+   */
   transfereeOf(to: MemberId): MemberId {
     const transferee = to === noMember ? this.#bestTransferee() : to;
     const isAble =
@@ -169,7 +172,7 @@ export class Leadership {
     return isAble && transferee !== this.#self ? transferee : noMember;
   }
 
-  /** False: that one cannot lead. */
+  /** Returns false if there is no eligible transferee. */
   transferLeadership(to: MemberId): boolean {
     const transferee = this.transfereeOf(to);
     if (transferee !== noMember) {
@@ -184,11 +187,11 @@ export class Leadership {
     return this.isServing ? this.#reads.add(this.#store.committed) : null;
   }
 
-  // --- what goes out
+  // --- outgoing messages
 
   /**
-   * Entries up to `maxSendableIndex` leave before they are durable here: others write them at the same time. What is committed is told with
-   * the next ones; at once only when there are no more.
+   * Sends entries up to `maxSendableIndex` before they are locally durable, so that followers write in parallel with the leader.
+   * A new commit index is piggybacked on the next append, and is sent immediately only if the whole log is committed.
    */
   replicate(maxSendableIndex: number): void {
     const { log, committed } = this.#store;
@@ -201,7 +204,7 @@ export class Leadership {
         this.#sendNext(id, progress, round);
       }
     }
-    // What was proposed before is committed, so that whoever proposed it hears that from this leader.
+    // Wait until all earlier proposals are committed, so that their proposers get the result from this leader.
     const isTransfereeReady =
       committed === log.lastIndex && this.#progress.get(this.#transferee)?.match === committed;
     if (isTransfereeReady && !this.#hasAskedTransferee) {
@@ -227,12 +230,12 @@ export class Leadership {
     progress.appendSent(previousIndex + entries.length, bytes, committed, round);
   }
 
-  // --- what comes back
+  // --- responses
 
   answered(from: MemberId, message: Appended): void {
     const { log } = this.#store;
     const progress = this.#progress.get(from);
-    // Who does not belong to the group any more is not counted.
+    // Ignore responses from members that have left the group.
     if (progress === undefined || message.index > log.lastIndex) {
       return;
     }
@@ -249,8 +252,8 @@ export class Leadership {
   }
 
   /**
-   * The leader itself counts as far as its own disk is done. Only an entry of its own term shows that a majority agrees;
-   * those before are committed with it.
+   * Advances the commit index. The leader counts towards the quorum only for its durable entries. Only an entry of the current
+   * term is committed by counting replicas; earlier entries are committed with it.
    */
   commitAgreed(): void {
     const { log, committed } = this.#store;
@@ -301,14 +304,14 @@ export class Leadership {
     this.isServing ||= upTo >= this.#firstIndex;
   }
 
-  /** Tickets of reads that may be answered from what is applied. */
+  /** Removes and returns the tickets of the reads that can be served from the applied state. */
   takeReadable(applied: number): readonly number[] {
     return this.#reads.take(this.#store.log, applied, (id) =>
       id === this.#self ? this.#reads.round : (this.#progress.get(id)?.round ?? 0),
     );
   }
 
-  // --- inside
+  // --- internals
 
   #append(kind: number, bytes: Uint8Array): number {
     const index = this.#store.log.lastIndex + 1;
@@ -321,7 +324,7 @@ export class Leadership {
     this.#follow(members);
   }
 
-  /** Who came is probed, who left is forgotten. */
+  /** Starts probing new members and drops the progress of removed ones. */
   #follow(members: Members): void {
     const ids = allOf(members);
     for (const id of [...this.#progress.keys()].filter((known) => !ids.includes(known))) {
@@ -339,7 +342,7 @@ export class Leadership {
     return !this.#silent.has(id) && !progress.isDone(log.lastIndex, committed, this.#reads.round);
   }
 
-  /** Of several that have the same the next one in the list, so that everybody has a turn. */
+  /** Picks the most up-to-date reachable voter. Ties go to the next voter in the list, so that leadership rotates. */
   #bestTransferee(): MemberId {
     const { voters } = this.#store.log.members;
     const at = voters.indexOf(this.#self) + 1;

@@ -1,11 +1,11 @@
-// The log of one group from its marker on, in memory. It knows which entries are damaged and who belongs to the group at any
-// index; what is committed it does not know.
+// Holds one group's Raft log in memory, from the snapshot point on. It tracks damaged entries and the membership at every index,
+// but not the commit index.
 
 import { assert } from "../base/assert.ts";
 import { decodeMembers, type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { countedMembers, type MemberId, type Members, noMembers } from "./members.ts";
 
-/** What an entry takes beside its bytes, more or less. */
+/** The approximate memory use of an entry in addition to its payload, in bytes. */
 const entryOverhead = 100;
 
 interface Membership {
@@ -18,14 +18,16 @@ export const noMarker: SnapshotPoint = { index: 0, term: 0, members: noMembers }
 export class RaftLog {
   #marker: SnapshotPoint;
   readonly #entries: Entry[] = [];
-  /** The marker's, and those of the entries that change them. */
+  /** The membership at the snapshot point, followed by those of the membership entries in the log. */
   #memberships: Membership[];
   #damaged = 0;
-  /** Of all entries. */
+  /** The total payload size of all entries. */
   bytes = 0;
-  /** So many members decide, where most are gone for good; 0: a majority, as always. It is not stored. */
+  /**
+   * The quorum size that an operator set after a majority was permanently lost; 0 means a normal majority. It is not persisted.
+   */
   loweredQuorum = 0;
-  /** Members whose server is known to have lost their data. It is not stored. */
+  /** Members whose server is known to have lost their data. The list is not persisted. */
   deadMembers: readonly MemberId[] = [];
 
   constructor(marker: SnapshotPoint = noMarker) {
@@ -45,22 +47,22 @@ export class RaftLog {
     return this.#entries.at(-1)?.term ?? this.#marker.term;
   }
 
-  /** Entries that are damaged. */
+  /** The number of damaged entries. */
   get damaged(): number {
     return this.#damaged;
   }
 
-  /** In force, whether committed or not. */
+  /** The current membership, whether committed or not. */
   get members(): Members {
     return this.#memberships.at(-1)?.members ?? noMembers;
   }
 
-  /** The members in force, as far as they count for a quorum. */
+  /** The current members that count towards a quorum. */
   get quorumMembers(): Members {
     return countedMembers(this.members, this.deadMembers);
   }
 
-  /** The index with which they came. */
+  /** The index at which the current membership took effect. */
   get membersIndex(): number {
     return this.#memberships.at(-1)?.index ?? 0;
   }
@@ -73,12 +75,12 @@ export class RaftLog {
     return index <= this.#marker.index ? undefined : this.#entries[index - this.#marker.index - 1];
   }
 
-  /** -1: before the marker, or behind the end. */
+  /** Returns -1 for an index before the snapshot point or after the end of the log. */
   termAt(index: number): number {
     return index === this.#marker.index ? this.#marker.term : (this.at(index)?.term ?? -1);
   }
 
-  /** Entries from this index on, as many as have so many bytes together; one at least. */
+  /** Returns entries from `index` on until their size reaches `maxBytes`, and at least one if there is any. */
   from(index: number, maxBytes: number): readonly Entry[] {
     const first = index - this.#marker.index - 1;
     let end = first;
@@ -90,7 +92,7 @@ export class RaftLog {
     return this.#entries.slice(first, end);
   }
 
-  /** The last index that can go when entries of so many bytes are to stay. */
+  /** The highest index that can be compacted while retaining about `keptBytes` of entries. */
   indexBefore(keptBytes: number): number {
     let index = this.lastIndex;
     for (let bytes = 0; index > this.#marker.index; index--) {
@@ -102,7 +104,7 @@ export class RaftLog {
     return index;
   }
 
-  /** Of all that are damaged, the first few. */
+  /** Returns the first `max` damaged entries. */
   damagedEntries(max: number): readonly Entry[] {
     const found: Entry[] = [];
     for (let at = 0; found.length < Math.min(max, this.#damaged); at++) {
@@ -125,7 +127,7 @@ export class RaftLog {
     }
   }
 
-  /** Nothing is left from this index on. */
+  /** Removes the entry at `from` and all later ones. */
   cut(from: number): void {
     assert(from > this.#marker.index, "cannot truncate the log at or before the snapshot index");
     for (const entry of this.#entries.splice(from - this.#marker.index - 1)) {
@@ -134,7 +136,7 @@ export class RaftLog {
     this.#memberships = this.#memberships.filter(({ index }) => index < from);
   }
 
-  /** The same entry, readable again. */
+  /** Replaces a damaged entry with an intact copy. */
   repair(entry: Entry): void {
     const place = entry.index - this.#marker.index - 1;
     const old = this.#entries[place];
@@ -153,7 +155,10 @@ export class RaftLog {
     }
   }
 
-  /** The state has all up to the marker. What follows stays if it followed that; otherwise it was never committed. */
+  /**
+   * Compacts the log up to a snapshot point. Later entries are kept if the log matches that point; otherwise they were never
+   * committed.
+   */
   compactTo(marker: SnapshotPoint): void {
     assert(marker.index >= this.#marker.index, "the snapshot index cannot decrease");
     const isKnown = this.termAt(marker.index) === marker.term;

@@ -1,5 +1,5 @@
-// What a member must not forget: its term, its vote and its log. Changes are made here at once and given away to be written;
-// it knows which of them are durable.
+// Holds a member's persistent Raft state: term, vote and log. Changes take effect in memory immediately and are handed to the
+// caller for writing. The store tracks which of them are durable.
 
 import { type Entry, entryKind, type SnapshotPoint } from "./entry.ts";
 import { RaftLog } from "./log.ts";
@@ -7,7 +7,7 @@ import { isVoter, type MemberId, noMember } from "./members.ts";
 
 export interface SavedState {
   readonly term: number;
-  /** Who got the vote of this term. */
+  /** The member that received this member's vote in this term. */
   readonly vote: MemberId;
   /**
    * The member may have lost entries or votes of terms up to this one; 0 if it never did. It is whole again when it has an entry of a
@@ -18,12 +18,12 @@ export interface SavedState {
 
 export const noState: SavedState = { term: 0, vote: noMember, lostTerm: 0 };
 
-/** Done in order, they give the log again. */
+/** A change to the log. Replaying the writes in order rebuilds the log. */
 export type Write =
   | {
       readonly kind: "entries";
       readonly entries: readonly Entry[];
-      /** Of the entry before the first. */
+      /** The term of the entry that precedes `entries`. */
       readonly previousTerm: number;
     }
   | { readonly kind: "cut"; readonly from: number }
@@ -31,16 +31,16 @@ export type Write =
   | { readonly kind: "mark"; readonly marker: SnapshotPoint };
 
 export interface Changes {
-  /** They are durable when all changes up to this one are. */
+  /** The sequence number of this set of changes, which is passed to `stored` once it and all earlier sets are durable. */
   readonly change: number;
   readonly state: SavedState | null;
   readonly writes: readonly Write[];
-  /** Where the log ends behind them. */
+  /** The end of the log after these changes. */
   readonly lastIndex: number;
   readonly lastTerm: number;
 }
 
-/** As it was found on disk. */
+/** A member's state as recovered from disk. */
 export interface SavedMember {
   readonly state: SavedState;
   readonly log: RaftLog;
@@ -55,14 +55,14 @@ interface Unstored {
 
 export class MemberStore {
   readonly log: RaftLog;
-  /** As the leader said last: there may be more to come. */
+  /** The commit index that the leader last reported. It may be beyond the end of the local log. */
   leaderCommitted = 0;
-  /** Known to be committed. It is not stored: after a start the leader tells. */
+  /** The local commit index. It is not persisted; after a restart it is learned from the leader. */
   committed: number;
   #state: SavedState;
   #isStateNew = false;
   #writes: Write[] = [];
-  /** The last of those, while more entries go into it. */
+  /** The entries of the last write, while further entries can be added to it. */
   #run: Entry[] | null = null;
   #change = 0;
   readonly #unstored: Unstored[] = [];
@@ -79,7 +79,10 @@ export class MemberStore {
     return this.#state;
   }
 
-  /** It decides with others, or did before a change that may not be committed: until that is, nobody else may be able to lead. */
+  /**
+   * True if `id` is a voter, or was one before an uncommitted membership change. Until that commits, it may be the only possible
+   * leader.
+   */
   isNeeded(id: MemberId): boolean {
     const { members, membersIndex } = this.log;
     const isUncommitted = membersIndex > this.committed;
@@ -88,17 +91,17 @@ export class MemberStore {
     );
   }
 
-  /** Entries up to here are durable. */
+  /** The log is durable up to this index. */
   get storedIndex(): number {
     return this.#storedIndex;
   }
 
-  /** The change with which everything done until now is durable. */
+  /** The number of the change that must be durable for all modifications so far to be durable. */
   get wantedChange(): number {
     return this.#change + (this.#isStateNew || this.#writes.length > 0 ? 1 : 0);
   }
 
-  /** No entry that it acknowledged is missing or damaged. */
+  /** True if no entry that this member acknowledged is missing or damaged. */
   get isWhole(): boolean {
     return this.log.damaged === 0 && !this.isRecovering;
   }
@@ -147,7 +150,7 @@ export class MemberStore {
     }
   }
 
-  /** What is to be written now. */
+  /** Removes and returns the changes to write, or null if there are none. */
   take(): Changes | null {
     const change = this.wantedChange;
     if (change === this.#change) {
@@ -164,7 +167,7 @@ export class MemberStore {
     return taken;
   }
 
-  /** All changes up to this one are durable. */
+  /** Records that all changes up to `change` are durable. */
   stored(change: number): void {
     while (this.#unstored[0] !== undefined && this.#unstored[0].change <= change) {
       this.#storedIndex = Math.max(this.#storedIndex, this.#unstored.shift()?.lastIndex ?? 0);
@@ -177,7 +180,7 @@ export class MemberStore {
   }
 }
 
-/** Does again to a log what was written of it. */
+/** Replays a write on a log. */
 export function redo(log: RaftLog, write: Write): void {
   switch (write.kind) {
     case "entries":

@@ -1,18 +1,20 @@
-// Who belongs to a group, as a list of identities and never as a number; and which of them together decide. Two memberships
-// that follow each other have no two majorities without a common member: while one is left for another, both are asked.
+// Defines group membership, always as lists of IDs and never as a count, and computes quorums. Membership changes use joint
+// consensus: during a change, a quorum needs a majority of both the old and the new voters.
 
 import type { Brand } from "../base/brand.ts";
 
-/** A replica of one group on one server: drawn when it is created, and never given again. Here it is only compared. */
+/**
+ * Identifies one replica of a group on one server. It is generated randomly and never reused. This module treats it as opaque.
+ */
 export type MemberId = Brand<string, "MemberId">;
 
 export const noMember: MemberId = "" as MemberId;
 
 export interface Members {
   readonly voters: readonly MemberId[];
-  /** Voters of the membership that is being left: as long as there are any, their majority is needed too. */
+  /** The old voters during joint consensus. While the list is not empty, a quorum also needs a majority of them. */
   readonly leaving: readonly MemberId[];
-  /** They get everything and decide nothing. */
+  /** Members that receive the log but do not vote. */
   readonly learners: readonly MemberId[];
 }
 
@@ -22,7 +24,7 @@ export function isVoter({ voters, leaving }: Members, id: MemberId): boolean {
   return voters.includes(id) || leaving.includes(id);
 }
 
-/** Each once. */
+/** Returns all voters and learners, without duplicates. */
 export function allOf({ voters, leaving, learners }: Members): readonly MemberId[] {
   return [...new Set([...voters, ...leaving, ...learners])];
 }
@@ -42,7 +44,10 @@ export function countedMembers(members: Members, dead: readonly MemberId[]): Mem
   return { ...members, voters: counted(members.voters), leaving: counted(members.leaving) };
 }
 
-/** Whether those who agree can decide. `lowered`: so many are enough, where most are gone for good; 0 is a majority. */
+/**
+ * Whether the agreeing members form a quorum. `lowered` is a quorum size set after a majority was permanently lost; 0 means a
+ * majority.
+ */
 export function isQuorum(
   members: Members,
   agrees: (id: MemberId) => boolean,
@@ -67,7 +72,7 @@ function hasMajority(
   return count * 2 > ids.length || (lowered > 0 && count >= lowered);
 }
 
-/** The highest index that a quorum has, when each has all up to its own. */
+/** The highest index that a quorum has reached, given each member's match index. */
 export function quorumIndex(
   members: Members,
   indexOf: (id: MemberId) => number,

@@ -1,5 +1,5 @@
-// Messages as bytes: the kind, the term, then the fields in the order of message.ts as varints. Entries share what they can:
-// their indexes follow each other. Bytes from outside that are no message give null.
+// Encodes and decodes Raft messages: the kind, the term, then the fields in the order of message.ts as varints. Indexes and terms
+// of entries are delta-encoded. Malformed input decodes to null.
 
 import { unreachable } from "../base/assert.ts";
 import { VarintReader } from "../base/varint-reader.ts";
@@ -27,7 +27,10 @@ const kinds: Readonly<Record<Message["kind"], number>> = {
   fetched: 10,
 };
 
-/** A term a microsecond gets there in thirty years: a later one is no term, and would be the last. */
+/**
+ * Higher terms are invalid, since they could exhaust the range. At one term per microsecond, reaching this takes over thirty
+ * years.
+ */
 const maxTerm = 2 ** 50;
 
 export function writeMessage(writer: VarintWriter, message: Message): void {
@@ -80,7 +83,7 @@ export function writeMessage(writer: VarintWriter, message: Message): void {
   }
 }
 
-/** The bytes may be used again: what entries keep is copied once for all of them. */
+/** The caller may reuse `bytes` afterwards: a message with entries is copied once, and its entries share that copy. */
 export function readMessage(bytes: Uint8Array): Message | null {
   const hasEntries = bytes[0] === kinds.append || bytes[0] === kinds.fetched;
   const reader = new VarintReader(hasEntries ? bytes.slice() : bytes);
@@ -92,7 +95,7 @@ export function readMessage(bytes: Uint8Array): Message | null {
     : message;
 }
 
-/** What is appended follows what is there, and no entry is younger than the leader. */
+/** Checks that indexes and terms are in order, and that no appended entry has a higher term than the leader. */
 function isSound(message: Message): boolean {
   if (message.term > maxTerm) {
     return false;
@@ -199,7 +202,7 @@ function readPlaces(reader: VarintReader): readonly Place[] {
   return places;
 }
 
-/** An index is written as the distance from the one before, a term likewise. */
+/** Writes each index and term as the difference from that of the previous entry. */
 function writeEntries(writer: VarintWriter, entries: readonly Entry[]): void {
   writer.number(entries.length);
   let [index, term] = [0, 0];
@@ -227,7 +230,7 @@ function readEntries(reader: VarintReader): readonly Entry[] {
   return entries;
 }
 
-/** What is damaged is never given to others. */
+/** Validates a received entry. Damaged entries are never sent, so that kind is invalid. */
 function isEntry(kind: number, bytes: Uint8Array): boolean {
   switch (kind) {
     case entryKind.first:

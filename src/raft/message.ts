@@ -1,8 +1,8 @@
-// What members of a group tell each other. Messages are values: nobody changes one that was sent.
+// Defines the Raft messages that the members of a group exchange. Messages are immutable.
 
 import type { Entry, SnapshotPoint } from "./entry.ts";
 
-/** "Would you vote for me, in this term?" Nothing is changed by asking. */
+/** Asks whether the receiver would vote for the sender in `term`. It changes no persistent state. */
 export interface PreVoteRequest {
   readonly kind: "askPreVote";
   readonly term: number;
@@ -12,7 +12,7 @@ export interface PreVoteRequest {
 
 export interface PreVoteResponse {
   readonly kind: "preVote";
-  /** The one that was asked for; of a refusal, that of who refuses. */
+  /** The requested term if the pre-vote is granted; otherwise the responder's current term. */
   readonly term: number;
   readonly isGranted: boolean;
 }
@@ -22,7 +22,7 @@ export interface VoteRequest {
   readonly term: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** The leader wants it: that it is alive is no reason against it. */
+  /** True if the leader requested this election, so that voters must not reject it for having a live leader. */
   readonly isWanted: boolean;
 }
 
@@ -32,14 +32,14 @@ export interface Vote {
   readonly isGranted: boolean;
 }
 
-/** Entries behind one that both should have; without any it only says what is committed. */
+/** Raft's AppendEntries request. Without entries, it only probes the follower and carries the commit index. */
 export interface Append {
   readonly kind: "append";
   readonly term: number;
   readonly previousIndex: number;
   readonly previousTerm: number;
   readonly committed: number;
-  /** Comes back with the answer: who answers has not followed another leader since. */
+  /** The read round. The follower echoes it to confirm that it still follows this leader. */
   readonly round: number;
   readonly entries: readonly Entry[];
 }
@@ -48,24 +48,26 @@ export interface Appended {
   readonly kind: "appended";
   readonly term: number;
   readonly isAccepted: boolean;
-  /** Up to here both logs are the same, and durable there; of a refusal, the `previousIndex` that was refused. */
+  /**
+   * If accepted, the index up to which the follower's durable log matches the leader's; otherwise the rejected `previousIndex`.
+   */
   readonly index: number;
-  /** Of a refusal: the last entry that may be common, by what the follower knows. */
+  /** In a rejection, the follower's last entry that may match the leader's log. */
   readonly hintIndex: number;
   readonly hintTerm: number;
-  /** What the follower knows to be committed. */
+  /** The follower's commit index. */
   readonly committed: number;
   readonly round: number;
 }
 
-/** The log does not reach back to what the follower lacks: it needs a copy of the state, at this marker or later. */
+/** Tells a follower to fetch a snapshot at `marker` or later, because the entries that it needs have been compacted. */
 export interface InstallSnapshot {
   readonly kind: "takeCopy";
   readonly term: number;
   readonly marker: SnapshotPoint;
 }
 
-/** "Be elected now": the leader hands over. */
+/** Tells the transferee of a leadership transfer to start an election immediately. */
 export interface TimeoutNow {
   readonly kind: "takeOver";
   readonly term: number;
@@ -76,7 +78,7 @@ export interface Place {
   readonly term: number;
 }
 
-/** Damaged entries, asked of anybody who may have them. */
+/** Requests intact copies of damaged entries. It can be sent to any member. */
 export interface Fetch {
   readonly kind: "fetch";
   readonly term: number;
@@ -87,9 +89,12 @@ export interface Fetched {
   readonly kind: "fetched";
   readonly term: number;
   readonly entries: readonly Entry[];
-  /** Never had, and never to be taken from the leader of their term any more. Damaged ones are not among them. */
+  /**
+   * Entries that the responder does not have and can no longer accept from the leader of their term. Damaged entries are not
+   * listed.
+   */
   readonly absent: readonly Place[];
-  /** Some are in the state already: there they can be had as a copy. */
+  /** Set if some requested entries have been compacted, so that they are available only as a snapshot. */
   readonly marker: SnapshotPoint | null;
 }
 

@@ -1,4 +1,4 @@
-// What a member has to say, with what must be durable before it may.
+// Queues a member's outgoing Raft messages, each with the change that must be durable before it is sent.
 
 import type { Action } from "./action.ts";
 import type { SnapshotPoint } from "./entry.ts";
@@ -21,17 +21,17 @@ export class Outbox {
     this.#store = store;
   }
 
-  /** Relies on nothing that is not durable yet. */
+  /** Queues a message that does not have to wait for storage. */
   send(to: MemberId, message: Message): void {
     this.#actions.push({ kind: "send", to, message, after: 0 });
   }
 
-  /** Whatever it says, it may rely on all that was changed until now. */
+  /** Queues a message that is sent once all changes made so far are durable. */
   sendStored(to: MemberId, message: Message): void {
     this.#actions.push({ kind: "send", to, message, after: this.#store.wantedChange });
   }
 
-  /** To a leader, about what it sent. */
+  /** Queues a response to a leader's append or snapshot request. */
   answer(to: MemberId, answer: Answer): void {
     const { isAccepted, index, round = 0, hint } = answer;
     const message: Appended = {

@@ -1,12 +1,12 @@
-// What a leader knows of one follower, and how much it may send unasked. A follower whose log is not known yet is probed with
-// one message at a time; one that lacks what the log no longer has must take a copy of the state first.
+// Tracks the leader's view of one follower and limits the data in flight to it. A follower whose log position is unknown is
+// probed with one message at a time. A follower that needs compacted entries must install a snapshot first.
 
 import type { Appended } from "./message.ts";
 
-/** Entries on their way to one follower. */
+/** Limits on the unacknowledged entries in flight to one follower. */
 const maxWindowBytes = 4 * 1024 * 1024;
 const maxWindowMessages = 128;
-/** Without an answer for so long, what was sent counts as lost. */
+/** Messages count as lost after this many ticks without a response. */
 const responseTimeoutTicks = 5;
 
 interface Sent {
@@ -15,12 +15,12 @@ interface Sent {
 }
 
 export class Progress {
-  /** Up to here it has what the leader has, durable. */
+  /** The follower's durable log matches the leader's up to this index. */
   match = 0;
-  /** What is sent next. */
+  /** The index of the next entry to send. */
   next: number;
   mode: "probing" | "replicating" | "copying" = "probing";
-  /** The last round that it answered. */
+  /** The last read round that the follower confirmed. */
   round = 0;
   #knownCommitted = 0;
   #sentRound = 0;
@@ -34,17 +34,17 @@ export class Progress {
     this.next = next;
   }
 
-  /** Up to where it has applied everything, as far as it said. */
+  /** The follower's applied index, as far as its responses show. */
   get applied(): number {
     return Math.min(this.match, this.#knownCommitted);
   }
 
-  /** More entries may be on their way. */
+  /** True if the window allows more entries in flight. */
   get hasRoom(): boolean {
     return this.#sentBytes < maxWindowBytes && this.#sent.length < maxWindowMessages;
   }
 
-  /** Something is to be sent, and may be: entries up to `last`, or that so much is committed. */
+  /** True if a message should be sent now: a probe, entries up to `last`, a new commit index or a new read round. */
   isDue(last: number, committed: number, round: number): boolean {
     if (this.mode !== "replicating") {
       return !this.#isAwaited;
@@ -53,7 +53,7 @@ export class Progress {
     return isBehind || this.#sentCommitted < committed || this.#sentRound < round;
   }
 
-  /** It has, and has said, everything there is. */
+  /** True if the follower has acknowledged the whole log, the commit index and the read round. */
   isDone(lastIndex: number, committed: number, round: number): boolean {
     return this.match === lastIndex && this.#knownCommitted >= committed && this.round >= round;
   }
@@ -110,7 +110,7 @@ export class Progress {
     this.next = Math.max(this.match, Math.min(common, previous - 1)) + 1;
   }
 
-  /** What is on its way may be lost. */
+  /** Returns to probing, because the messages in flight may have been lost. */
   probe(): void {
     if (this.mode === "replicating") {
       this.next = this.match + 1;
@@ -121,7 +121,7 @@ export class Progress {
     this.#forget(Number.POSITIVE_INFINITY);
   }
 
-  /** Called while it is not done. */
+  /** Called on each tick while `isDone` is false. */
   tick(): void {
     this.#ticks++;
     if (this.#ticks >= responseTimeoutTicks) {

@@ -1,5 +1,5 @@
-// One member of a group: it is told what happened and says what is to be done. It has no clock, disk or network; chance is
-// given to it. What it was told to store it counts on only when it hears that this is done.
+// Implements one member of a Raft group as a deterministic state machine that takes events and returns actions. It has no clock,
+// disk or network, and randomness is injected. It relies on a write only after `stored` has reported it as durable.
 
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
@@ -23,7 +23,7 @@ import type {
 import { Outbox } from "./outbox.ts";
 import { answerFetch, Repair } from "./repair.ts";
 
-/** Ticks without a leader before somebody wants to lead, and how much longer it may take, by chance. */
+/** The election timeout: a minimum number of ticks without a leader, plus a random jitter. */
 const minElectionTicks = 5;
 const electionJitterTicks = 10;
 
@@ -43,12 +43,12 @@ export class RaftNode {
   #catchUpIndex: number | null = null;
   /** The term of that leader. Its commit index may be out of date until it has committed an entry of its own term. */
   #catchUpTerm = 0;
-  /** The term in which it was said to lead; 0 is not. */
+  /** The term for which the `lead` action was emitted, or 0. */
   #announcedTerm = 0;
   #error: string | null = null;
   #isErrorReported = false;
 
-  /** The state is there up to `stateIndex`; applying some entries again does it no harm. */
+  /** The state includes the entries up to `stateIndex`. It must tolerate entries that are applied again. */
   constructor(
     id: MemberId,
     saved: SavedMember,
@@ -66,7 +66,7 @@ export class RaftNode {
     this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
     const { term, lostTerm } = saved.state;
     if (!this.isWhole && lostTerm === term) {
-      // It may have confirmed what it lost: a leader that counts on that must not go on.
+      // This member may have acknowledged the lost entries. A new term deposes any leader that still relies on that.
       this.#store.save({ term: term + 1, vote: noMember });
     }
   }
@@ -79,7 +79,7 @@ export class RaftNode {
     return this.#store;
   }
 
-  /** Nobody: there is none, or it is not known. */
+  /** The current leader, or `noMember` if none is known. */
   get leader(): MemberId {
     return this.#leader;
   }
@@ -100,12 +100,12 @@ export class RaftNode {
     return this.#leadership !== null;
   }
 
-  /** Why it takes no part any more. */
+  /** The reason why this node halted, or null. */
   get error(): string | null {
     return this.#error;
   }
 
-  /** Nothing that it confirmed is missing. */
+  /** True if no entry that this member acknowledged is missing or damaged. */
   get isWhole(): boolean {
     return this.#store.isWhole;
   }
@@ -115,7 +115,7 @@ export class RaftNode {
     return this.#store.isRecovering;
   }
 
-  /** It is whole, and has applied everything that was committed when it started or last fell behind. */
+  /** True if the log is intact and the node has applied everything that was committed when it started or last fell behind. */
   get hasCaughtUp(): boolean {
     const target = this.#catchUpIndex ?? Number.POSITIVE_INFINITY;
     const hasApplied =
@@ -128,17 +128,17 @@ export class RaftNode {
     this.#election.electorate = ids;
   }
 
-  /** The state is older than the log: a copy is needed, and until then it does not lead. */
+  /** True if the state is older than the start of the log. The node cannot lead until it has installed a snapshot. */
   get lacksState(): boolean {
     return this.#applied < this.log.marker.index;
   }
 
-  /** Entries that the leader says to be committed, and this member has not applied. */
+  /** The number of entries that the leader reports as committed and this node has not applied. */
   get behind(): number {
     return Math.max(0, this.#store.leaderCommitted - this.#applied);
   }
 
-  /** What a leader knows of the others; null: it does not lead. */
+  /** The leader's view of its followers, or null if this node is not the leader. */
   get followers(): Pick<
     Leadership,
     "matchOf" | "isAppliedByAll" | "transfereeOf" | "commitTogether"
@@ -154,7 +154,7 @@ export class RaftNode {
     return this.#error === null && (isWaiting || this.log.damaged > 0 || this.lacksState);
   }
 
-  // --- what happened
+  // --- events
 
   tick(): void {
     if (this.#error !== null) {
@@ -172,7 +172,7 @@ export class RaftNode {
     }
   }
 
-  /** The server of this member was not heard of for too long. */
+  /** Reports that a member's server has missed its heartbeats. */
   silent(id: MemberId): void {
     this.#silent.add(id);
     if (this.#leader === id) {
@@ -188,14 +188,14 @@ export class RaftNode {
     this.#leadership?.probe(id);
   }
 
-  /** This member says that it does not lead in this term, nor knows who does. */
+  /** Reports that a member is not the leader in `term` and knows of no leader. */
   notLeading(id: MemberId, term: number): void {
     if (this.#leader === id && this.term <= term && id !== this.id) {
       this.#loseLeader();
     }
   }
 
-  /** All changes up to this one are durable. */
+  /** Reports that all changes up to `change` are durable. */
   stored(change: number): void {
     this.#store.stored(change);
     if (this.#election.stored(change)) {
@@ -204,7 +204,7 @@ export class RaftNode {
     this.#leadership?.commitAgreed();
   }
 
-  /** The state is here up to this marker, durable. */
+  /** Reports that a snapshot at `marker` has been installed and is durable. */
   copied(marker: SnapshotPoint): void {
     if (this.#error !== null || marker.index <= this.#applied) {
       return;
@@ -213,14 +213,15 @@ export class RaftNode {
     this.#store.committed = Math.max(this.committed, marker.index);
     this.#applied = marker.index;
     if (this.#leadership !== null) {
-      // It was asked for before the election. The leadership waits for entries that will not be applied here now.
+      // The snapshot was requested before the election. Step down, since the leadership waits for entries that will now never be
+      // applied.
       this.#follow(noMember);
     } else if (this.#leader !== noMember) {
       this.#outbox.answer(this.#leader, { isAccepted: true, index: marker.index });
     }
   }
 
-  /** The state is durable up to here: the log need not have it any more. */
+  /** Compacts the log up to `index`. The state must be durable up to that index. */
   compact(index: number): void {
     const { log } = this;
     const isKnown = index > log.marker.index && index <= this.#applied && log.damaged === 0;
@@ -229,7 +230,7 @@ export class RaftNode {
     }
   }
 
-  /** It takes no part any more: its disk failed, or what it has cannot be true. */
+  /** Stops participating in the group, because storage failed or an invariant was violated. */
   halt(reason: string): void {
     this.#error ??= reason;
     this.#follow(noMember);
@@ -251,44 +252,47 @@ export class RaftNode {
     }
   }
 
-  // --- what is wanted
+  // --- requests
 
-  /** Why nothing new should be proposed now; null: it may be. */
+  /** The reason why proposals are currently rejected, or null. */
   get refusal(): ProposalRefusal | null {
     return this.#leadership === null ? "notLeading" : this.#leadership.refusal;
   }
 
-  /** Its index; it is committed later, or never. The bytes are not changed any more. */
+  /** Returns the index of the new entry, which may or may not be committed. The caller must not modify `bytes` afterwards. */
   propose(bytes: Uint8Array): number | ProposalRefusal {
     return this.refusal ?? this.append(bytes);
   }
 
   /**
-   * The same for what follows from entries that were committed, and cannot be refused. The index is one that is never committed
-   * here when somebody else leads since a moment.
+   * Like `propose`, for entries that result from committed entries and must not be rejected. If this node has just lost the
+   * leadership, nothing is appended and the returned index is never committed for this proposal.
    */
   append(bytes: Uint8Array): number {
     return this.#leadership?.isServing ? this.#leadership.propose(bytes) : this.log.lastIndex + 1;
   }
 
-  /** One change at a time. New voters were learners before, and have nearly everything. */
+  /** Starts a membership change; only one can be in progress. New voters must be learners that have nearly caught up. */
   changeMembers(voters: readonly MemberId[], learners: readonly MemberId[]): MembersRefusal | null {
     return this.#leadership === null
       ? "notLeading"
       : this.#leadership.changeMembers(voters, learners);
   }
 
-  /** Somebody else leads soon, this one if it can. False: nobody can. */
+  /** Starts a leadership transfer to `to`, or by default to the most up-to-date voter. Returns false if that is not possible. */
   transferLeadership(to: MemberId = noMember): boolean {
     return this.#leadership?.transferLeadership(to) ?? false;
   }
 
-  /** A ticket: the read duty with it says that the state may be read. Null: somebody else leads, or nobody. */
+  /**
+   * Starts a linearizable read. Returns a ticket that a later `read` action releases, or null if this node is not a serving
+   * leader.
+   */
   read(): number | null {
     return this.#leadership?.read() ?? null;
   }
 
-  /** Asks whether it would be elected, and if so, to be elected. */
+  /** Starts a pre-vote, followed by an election if it succeeds. */
   campaign(): void {
     this.#electionTimeout = this.#randomElectionTimeout(minElectionTicks);
     if (this.isRecovering && this.#leader === noMember) {
@@ -300,9 +304,9 @@ export class RaftNode {
     }
   }
 
-  // --- what is to be done
+  // --- actions
 
-  /** New entries up to `maxSendableIndex` leave now; the others wait for more. */
+  /** Returns the pending actions. Entries up to `maxSendableIndex` are sent now; later ones are held back for batching. */
   takeActions(maxSendableIndex: number = Number.POSITIVE_INFINITY): readonly Action[] {
     this.#leadership?.replicate(maxSendableIndex);
     if (this.#leadership?.isOver) {
@@ -331,7 +335,7 @@ export class RaftNode {
     return actions;
   }
 
-  // --- inside
+  // --- internals
 
   get #mayCampaign(): boolean {
     return this.#leadership === null && !this.lacksState && this.#election.mayCampaign;
@@ -342,7 +346,7 @@ export class RaftNode {
     return isQuorum(quorumMembers, (id) => !this.#silent.has(id), loweredQuorum);
   }
 
-  /** Takes over a later term. False: the message is of an earlier one, or not heeded. */
+  /** Adopts a higher term from the message. Returns false if the message is stale or must be ignored. */
   #isOfThisTerm(from: MemberId, message: Exclude<Message, Fetch | Fetched>): boolean {
     const { term } = this;
     if (message.kind === "askPreVote") {
@@ -363,7 +367,7 @@ export class RaftNode {
       }
       return isHeeded;
     }
-    // Who sends it has to learn that its term is over.
+    // Tell a sender with a stale term about the current one.
     if (message.term < term && (message.kind === "append" || message.kind === "takeCopy")) {
       this.#outbox.answer(from, { isAccepted: false, index: 0 });
     } else if (message.term < term && message.kind === "askVote") {
@@ -374,13 +378,13 @@ export class RaftNode {
 
   #handle(from: MemberId, message: Exclude<Message, Fetch | Fetched>): void {
     if (message.kind === "askPreVote" && this.#leader === from) {
-      // Who wants to lead does not.
+      // A leader that asks for a pre-vote has stepped down.
       this.#loseLeader();
     }
     const hasLeader = this.#leader !== noMember;
     switch (message.kind) {
       case "askPreVote":
-        // Who asks does not know its leader.
+        // A member that asks for a pre-vote does not know the leader.
         this.#leadership?.probe(from);
         this.#election.handlePreVote(from, message, hasLeader);
         if (!hasLeader && !this.lacksState && this.#election.mustCampaignIn(message)) {
@@ -491,7 +495,7 @@ export class RaftNode {
     }
   }
 
-  /** What is damaged, or a whole state, from one after the other. */
+  /** Requests damaged entries or a snapshot from the peers in rotation. */
   #fetch(): void {
     const known = new Set([...allOf(this.log.members), this.#leader]);
     const peers = [...known].filter(
@@ -505,7 +509,10 @@ export class RaftNode {
     }
   }
 
-  /** What is not durable here is not applied, even when others have it: a restart begins with no more than the log has. */
+  /**
+   * Applies only entries that are locally durable, even if more are committed, so that the state is never ahead of the log after
+   * a restart.
+   */
   #apply(actions: Action[]): void {
     const upTo = Math.min(this.committed, this.#store.storedIndex);
     const entries: Entry[] = [];

@@ -1,21 +1,21 @@
-// Reads that wait until a majority has confirmed that the leader still leads. All that come between two rounds of messages
-// share the next one; no clock is needed.
+// Holds linearizable reads until a quorum has confirmed that this node is still the leader. All reads that arrive between two
+// rounds of messages share the next round. No clock is needed.
 
 import type { RaftLog } from "./log.ts";
 import { isQuorum, type MemberId } from "./members.ts";
 
 interface Read {
   readonly ticket: number;
-  /** What a reader must see. */
+  /** The commit index that must be applied before the read is served. */
   readonly index: number;
-  /** The round that confirms it. */
+  /** The round that confirms the leadership for this read. */
   readonly round: number;
 }
 
 const none: readonly number[] = [];
 
 export class Reads {
-  /** The last round that was begun. */
+  /** The most recently started round. */
   round = 0;
   readonly #waiting: Read[] = [];
   #lastTicket = 0;
@@ -36,7 +36,7 @@ export class Reads {
     }
   }
 
-  /** Tickets of those who may read what is applied. `roundOf`: the last round that a member answered. */
+  /** Removes and returns the tickets of the reads that can be served. `roundOf` gives the last round that a member confirmed. */
   take(
     { quorumMembers, loweredQuorum }: RaftLog,
     applied: number,

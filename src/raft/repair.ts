@@ -1,5 +1,5 @@
-// Damaged entries are fetched from whoever has them. What nobody has is cut only when a majority says that it never had it and
-// never will: a damaged one says nothing of that kind.
+// Repairs damaged log entries by fetching them from peers. An entry is truncated only if a quorum reports that it does not have
+// the entry and can never accept it. A member whose own log is damaged never makes such a report.
 
 import { type Entry, entryKind } from "./entry.ts";
 import type { MemberStore } from "./member-store.ts";
@@ -14,14 +14,14 @@ export class Repair {
   readonly #store: MemberStore;
   #ticks = 0;
   #turn = 0;
-  /** Who never had the entry at this index, of this term. */
+  /** For the index of each damaged entry, the members that reported the entry as absent. */
   readonly #absent: Map<number, Set<MemberId>> = new Map();
 
   constructor(store: MemberStore) {
     this.#store = store;
   }
 
-  /** Now and then the next of those who may know. */
+  /** Returns the next peer to ask, in rotation, once every `askedTicks` ticks; otherwise null. */
   tick(peers: readonly MemberId[]): MemberId | null {
     this.#ticks++;
     if (this.#ticks % askedTicks !== 0) {
@@ -69,7 +69,7 @@ export class Repair {
   }
 }
 
-/** What this member can say of entries that another one lacks. */
+/** Builds the response to a peer's request for damaged entries. */
 export function answerFetch({ log, state, isWhole }: MemberStore, { wanted }: Fetch): Fetched {
   const entries: Entry[] = [];
   const absent: Place[] = [];
