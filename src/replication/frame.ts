@@ -1,5 +1,5 @@
-// What servers send each other: frames of items for many groups, each with its kind. Bytes that are none of that are told, and
-// the rest of the frame is not read.
+// Encodes and decodes the frames that servers exchange for replication. A frame holds typed items for many groups. Decoding stops
+// at the first invalid item.
 
 import { VarintReader } from "../base/varint-reader.ts";
 import { VarintWriter } from "../base/varint-writer.ts";
@@ -28,7 +28,7 @@ const itemKind = {
 export const protocolLevel = 1;
 export const readIndexLevel = 1;
 
-/** From one replica of a group to another. */
+/** Identifies the group and the sending and receiving replicas of an item. */
 export interface Address {
   readonly group: string;
   readonly from: MemberId;
@@ -41,12 +41,12 @@ export interface NotLeading {
   readonly term: number;
 }
 
-/** The server is there. Another incarnation is another process. */
+/** Shows that the sending server is alive. A different incarnation means a different process. */
 export interface Heartbeat {
   readonly kind: "beat";
   readonly incarnation: number;
   readonly level: number;
-  /** Groups that it led, and whose leader it does not know. */
+  /** Groups that the sender used to lead and whose current leader it does not know. */
   readonly notLeading: readonly NotLeading[];
 }
 
@@ -55,10 +55,10 @@ export interface RaftItem extends Address {
   readonly message: Message;
 }
 
-/** The next piece of a state, or the same again. */
+/** Requests the next chunk of a snapshot, or the previous one again. */
 export interface ChunkRequest extends Address {
   readonly kind: "askPiece";
-  /** Drawn by who asks. */
+  /** Chosen randomly by the requester. */
   readonly snapshotId: number;
   readonly piece: number;
 }
@@ -68,22 +68,22 @@ export interface Piece extends Address {
   readonly snapshotId: number;
   readonly piece: number;
   readonly isLast: boolean;
-  /** What the copy is. */
+  /** The log position and membership of the snapshot. */
   readonly marker: SnapshotPoint;
-  /** Where they lie in the frame. */
+  /** A view into the frame, not a copy. */
   readonly bytes: Uint8Array;
 }
 
-/** What one state wants to know of another one. */
+/** A request from one replica's state machine to another's, outside the log. */
 interface Question extends Address {
   readonly kind: "question";
-  /** Where they lie in the frame. */
+  /** A view into the frame, not a copy. */
   readonly bytes: Uint8Array;
 }
 
 interface Answer extends Address {
   readonly kind: "answer";
-  /** Where they lie in the frame. */
+  /** A view into the frame, not a copy. */
   readonly bytes: Uint8Array;
 }
 
@@ -120,12 +120,12 @@ export class FrameWriter {
     return this.#writer.length;
   }
 
-  /** Valid until the next item. */
+  /** The encoded frame, valid until the next item is added. */
   get bytes(): Uint8Array {
     return this.#writer.bytes;
   }
 
-  /** Keeps no more memory than `most`. */
+  /** Empties the frame and releases any buffer larger than `max` bytes. */
   clear(max: number): void {
     this.#writer.trim(max);
     this.#message.trim(max);
@@ -184,7 +184,7 @@ export class FrameWriter {
   }
 }
 
-/** Items until something cannot be read. */
+/** Yields the items of a frame, up to the first one that cannot be decoded. */
 export function* readFrame(bytes: Uint8Array): IterableIterator<FrameItem> {
   const reader = new VarintReader(bytes);
   if (reader.byte() !== frameVersion) {

@@ -1,22 +1,22 @@
-// Which groups of a server need something now and then: the others are not looked at.
+// Tracks which groups need periodic work, so that idle groups are never visited.
 
 import type { NotLeading } from "./frame.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
 
-/** Groups without a leader that are told of in one beat. */
+/** The maximum number of leaderless groups reported in one heartbeat. */
 const maxLeaderlessGroups = 500;
 
 export class GroupDemand {
-  /** They wait for something, or for a leader. */
+  /** Groups that need ticks, because they wait for a response or a leader. */
   readonly ticking: Set<ReplicaGroup> = new Set();
-  /** Their logs have something that the state has too, or will have. */
+  /** Groups whose logs have entries that can be compacted now or later. */
   readonly untrimmed: Set<ReplicaGroup> = new Set();
-  /** Others may take them for leaders. */
+  /** Groups in which peers may wrongly believe that the local replica is the leader. */
   readonly missed: Set<ReplicaGroup> = new Set();
-  /** Their new entries wait for the disk. */
+  /** Groups whose new entries are held back until the current journal write completes. */
   readonly held: Set<ReplicaGroup> = new Set();
 
-  /** Something was done for the group: it may need something else now. */
+  /** Updates the sets after work was done for a group. */
   look(group: ReplicaGroup): void {
     put(this.ticking, group, group.wantsTicks);
     put(this.missed, group, group.isMissed);
@@ -24,7 +24,10 @@ export class GroupDemand {
     put(this.held, group, group.isHeld);
   }
 
-  /** Of those that a peer has, too. When there are very many, some in this beat and others in the next. */
+  /**
+   * Returns the `missed` groups among those shared with a peer. If there are too many, successive heartbeats take turns reporting
+   * them.
+   */
   notLeadingAmong(groups: ReadonlySet<ReplicaGroup> | undefined): readonly NotLeading[] {
     const reported: NotLeading[] = [];
     for (const group of [...this.missed]) {
@@ -33,7 +36,7 @@ export class GroupDemand {
       }
       if (groups?.has(group)) {
         reported.push({ group: group.name, from: group.id, term: group.term });
-        // Behind those that were not told yet.
+        // Move the group to the end, after those that have not been reported yet.
         this.missed.delete(group);
         this.missed.add(group);
       }

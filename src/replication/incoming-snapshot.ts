@@ -1,10 +1,10 @@
-// The state of another replica as it comes in, piece by piece, each asked for when the one before is here.
+// Receives a snapshot from another replica, requesting each chunk after the previous one has arrived.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type { Address, ChunkRequest, Piece } from "./frame.ts";
 import type { ReplicatedState, SnapshotTarget } from "./replicated-state.ts";
 
-/** A piece that did not come by then is asked for again, and after some more the copy is given up. */
+/** A missing chunk is requested again every `askAgainTicks`, and the transfer is abandoned after `timeoutTicks`. */
 const askAgainTicks = 10;
 const timeoutTicks = 50;
 
@@ -41,7 +41,10 @@ export class IncomingSnapshot {
     }
   }
 
-  /** Gives what it is a copy of, once all of it is here. `isOld`: the state went on meanwhile and is further. */
+  /**
+   * Adds a chunk, and returns the target once the snapshot is complete. `isOld` tells whether the local state has overtaken the
+   * snapshot.
+   */
   take(piece: Piece, isOld: (marker: SnapshotPoint) => boolean): SnapshotTarget | null {
     const isNext = piece.snapshotId === this.#snapshot && piece.piece === this.#piece;
     if (this.isOver || !isNext) {

@@ -1,11 +1,11 @@
-// The state of this replica as another one takes it. The piece that was sent last is kept, as it may be asked for again.
+// Serves a snapshot of the local state to another replica. The chunk that was sent last is kept in case it is requested again.
 
 import type { SnapshotPoint } from "../raft/entry.ts";
 import type { ChunkRequest, Piece } from "./frame.ts";
 import type { SnapshotSource } from "./replicated-state.ts";
 
 const timeoutTicks = 100;
-/** The last piece may have been lost. */
+/** How long the transfer stays open after the final chunk, which may have been lost. */
 const sentTicks = 15;
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -30,7 +30,7 @@ export class OutgoingSnapshot {
       this.#piece = piece;
       this.#bytes = this.#source.next();
       if (this.#source.isBroken === true) {
-        // Who takes it gives up in time, and asks anew.
+        // The receiver times out and requests a new snapshot.
         this.close();
       }
     }

@@ -1,19 +1,22 @@
-// How frames get to other servers. Whoever has connections implements it; what is in a frame is not its business.
+// Defines the transport that carries replication frames between servers. Frames are opaque to it.
 
 import type { PeerId } from "./replica-id.ts";
 
 export interface PeerListener {
-  /** The bytes are read before this returns. Frames of one connection arrive in the order in which they were sent. */
+  /**
+   * Delivers a frame, which is consumed before the call returns. Frames on one connection arrive in the order in which they were
+   * sent.
+   */
   frame(from: PeerId, bytes: Uint8Array): void;
-  /** There is a connection, for the first time or again: frames sent before may be lost. */
+  /** Reports a new or re-established connection. Frames sent earlier may have been lost. */
   connected(peer: PeerId): void;
-  /** Its process is gone, most likely: the connection ended, and another one was refused, or did not come soon. */
+  /** Reports that the peer is probably down: its connection closed, and a new one was refused or not established in time. */
   refused(peer: PeerId): void;
 }
 
 export interface PeerTransport {
-  /** Who hears of it; called once, before anything else. `self` is how others know this server. */
+  /** Registers the listener; called once, before any other method. `self` is the ID by which peers know this server. */
   listen(self: PeerId, listener: PeerListener): void;
-  /** The bytes may be used again when this returns. A frame may be lost, then and later; nobody has to be told. */
+  /** Sends a frame, which may be lost at any time without notice. The caller may reuse the bytes after the call returns. */
   send(to: PeerId, frame: Uint8Array): void;
 }

@@ -1,4 +1,4 @@
-// Who of the other servers is alive. It is found out once for each server, by beats, and not by each of its groups.
+// Tracks the liveness of peer servers and batches the items sent to each. Heartbeats are exchanged per server, not per group.
 
 import {
   type FrameItem,
@@ -10,15 +10,15 @@ import {
 import type { PeerTransport } from "./peer-transport.ts";
 import type { PeerId } from "./replica-id.ts";
 
-/** A frame is sent when it has so much; what is in one item is not divided. */
+/** A frame is sent as soon as it reaches this size. Items are never split. */
 const maxFrameBytes = 1024 * 1024;
-/** Of a frame's memory that is kept from one beat to the next: fresh pages cost more than what is copied into them. */
+/** The largest frame buffer that is kept between heartbeats. Faulting in new pages costs more than copying data into them. */
 const maxBusyBytes = 16 * 1024 * 1024;
-/** Between two beats. */
+/** The heartbeat interval. */
 export const heartbeatTicks = 4;
-/** Not heard of for so long, a server counts as gone. */
+/** A peer is considered down after this long without a frame. */
 const silentMillis = 1500;
-/** Ticks come every 100 ms; when they come so late, this process slept, and heard nobody for that reason. */
+/** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
 const sleptMillis = 700;
 
 interface Peer {
@@ -31,12 +31,12 @@ interface Peer {
 
 export interface Silence {
   readonly millis: number;
-  /** It counts as gone. */
+  /** True if the peer is considered down. */
   readonly isSilent: boolean;
 }
 
 export interface PeersOwner {
-  /** Groups that this server led and whose leader it does not know, of those that the peer has too. */
+  /** The groups shared with `peer` that this server used to lead and whose current leader it does not know. */
   notLeadingAt(peer: PeerId): readonly NotLeading[];
   silent(peer: PeerId): void;
   onPeerActive(peer: PeerId): void;
@@ -57,7 +57,7 @@ export class Peers {
     this.#tickMillis = nowMillis;
   }
 
-  /** Groups have replicas there. Until it was silent for long it counts as alive. */
+  /** Starts tracking a peer. It counts as alive until it has been silent for `silentMillis`. */
   know(id: PeerId): void {
     if (!this.#peers.has(id)) {
       const lastSeenMillis = this.#tickMillis;
@@ -76,7 +76,7 @@ export class Peers {
     return peer !== undefined && peer.incarnation !== 0 && !peer.isSilent;
   }
 
-  /** For how long nothing came from there. */
+  /** Returns the time since the last frame from the peer. */
   silenceOf(id: PeerId): Silence {
     const { lastSeenMillis, isSilent } = this.#peers.get(id) ?? {
       lastSeenMillis: this.#tickMillis,
@@ -95,7 +95,7 @@ export class Peers {
     }
   }
 
-  /** Something was posted since. */
+  /** True if any item has been posted but not sent. */
   get hasPosts(): boolean {
     for (const { frame } of this.#peers.values()) {
       if (!frame.isEmpty) {
@@ -105,7 +105,7 @@ export class Peers {
     return false;
   }
 
-  /** One frame for each, with all that was posted. */
+  /** Sends each peer one frame with all items posted to it. */
   flush(): void {
     for (const [id, peer] of this.#peers) {
       if (!peer.frame.isEmpty) {
@@ -140,7 +140,9 @@ export class Peers {
     }
   }
 
-  /** Something came from it. Who sends beats wants some: it may have groups here that do not know it yet. */
+  /**
+   * Records a frame from a peer. An unknown peer is tracked too: it expects heartbeats, and the local groups may not list it yet.
+   */
   markActive(id: PeerId): void {
     this.know(id);
     const peer = this.#peers.get(id);

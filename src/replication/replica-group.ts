@@ -1,4 +1,4 @@
-// One group's replica on this server: it does for its member what that wants done, with the journal, the peers and the state.
+// Runs one group's replica on this server: performs the Raft node's actions against the journal, the peers and the state machine.
 
 import { unreachable } from "../base/assert.ts";
 import type { IntegerSource } from "../base/ids.ts";
@@ -14,13 +14,15 @@ import type { FrameItem, ReplicaMessage } from "./frame.ts";
 import { ReadIndex } from "./read-index.ts";
 import type { ReplicatedState } from "./replicated-state.ts";
 
-/** Entries that are kept for members which are a little behind, when the state has them. */
+/** The bytes of applied entries that are retained after compaction, so that slightly lagging followers need no snapshot. */
 const maxRetainedBytes = 1024 * 1024;
-/** Between two members that ask to be elected when they meet. */
+/** The delay between the campaigns of successive voters after a peer connects. */
 const turnTicks = 2;
-/** Committed entries that a replica may lack and still counts as up to date. */
+/** A replica that lacks at most this many committed entries counts as up to date. */
 const maxLagEntries = 1000;
-/** A group without anything new for so long keeps none, if it has more than these: a few are not worth what it costs to sync a state. */
+/**
+ * A group that is idle for `idleTicks` compacts its whole log. Below `maxIdleBytes`, that does not justify a sync of the state.
+ */
 const idleTicks = 100;
 const maxIdleBytes = 16 * 1024;
 
@@ -30,7 +32,7 @@ const maxPurgeDelayTicks = 50;
 export interface GroupOwner {
   readonly draw: IntegerSource;
   readonly wallNanos: bigint;
-  /** Something is to be done for it, at the end of the turn. */
+  /** Schedules the group's pending work for the end of the turn. */
   touch(group: ReplicaGroup): void;
   change(group: ReplicaGroup, changes: Changes): void;
   send(group: ReplicaGroup, to: MemberId, message: Message): void;
@@ -51,32 +53,32 @@ export class ReplicaGroup {
   readonly id: MemberId;
   readonly state: ReplicatedState;
   readonly readIndex: ReadIndex;
-  /** When its present leadership began; null: it does not lead. */
+  /** The time at which the current leadership began, or null if this replica is not the leader. */
   leaderSinceNanos: bigint | null = null;
   readonly #owner: GroupOwner;
   #node: RaftNode;
   #held: Held[] = [];
   #storedChange = 0;
-  /** Entries behind that wait for the disk, and then leave together. */
+  /** Later entries are held back until the current journal write completes, and are then sent as one batch. */
   #maxSendableIndex = 0;
-  /** The state has all up to here. */
+  /** The state includes all entries up to this index. */
   #stateIndex: number;
   #idleTicks = 0;
   #peersOf: Members | null = null;
   #peers: readonly MemberId[] = [];
   readonly #readers: Map<number, (isGood: boolean) => void> = new Map();
   #leaderlessTicks = 0;
-  /** Until it asks to be elected, if nobody leads. */
+  /** The ticks until this replica campaigns, unless there is a leader by then. */
   #turnTicks = 0;
-  /** Who served last since this process began; nobody at first. */
+  /** The most recent serving leader since this process started; initially `noMember`. */
   lastLeader: MemberId = noMember;
-  /** It led since this process began: others may still believe that it does. */
+  /** True if this replica has been the leader since this process started, so that peers may still believe that it is. */
   #hasBeenLeader = false;
   /** The entries up to this index hold data that must not stay on disk; 0 if there are none. */
   #purgeIndex = 0;
   #purgeTicks = 0;
 
-  /** `isIntact`: the state has all that the log has given away. Otherwise a copy of another one's is needed. */
+  /** `isIntact` means that the state includes all compacted entries. Otherwise the replica needs a snapshot from a peer. */
   constructor(
     name: string,
     id: MemberId,
@@ -93,13 +95,13 @@ export class ReplicaGroup {
     this.#node = new RaftNode(id, saved, owner.draw, this.#stateIndex);
   }
 
-  // --- for whom the state is
+  // --- interface for the state machine
 
   get isLeading(): boolean {
     return this.#node.isLeading;
   }
 
-  /** Nobody: there is none, or it is not known. */
+  /** The current leader, or `noMember` if none is known. */
   get leader(): MemberId {
     return this.#node.leader;
   }
@@ -108,17 +110,17 @@ export class ReplicaGroup {
     return this.#node.term;
   }
 
-  /** What it has to go on with. */
+  /** The term, vote and log from which the replica can be resumed. */
   get saved(): SavedMember {
     return this.#node.saved;
   }
 
-  /** All of that is durable. */
+  /** True if all of `saved` is durable. */
   get isStored(): boolean {
     return this.#storedChange >= this.#node.saved.wantedChange;
   }
 
-  /** Nobody: it gave none in this term. */
+  /** The vote in the current term, or `noMember`. */
   get vote(): MemberId {
     return this.#node.saved.state.vote;
   }
@@ -139,23 +141,23 @@ export class ReplicaGroup {
     return this.#node.committed;
   }
 
-  /** It has, more or less, all that its leader says to be committed. */
+  /** True if this replica has applied nearly all entries that the leader reports as committed. */
   get isUpToDate(): boolean {
     return this.#node.behind <= maxLagEntries && !this.#node.lacksState;
   }
 
-  /** Somebody else leads, or this member has applied all that was decided before it was elected. */
+  /** True if another replica is the leader, or this one is and has applied all entries of earlier terms. */
   get isServed(): boolean {
     const { leader } = this.#node;
     return leader === this.id ? this.leaderSinceNanos !== null : leader !== noMember;
   }
 
-  /** For how many ticks it has waited for a leader that serves. */
+  /** The number of ticks that the group has been without a serving leader. */
   get leaderlessTicks(): number {
     return this.isServed ? 0 : this.#leaderlessTicks;
   }
 
-  /** Nothing that it confirmed is missing: it may vote. */
+  /** True if no entry that this replica acknowledged is missing or damaged, so that it may vote. */
   get isWhole(): boolean {
     return this.#node.isWhole;
   }
@@ -165,7 +167,7 @@ export class ReplicaGroup {
     return this.#node.isRecovering;
   }
 
-  /** It is whole, and has applied everything that was committed when it started or last fell behind. */
+  /** True if the log is intact and the replica has applied everything that was committed when it started or last fell behind. */
   get hasCaughtUp(): boolean {
     return this.#node.hasCaughtUp;
   }
@@ -181,20 +183,20 @@ export class ReplicaGroup {
     this.#owner.touch(this);
   }
 
-  /** Why it takes no part. */
+  /** The reason why this replica halted, or null. */
   get error(): string | null {
     return this.#node.error;
   }
 
-  /** Why nothing new should be proposed now; null: it may be. */
+  /** The reason why proposals are currently rejected, or null. */
   get refusal(): ProposalRefusal | null {
     return this.#node.refusal;
   }
 
   /**
-   * The index that it will be applied with, above that of the one before. For a state that asks `refusal` before it takes
-   * something new: what follows from entries is never refused. When this leads no more the state hears it in the same turn,
-   * and the entry is never applied.
+   * Appends an entry unconditionally and returns its index. The state must check `refusal` before it accepts new requests;
+   * entries that result from other entries are never rejected. If the leadership has been lost, the state is notified in the same
+   * turn and the entry is never applied.
    */
   append(bytes: Uint8Array): number {
     this.#owner.touch(this);
@@ -206,13 +208,16 @@ export class ReplicaGroup {
     this.#node.followers?.commitTogether(first, last);
   }
 
-  /** Its index in the log, which rises with each proposal. The bytes must not be changed any more. */
+  /** Returns the index of the new entry, or the reason for rejecting it. The caller must not modify `bytes` afterwards. */
   propose(bytes: Uint8Array): number | ProposalRefusal {
     this.#owner.touch(this);
     return this.#node.propose(bytes);
   }
 
-  /** `onReady` hears whether this is still the leader, and the state has all that was committed when this was called. */
+  /**
+   * Starts a linearizable read. `onReady` gets true if this replica is still the leader and has applied everything committed
+   * before the call.
+   */
   read(onReady: (isGood: boolean) => void): void {
     const ticket = this.#node.read();
     if (ticket === null) {
@@ -227,21 +232,24 @@ export class ReplicaGroup {
     return (this.#node.followers?.transfereeOf(to) ?? noMember) !== noMember;
   }
 
-  /** Somebody else leads soon. False: this one does not lead, or nobody else can. */
+  /** Starts a leadership transfer. Returns false if this replica is not the leader or there is no eligible transferee. */
   transferLeadership(to: MemberId = noMember): boolean {
     this.#owner.touch(this);
     return this.#node.transferLeadership(to);
   }
 
-  /** New voters were learners before. Null: it has begun, and ends by itself. */
+  /**
+   * Starts a membership change, which completes by itself. New voters must already be learners. Returns null, or the reason for a
+   * rejection.
+   */
   changeMembers(voters: readonly MemberId[], learners: readonly MemberId[]): MembersRefusal | null {
     this.#owner.touch(this);
     return this.#node.changeMembers(voters, learners);
   }
 
   /**
-   * Where most members are gone for good, so many decide; 0: a majority, as always. What only those had who are gone is lost, and two
-   * parts that both do this become two groups: only by order of somebody who knows.
+   * Sets the quorum size after a majority was permanently lost; 0 restores the normal majority. Entries that only the lost
+   * members had are lost, and doing this on both sides of a partition splits the group, so only an operator may request it.
    */
   lowerQuorum(needed: number): void {
     if (this.log.loweredQuorum !== needed) {
@@ -261,13 +269,16 @@ export class ReplicaGroup {
     }
   }
 
-  /** How many have to agree. */
+  /** The number of votes that form a quorum. */
   get quorum(): number {
     const { quorumMembers, loweredQuorum } = this.log;
     return loweredQuorum || Math.floor(quorumMembers.voters.length / 2) + 1;
   }
 
-  /** A question is dropped while the state is halted or waits for a snapshot, because its answer could be wrong. */
+  /**
+   * Delivers a message to the state. Requests are dropped while it is halted or waits for a snapshot, because the response could
+   * be wrong.
+   */
   receive(talk: ReplicaMessage): void {
     if (talk.kind === "answer" || (this.error === null && !this.#node.lacksState)) {
       this.state.receive?.(talk);
@@ -279,28 +290,28 @@ export class ReplicaGroup {
     this.#owner.post(to, { kind, group: this.name, from: this.id, to, bytes });
   }
 
-  /** Of a leader: how far this member is. */
+  /** A member's match index. Only meaningful on the leader. */
   matchOf(id: MemberId): number {
     return this.#node.followers?.matchOf(id) ?? 0;
   }
 
-  /** Of a leader: whether everybody who can has applied all up to here. */
+  /** Whether every reachable follower has applied the log up to `index`. Only meaningful on the leader. */
   isAppliedByAll(index: number): boolean {
     return this.#node.followers?.isAppliedByAll(index) ?? false;
   }
 
-  // --- for the one that drives it
+  // --- interface for the replicator
 
   get wantsTicks(): boolean {
     return this.#node.wantsTicks;
   }
 
-  /** Others may take it for the leader, and it is not. */
+  /** True if peers may wrongly believe that this replica is still the leader. */
   get isMissed(): boolean {
     return this.#hasBeenLeader && (this.#node.leader === noMember || this.#node.error !== null);
   }
 
-  /** All whom it may have to talk to: the same list as long as the members are the same. */
+  /** The other members. The same array is returned until the membership changes. */
   get peers(): readonly MemberId[] {
     const { members } = this.#node.log;
     if (members !== this.#peersOf) {
@@ -310,12 +321,12 @@ export class ReplicaGroup {
     return this.#peers;
   }
 
-  /** Nothing came for long: its log is looked at less often. */
+  /** True if no entry has been applied for a while. An idle group's log is checked for compaction less often. */
   get isIdle(): boolean {
     return this.#idleTicks > idleTicks;
   }
 
-  /** What it has in the log cannot be told any more than what the disk has: it begins anew with that. */
+  /** Restarts the Raft node from the state on disk, because the in-memory log cannot be trusted after a journal failure. */
   restart(saved: SavedMember): void {
     this.#held = [];
     this.#storedChange = 0;
@@ -333,13 +344,13 @@ export class ReplicaGroup {
     }
   }
 
-  /** This member can be reached, and with it there may be enough to elect somebody: that is tried soon, by one after the other. */
+  /** Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, one after the other. */
   connected(id: MemberId): void {
     this.withNode((node) => node.onPeerActive(id));
     this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * turnTicks;
   }
 
-  /** Something happens to its member. */
+  /** Passes an event to the Raft node and schedules the resulting work. */
   withNode(event: (node: RaftNode) => void): void {
     event(this.#node);
     this.#owner.touch(this);
@@ -355,14 +366,16 @@ export class ReplicaGroup {
     }
   }
 
-  /** By order: what was to be stored is, and the state hears of it before this returns. */
+  /** Halts the replica on request. Pending changes are passed to the journal, and the state is notified before this returns. */
   halt(reason: string): void {
     this.work(false);
     this.withNode((node) => node.halt(reason));
     this.work(false);
   }
 
-  /** `isWriting`: what comes now will be written when the disk is done with what came before, and leaves then. */
+  /**
+   * Performs the node's actions. If `isWriting`, the journal is busy, and new entries are sent when their own write can start.
+   */
   work(isWriting: boolean): void {
     if (!isWriting) {
       this.release();
@@ -377,17 +390,17 @@ export class ReplicaGroup {
     }
   }
 
-  /** What the log has by now may leave. */
+  /** Allows all entries that are now in the log to be sent. */
   release(): void {
     this.#maxSendableIndex = this.#node.log.lastIndex;
   }
 
-  /** Entries wait for the disk. */
+  /** True if entries are held back until the current journal write completes. */
   get isHeld(): boolean {
     return this.#node.isLeading && this.#maxSendableIndex < this.#node.log.lastIndex;
   }
 
-  /** The log gives away what the state has for good. False: nothing is left to give away. */
+  /** Compacts entries that the state has stored durably. Returns false if nothing is left to compact. */
   trim(ticks: number): boolean {
     this.#idleTicks += ticks;
     const { log, applied } = this.#node;
@@ -438,7 +451,7 @@ export class ReplicaGroup {
     return isDone || log.marker.index > before;
   }
 
-  /** A copy of this state, as it is now. */
+  /** The snapshot point of the current state, or null if the state cannot serve as a snapshot now. */
   markerNow(): SnapshotPoint | null {
     const { log, applied, lacksState } = this.#node;
     return lacksState || this.#stateIndex !== applied
@@ -446,7 +459,7 @@ export class ReplicaGroup {
       : { index: applied, term: log.termAt(applied), members: log.membersAt(applied) };
   }
 
-  /** The state became a copy, and survives a restart. */
+  /** Called when an installed snapshot has become durable, or could not be stored. */
   copied(marker: SnapshotPoint, isDurable: boolean): void {
     if (isDurable) {
       this.withNode((node) => node.copied(marker));
@@ -455,7 +468,7 @@ export class ReplicaGroup {
     }
   }
 
-  /** The state becomes a copy now. */
+  /** Called just before a received snapshot replaces the state. */
   replaced(marker: SnapshotPoint): void {
     this.#stateIndex = marker.index;
   }

@@ -1,11 +1,11 @@
-// The names of replicas: on which server one is, and a part that is drawn when it is created. A server is known by its journal,
-// so that one whose disk was wiped comes back as another, and its replicas with it.
+// Defines replica IDs, which consist of the server's peer ID and a random suffix. The peer ID is stored in the journal, so a
+// server whose disk was wiped returns as a new peer with new replicas.
 
 import type { Brand } from "../base/brand.ts";
 import { type IntegerSource, newToken } from "../base/ids.ts";
 import type { MemberId } from "../raft/members.ts";
 
-/** A server, as long as it has its journal. */
+/** Identifies a server for the lifetime of its journal. */
 export type PeerId = Brand<string, "PeerId">;
 
 const separator = "-";
@@ -19,5 +19,5 @@ export function peerOf(replica: MemberId): PeerId {
   return replica.slice(0, replica.indexOf(separator)) as PeerId;
 }
 
-/** What others than this module call a member of a group. */
+/** The name by which other modules refer to a Raft member ID. */
 export type ReplicaId = MemberId;

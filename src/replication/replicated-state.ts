@@ -1,35 +1,38 @@
-// What a group needs of the state that it replicates. Entries are opaque bytes: what they mean, only the state knows.
+// Defines the interface between a Raft group and its state machine. Entries are opaque bytes that only the state machine
+// interprets.
 
 import type { ReplicaMessage } from "./frame.ts";
 
 export interface CommittedEntry {
   readonly index: number;
-  /** Nobody changes them any more. */
+  /** Never modified, so the state may keep a reference. */
   readonly bytes: Uint8Array;
 }
 
-/** A state at one index, given away in pieces while the state itself goes on. */
+/** A snapshot of the state at one index. It is read in chunks while the state continues to change. */
 export interface SnapshotSource {
-  /** Null: that was all. */
+  /** Returns the next chunk, or null at the end. */
   next(): Uint8Array | null;
-  /** Something could not be read: what was given is no copy, and must not be finished. */
+  /** True after a read error. The snapshot is then incomplete, and the transfer must not be finished. */
   readonly isBroken?: boolean;
   close(): void;
 }
 
-/** A state as it comes in, beside the one that is there. */
+/** Receives a snapshot alongside the current state. */
 export interface SnapshotTarget {
   add(piece: Uint8Array): void;
-  /** All pieces came: the state is that one now. `onDone` is told whether it survives a restart, when this has returned. */
+  /**
+   * Replaces the state with the complete snapshot. `onDone` is called after this returns, with whether the new state is durable.
+   */
   finish(onDone: (isDurable: boolean) => void): void;
-  /** It will not be finished. */
+  /** Discards the incomplete snapshot. */
   abandon(): void;
 }
 
 export interface ReplicatedState {
   /**
-   * All that was applied up to this index survives a restart: the log need not keep it. As `apply` and a copy gave it; 0 until
-   * there was one.
+   * The state is durable up to this index, so the log can be compacted up to it. It is an index that was passed to `apply` or
+   * `receiveSnapshot`, and 0 before the first such call.
    */
   readonly durableIndex: number;
   /**
@@ -37,25 +40,25 @@ export interface ReplicatedState {
    * startup, before anything is applied.
    */
   isAheadOf?(lastIndex: number, entries: readonly CommittedEntry[]): boolean;
-  /** The log is kept for no other reason than that the state is not durable: it should be before long. */
+  /** Asks the state to become durable soon, because only that prevents log compaction. */
   makeDurable(): void;
   /**
-   * Committed, in order: with these everything up to `index` is applied. After a start some come again that the state has
-   * already, which must change nothing. False: one of them cannot be read here, and the replica must not go on.
+   * Applies committed entries in order, which brings the state up to `index`. After a restart, some entries are applied again and
+   * must then have no effect. Returns false if an entry cannot be applied, which halts the replica.
    */
   apply(entries: readonly CommittedEntry[], index: number): boolean;
   /** Why `apply` returned false, if the cause was the state's own storage and not the entry. */
   readonly failure?: string | null;
-  /** All that was committed is applied: proposals are taken from now on. */
+  /** Called when this replica is the leader, has applied all committed entries, and accepts proposals. */
   lead(term: number): void;
-  /** Somebody else leads, or nobody. What was proposed and not applied by now may come, or not. */
+  /** Called when this replica loses the leadership. Proposals that are not yet applied may or may not be applied later. */
   stopLeading(): void;
-  /** As it is now. Null: it cannot be copied at the moment. */
+  /** Opens a snapshot of the current state, or returns null if that is not possible now. */
   openSnapshot(): SnapshotSource | null;
-  /** A copy of another replica's state at this index begins to come. */
+  /** Starts receiving a snapshot of another replica's state at `index`. */
   receiveSnapshot(index: number): SnapshotTarget;
   /** The state of another replica sent this with `ReplicaGroup.talk`. The bytes are valid only during the call. */
   receive?(talk: ReplicaMessage): void;
-  /** The replica takes no part any more, until the server was started again or its disk is well. */
+  /** Called when the replica halts. It stays halted until the server restarts or its disk recovers. */
   halted(reason: string): void;
 }

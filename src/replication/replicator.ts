@@ -1,5 +1,5 @@
-// All groups of a server that have replicas elsewhere. At the end of each turn it does for all of them what they want done: one
-// write and one sync, one frame to each peer. Groups without anything to do cost nothing.
+// Drives all Raft groups of a server. At the end of each turn it performs their actions together, with one journal write, one
+// sync and one frame per peer. Idle groups cost nothing.
 
 import { containedError } from "../base/input-guard.ts";
 import { failureOf } from "../base/server-error.ts";
@@ -23,45 +23,45 @@ import { Ticker } from "./ticker.ts";
 
 export interface Beginning {
   readonly initialMembers: readonly MemberId[];
-  /** Of the state that was there before the group. */
+  /** The index of a state that existed before the group was created. */
   readonly index: number;
   /** The highest term in which a lost predecessor with the same id may have voted; 0 if there was none. */
   readonly lostTerm: number;
 }
 
 const tickMillis = 100;
-/** How often logs are looked through for what they can give away. */
+/** How often logs are checked for compaction. */
 const trimTicks = 10;
 /** How often purges advance. Each step may rewrite the journal, which is shared by all groups. */
 const purgeTicks = 20;
 /** How often idle groups, whose state is not durable yet, are trimmed. */
 const rareTicks = 600;
-/** After a failure of the disk it is tried again this often. */
+/** How often the journal is reopened after a disk failure. */
 const reopenTicks = 50;
-/** What groups cause in each other is done in the same turn, so many times over; the rest in the next. */
+/** Work for one group can cause more work. At most this many rounds run in one turn, and the rest in the next. */
 const maxRounds = 8;
-/** Bytes of logs that one batch copies out of old segments. */
+/** Limits the log bytes that one batch copies out of old segments. */
 const maxRewriteBytes = 4 * 1024 * 1024;
 
 export interface ReplicatorOptions {
   readonly storage: LogDeps;
   readonly directory: string;
-  /** Of entries. */
+  /** Encrypts log entries. */
   readonly sealer: Sealer | null;
   readonly transport: PeerTransport;
   readonly segmentBytes?: number;
-  /** Has `endTurn` called at the end of this turn; without, it sees to its turns by itself. */
+  /** Requests a call to `endTurn` at the end of this turn. If omitted, the replicator schedules that call itself. */
   readonly wantTurnEnd?: () => void;
 }
 
-/** What is done when a ticket of the journal is durable. */
+/** A callback that runs when a journal ticket is durable. */
 interface Unstored {
   readonly ticket: number;
   readonly done: () => void;
 }
 
 export class Replicator {
-  /** How other servers know this one; another after its journal was lost. */
+  /** The ID by which peers know this server. It changes if the journal is lost. */
   readonly peer: PeerId;
   readonly #options: ReplicatorOptions;
   readonly #peers: Peers;
@@ -70,13 +70,13 @@ export class Replicator {
   #journal: Journal;
   readonly #groups: Map<string, ReplicaGroup> = new Map();
   readonly #atPeer: Map<PeerId, Set<ReplicaGroup>> = new Map();
-  /** As of when they were looked at. */
+  /** Each group's peers as of the last call to `#look`. */
   readonly #peersOf: Map<ReplicaGroup, readonly MemberId[]> = new Map();
-  /** Those that want something done at the end of the turn. */
+  /** Groups with work to do at the end of the turn. */
   #touched: Set<ReplicaGroup> = new Set();
   #isFlushDue = false;
   #unstored: Unstored[] = [];
-  /** Not durable yet, and with whom they begin. */
+  /** New groups that are not yet durable, with their bootstrap parameters. */
   readonly #beginning: Map<ReplicaGroup, Beginning> = new Map();
   /** Groups that asked for a snapshot and have not caught up since. Their state may be ahead of their log. */
   readonly #receiving: Set<string>;
@@ -85,7 +85,7 @@ export class Replicator {
   #isRewriteDue = false;
   readonly #ticker: Ticker;
 
-  /** Throws ServerError when the journal cannot be read: it is never taken for an empty one. */
+  /** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
   constructor(options: ReplicatorOptions) {
     const { storage, transport } = options;
     this.#options = options;
@@ -113,7 +113,7 @@ export class Replicator {
     this.#ticker.start();
   }
 
-  /** What was proposed may come, or not. */
+  /** Stops replication. Pending proposals may or may not be committed. */
   async stop(): Promise<void> {
     this.#ticker[Symbol.dispose]();
     this.#snapshots.close();
@@ -127,7 +127,7 @@ export class Replicator {
     return this.#groups.get(name);
   }
 
-  /** Groups with a replica here, whether or not it goes on yet. */
+  /** The groups with a local replica, whether or not it has been resumed. */
   get names(): readonly string[] {
     return [...new Set([...this.#journal.found.keys(), ...this.#groups.keys()])];
   }
@@ -142,7 +142,7 @@ export class Replicator {
     this.#journal.confirmGroups();
   }
 
-  /** The replica of this group that is here, also one that did not go on yet. */
+  /** The ID of the group's local replica, whether or not it has been resumed. */
   replicaOf(name: string): MemberId | undefined {
     return this.#groups.get(name)?.id ?? this.#journal.found.get(name)?.member;
   }
@@ -153,20 +153,20 @@ export class Replicator {
     return log !== undefined && allOf(log.members).join() === this.replicaOf(name);
   }
 
-  /** What its log has given away: a state that has less is not intact. */
+  /** The index up to which the group's recovered log is compacted. A state below that index is not intact. */
   markedIndex(name: string): number {
     return this.#journal.found.get(name)?.saved.log.marker.index ?? 0;
   }
 
-  /** The name of a replica that is to be made here. */
+  /** Generates the ID for a new local replica. */
   newReplica(): MemberId {
     return newReplicaId(this.peer, this.#options.storage.random);
   }
 
   /**
-   * A replica that is new. Founders all begin with the same list of founders; who comes later begins with none, and learns
-   * who belongs to the group from its leader. One that has a state already founds the group alone, and that state is what the log
-   * begins with.
+   * Creates a replica. The replicas that bootstrap a group all pass the same `initialMembers`. A replica that joins later passes
+   * none and learns the membership from the leader. A replica with existing state bootstraps the group alone, and that state is
+   * the initial snapshot.
    */
   begin(
     name: string,
@@ -202,7 +202,7 @@ export class Replicator {
     return this.#add(group);
   }
 
-  /** As it was when the process before ended. `isIntact`: the state has at least what was durable then. */
+  /** Resumes a replica from the journal. `isIntact` means that the state has at least what it had reported as durable. */
   resume(name: string, state: ReplicatedState, isIntact: boolean): ReplicaGroup | "unknown" {
     const found = this.#journal.found.get(name);
     if (found === undefined) {
@@ -247,8 +247,8 @@ export class Replicator {
   }
 
   /**
-   * Only because somebody ordered it who may: with the replica goes what it has confirmed. `onGone` is called when a restart
-   * would not find it again, and not when the disk fails before.
+   * Deletes a replica, including the entries that it acknowledged, so this requires an authorized request. `onGone` is called
+   * once the removal is durable, and not at all if the disk fails first.
    */
   remove(name: string, onGone: () => void): void {
     const group = this.#groups.get(name);
@@ -275,7 +275,10 @@ export class Replicator {
     }
   }
 
-  /** A replica that was halted by order may be resumed, as at the start of a process. False: not yet. */
+  /**
+   * Makes a replica that was halted on request available to `resume`, as at startup. Returns false while its changes are not yet
+   * durable.
+   */
   putBack(name: string): boolean {
     const group = this.#groups.get(name);
     if (group?.isStored) {
@@ -297,12 +300,12 @@ export class Replicator {
     }
   }
 
-  /** No group waits for anything, nor for a leader. */
+  /** True if no group needs ticks. */
   get isAtRest(): boolean {
     return this.#needs.ticking.size === 0;
   }
 
-  // --- what a group wants
+  // --- services for groups
 
   get draw(): LogDeps["random"] {
     return this.#options.storage.random;
@@ -313,7 +316,7 @@ export class Replicator {
   }
 
   touch(group: ReplicaGroup): void {
-    // One that was removed may still hear of its last changes: its name may be another one's by now.
+    // A removed group may still be notified of its last changes, and a new group may have taken its name.
     if (this.#groups.get(group.name) === group) {
       this.#touched.add(group);
       this.#flushLater();
@@ -343,7 +346,7 @@ export class Replicator {
     this.#flushLater();
   }
 
-  // --- what peers are
+  // --- peer liveness
 
   notLeadingAt(peer: PeerId): readonly NotLeading[] {
     return this.#needs.notLeadingAmong(this.#atPeer.get(peer));
@@ -377,7 +380,7 @@ export class Replicator {
     this.#notifyGroups(peer, (group, id) => group.withNode((node) => node.onPeerActive(id)));
   }
 
-  // --- inside
+  // --- internals
 
   #open(): Journal {
     const { storage: deps, directory, sealer, segmentBytes } = this.#options;
@@ -484,7 +487,7 @@ export class Replicator {
     }
   }
 
-  /** A turn ends. What `work` wants is done with the rest. */
+  /** Runs `work` at the end of a turn, then flushes the resulting changes together with all other pending work. */
   endTurn(work: () => void): void {
     const isDue = this.#isFlushDue;
     this.#isFlushDue = true;
@@ -540,7 +543,7 @@ export class Replicator {
     }
   }
 
-  /** What a group is now decides how much is done for it. */
+  /** Updates the periodic work and the peers that are tracked for a group. */
   #look(group: ReplicaGroup): void {
     const { peers } = group;
     if (this.#groups.get(group.name) !== group) {
@@ -560,7 +563,7 @@ export class Replicator {
     const known = this.#atPeer.get(peer) ?? new Set();
     this.#atPeer.set(peer, known.add(group));
     this.#peers.know(peer);
-    // One that comes back to the group may have been silent when it left.
+    // A member that rejoins the group may have been marked as silent when it left.
     if (this.#peers.isSilent(peer)) {
       group.withNode((node) => node.silent(id));
     } else {
@@ -569,7 +572,7 @@ export class Replicator {
   }
 
   #onDurable(ticket: number): void {
-    // The disk is at what came meanwhile.
+    // The journal is now writing the entries that were held back, so they can be sent.
     for (const group of this.#needs.held) {
       group.release();
       this.touch(group);
@@ -581,12 +584,12 @@ export class Replicator {
     }
   }
 
-  /** The replica is there when this ticket is durable. */
+  /** Records that the new replica is durable once `ticket` is. */
   #kept(group: ReplicaGroup, ticket: number): void {
     this.#unstored.push({ ticket, done: () => this.#beginning.delete(group) });
   }
 
-  /** Whatever was written may be gone: nobody votes or leads on it. */
+  /** Halts all groups after a journal failure. Written data may be lost, so no replica may vote or lead based on it. */
   #onFailed(reason: string): void {
     this.#unstored = [];
     this.#failedTicks = 0;
@@ -596,7 +599,7 @@ export class Replicator {
     }
   }
 
-  /** The disk may be well again. What it has then is what counts. */
+  /** Periodically tries to reopen the failed journal, and restarts the groups from the state on disk. */
   #reopen(): void {
     this.#failedTicks++;
     if (this.#failedTicks % reopenTicks !== 0) {
@@ -609,7 +612,7 @@ export class Replicator {
       this.#options.storage.log.error(`Replication: ${failure.message}`);
       return;
     }
-    // Tickets begin anew: whoever still waits for one of the old journal would hold up all others.
+    // The new journal's tickets start from zero, so a leftover ticket of the old journal would block all later ones.
     this.#unstored = [];
     for (const group of this.#groups.values()) {
       this.#snapshots.forget(group);
@@ -620,7 +623,7 @@ export class Replicator {
     }
   }
 
-  /** Nobody was told anything by a replica that was never durable. */
+  /** Recreates a replica that never became durable. This is safe because it cannot have acknowledged anything. */
   #beginAgain(group: ReplicaGroup): SavedMember | null {
     const beginning = this.#beginning.get(group);
     if (beginning === undefined) {

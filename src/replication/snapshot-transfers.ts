@@ -1,4 +1,4 @@
-// Copies of states on their way from and to other servers, few at a time, so that they do not hold up what is new.
+// Manages snapshot transfers to and from other servers. Only a few run at a time, so that they do not delay new entries.
 
 import type { IntegerSource } from "../base/ids.ts";
 import type { MemberId } from "../raft/members.ts";
@@ -7,7 +7,7 @@ import { IncomingSnapshot } from "./incoming-snapshot.ts";
 import { OutgoingSnapshot } from "./outgoing-snapshot.ts";
 import type { ReplicaGroup } from "./replica-group.ts";
 
-/** Who needs one beyond these asks again before long. */
+/** Limits on concurrent transfers. Requests beyond them are dropped, and the replica retries shortly. */
 const maxIncoming = 2;
 const maxOutgoing = 4;
 
@@ -50,7 +50,7 @@ export class SnapshotTransfers {
     }
   }
 
-  /** The replica is gone, or begins anew. */
+  /** Abandons the incoming snapshot of a replica that was removed or is restarting. */
   forget(group: ReplicaGroup): void {
     this.#taken.get(group)?.abandon();
     this.#taken.delete(group);

@@ -1,11 +1,12 @@
-// Ticks for whatever waits for something. Where nothing does they are made up for several at a time, so that an idle server sleeps.
+// Generates the replication ticks. While nothing needs them, several are delivered at once so that an idle server wakes up less
+// often.
 
 import type { Timers } from "../ports/timers.ts";
 
 export interface TickerOptions {
   readonly timers: Timers;
   readonly tickMillis: number;
-  /** So many come together where nothing waits for them. */
+  /** The number of ticks that are delivered at once while at rest. */
   readonly restTicks: number;
   readonly isAtRest: () => boolean;
   readonly onTick: () => void;
@@ -36,7 +37,7 @@ export class Ticker implements Disposable {
     this.#timer = timer;
   }
 
-  /** Something may wait for ticks since a moment. */
+  /** Returns to the normal tick rate if something now needs ticks. */
   wake(): void {
     if (this.#timer !== null && this.#isResting && !this.#options.isAtRest()) {
       this.start();

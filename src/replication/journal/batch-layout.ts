@@ -1,13 +1,13 @@
-// The bytes that one turn adds to the journal, for all groups:
+// Encodes and decodes a journal batch, which holds one turn's changes for all groups:
 //
 //    +------+-------+-------+-- ... --+--------+------+
-//    | head | entry | entry |         | filler | tail |     tail: the head once more, in another sector
+//    | head | entry | entry |         | filler | tail |     tail: a copy of the head, in a different sector
 //    +------+-------+-------+-- ... --+--------+------+
 //
-//    record: length of all of it (u32), kind (u8), content, checksum (u64) exclusive-or the salt of the segment
-//    head:   bytes of the batch (u32), empty sectors in it (u24), a trial (u8), its number, summaries. Trials are made until the
-//            last byte of the batch is no zero: so a write that failed before its end can be told
-//    entry:  which of the summaries is its group's, index, term, term of the entry before, kind, then its bytes
+//    record: total length (u32), kind (u8), content, checksum (u64) XORed with the segment's salt
+//    head:   batch length (u32), count of all-zero sectors (u24), trial (u8), batch number, group summaries. The trial is
+//            incremented until the batch's last byte is non-zero, so that an incomplete write can be detected.
+//    entry:  position of its group's summary, index, term, term of the previous entry, kind, payload
 
 import { assert } from "../../base/assert.ts";
 import { VarintReader } from "../../base/varint-reader.ts";
@@ -23,9 +23,8 @@ export const batchKind = { head: 1, entry: 2, filler: 3, tail: 4 } as const;
 const contentAt = 5;
 const checksumBytes = 8;
 const recordOverhead: number = contentAt + checksumBytes;
-/** The shortest record. */
 export const minRecordBytes: number = recordOverhead;
-/** Of a head, before what is in varints. */
+/** The size of a head's fixed-width fields, which precede its varints. */
 const fixedBytes = 8;
 const firstCapacity = 4096;
 const fillerByte = 0xa5;
@@ -33,27 +32,27 @@ const trialUnit = 2 ** 24;
 
 export interface BatchHead {
   readonly length: number;
-  /** Sectors of the batch that are written and hold zeros all the same. */
+  /** The number of sectors in the batch that were written with only zeros. */
   readonly empty: number;
   readonly number: number;
   readonly summaries: readonly GroupSummary[];
 }
 
 export interface BatchEntry {
-  /** The place of its group among the summaries. */
+  /** The position of the entry's group among the batch's summaries. */
   readonly summary: number;
-  /** Of the entry before it in the group's log. */
+  /** The term of the previous entry in the group's log. */
   readonly previousTerm: number;
   readonly entry: Entry;
 }
 
-/** Entries of one group that follow each other. */
+/** Consecutive entries of one group. */
 export interface EntryRun {
   readonly entries: readonly Entry[];
   readonly previousTerm: number;
 }
 
-/** What a batch has of one group. */
+/** One group's share of a batch. */
 export interface GroupPart {
   readonly summary: GroupSummary;
   readonly runs: readonly EntryRun[];
@@ -72,7 +71,7 @@ export class BatchWriter {
     this.#sealer = sealer;
   }
 
-  /** `place` is where in its file the batch will begin. Valid until the next call. */
+  /** Encodes a batch that will be written at file offset `place`. The result is valid until the next call. */
   write(
     number: number,
     parts: readonly GroupPart[],
@@ -115,7 +114,7 @@ export class BatchWriter {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** Gives its memory back when it grew beyond `most`. */
+  /** Releases the buffer if it is larger than `max` bytes. */
   trim(max: number): void {
     if (this.#bytes.length > max) {
       this.#bytes = new Uint8Array(firstCapacity);
@@ -139,7 +138,7 @@ export class BatchWriter {
     }
   }
 
-  /** The tail begins in another sector than the one in which the head ends. */
+  /** Adds padding so that the tail starts in a later sector than the one in which the head ends. */
   #fill(place: number, headEnd: number): void {
     const free = Math.ceil((place + headEnd) / sectorBytes) * sectorBytes;
     const missing = free - (place + this.#length);
@@ -171,12 +170,12 @@ export class BatchWriter {
   }
 }
 
-/** What stands in a sound record at `at`, but its frame. */
+/** Returns the content of the verified record at `at`, without its length, kind and checksum. */
 export function contentOf(bytes: Uint8Array, view: DataView, at: number): Uint8Array {
   return bytes.subarray(at + contentAt, at + view.getUint32(at, true) - checksumBytes);
 }
 
-/** A head or a tail. */
+/** Decodes the content of a head or tail record. */
 export function readHead(content: Uint8Array): BatchHead {
   const view = new DataView(content.buffer, content.byteOffset, content.byteLength);
   const reader = new VarintReader(content.subarray(fixedBytes));
@@ -190,7 +189,7 @@ export function readHead(content: Uint8Array): BatchHead {
   return { length: view.getUint32(0, true), empty, number, summaries };
 }
 
-/** Its bytes lie in the content, sealed if they were. */
+/** Decodes an entry record. The entry's bytes are a view into `content` and are not decrypted. */
 export function readEntry(content: Uint8Array): BatchEntry {
   const reader = new VarintReader(content);
   const summary = reader.number();

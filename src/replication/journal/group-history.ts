@@ -1,5 +1,5 @@
-// One group's part of the journal, put together again. What is missing shows by what stands behind it: each entry tells the
-// term of the one before, each batch where the log ended.
+// Rebuilds one group's log from its records in the journal. Later records reveal gaps: each entry carries the term of the
+// previous entry, and each batch records where the log ended.
 
 import { decodeMembers, type Entry, entryKind, noBytes } from "../../raft/entry.ts";
 import { RaftLog } from "../../raft/log.ts";
@@ -17,12 +17,12 @@ export class GroupHistory {
   readonly place: GroupPosition = new GroupPosition();
   #steps: Step[] = [];
   #log: RaftLog = new RaftLog();
-  /** What the log had from its end on cannot be told any more. */
+  /** True if the end of the log could not be reconstructed. */
   #isBroken = false;
   /** A later batch is missing. It may have held a higher term, a vote or more entries of this group. */
   mayBeStale = false;
 
-  /** `segment` is the file in which this stands. */
+  /** Adds the group's part of a batch that is stored in `segment`. */
   add(summary: GroupSummary, entries: readonly BatchEntry[], segment: number): void {
     this.mayBeStale = false;
     if (summary.isComplete) {
@@ -37,13 +37,13 @@ export class GroupHistory {
     return this.#steps.at(-1)?.summary ?? null;
   }
 
-  /** Null: there is nothing. */
+  /** Returns the rebuilt state, or null if the group has no records. */
   restore(): SavedMember | null {
     const { last } = this;
     if (last === null) {
       return null;
     }
-    // What the state has is not looked at: some of it may be gone with its file.
+    // Skip compacted entries, whose segments may already have been deleted.
     const { marker, state } = last;
     this.#log = new RaftLog(marker);
     this.#isBroken = false;
@@ -88,8 +88,9 @@ export class GroupHistory {
   }
 
   /**
-   * Whether the log has an entry of this term there, readable or not. One leader's entries follow each other, so that those
-   * missing between two of a term are of the same; between others it cannot be told.
+   * Extends the log to `index` with damaged placeholders, if its last term is `term`. One leader's entries are consecutive, so a
+   * gap between two entries of a term has that term too. Returns false if the terms differ, because the terms in the gap are then
+   * unknown.
    */
   #reaches(index: number, term: number): boolean {
     const log = this.#log;

@@ -1,8 +1,8 @@
-// From which file of the journal on a group needs it: files before that may go.
+// Tracks the oldest journal segment that a group still needs.
 
 interface Span {
   readonly segment: number;
-  /** The first entry that was written there. */
+  /** The lowest index that was written to this segment. */
   first: number;
 }
 
@@ -10,7 +10,10 @@ export class GroupPosition {
   #spans: Span[] = [];
   #lastSegment = 0;
 
-  /** `first` is the lowest entry, infinity without any. `isComplete`: nothing that was written before is needed. */
+  /**
+   * Records a write. `first` is its lowest index, or infinity if it has no entries. `isComplete` means that it supersedes all
+   * earlier writes.
+   */
   wrote(segment: number, first: number, isComplete: boolean): void {
     if (isComplete) {
       this.#spans = [];
@@ -24,7 +27,9 @@ export class GroupPosition {
     }
   }
 
-  /** The file with the first entry behind the mark, or with the last word on the group. */
+  /**
+   * Returns the segment with the first entry after the snapshot point or, if the log is empty, with the group's latest summary.
+   */
   neededFrom(markedIndex: number, lastIndex: number): number {
     while ((this.#spans[1]?.first ?? Number.POSITIVE_INFINITY) <= markedIndex + 1) {
       this.#spans.shift();

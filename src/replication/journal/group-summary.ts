@@ -1,5 +1,5 @@
-// What a batch of the journal says of a group that it touches: all but the entries themselves. It stands twice in the batch, so
-// that a vote, a mark and what the log should have are never lost with one sector.
+// Encodes the summary that a journal batch holds for each group it changes: all Raft state except the entries. It is stored twice
+// per batch, so that one bad sector cannot lose a vote, a snapshot point or the position of the log's end.
 
 import type { VarintReader } from "../../base/varint-reader.ts";
 import type { VarintWriter } from "../../base/varint-writer.ts";
@@ -9,13 +9,13 @@ import type { MemberId } from "../../raft/members.ts";
 
 export interface GroupSummary {
   readonly group: string;
-  /** The replica that this journal belongs to; nobody: the group is no longer here. */
+  /** The local replica's ID, or `noMember` if the replica was removed. */
   readonly member: MemberId;
   readonly state: SavedState;
   readonly marker: SnapshotPoint;
-  /** All entries behind the marker stand in this batch: nothing before it is needed. */
+  /** True if this batch holds all entries after the snapshot point, so that the group needs no earlier batch. */
   readonly isComplete: boolean;
-  /** Where the log ends behind the batch. */
+  /** The end of the log after this batch. */
   readonly lastIndex: number;
   readonly lastTerm: number;
 }

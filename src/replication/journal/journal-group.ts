@@ -1,4 +1,4 @@
-// What the journal has to say of one group, and what of it is yet to be written.
+// Tracks one group's state in the journal and its changes that are not yet written.
 
 import type { SnapshotPoint } from "../../raft/entry.ts";
 import type { RaftLog } from "../../raft/log.ts";
@@ -33,7 +33,7 @@ export class JournalGroup {
     this.#lastTerm = log.lastTerm;
   }
 
-  /** From which file on it needs the journal. */
+  /** The oldest segment that this group needs. */
   get neededFrom(): number {
     return this.place.neededFrom(this.#marker.index, this.#lastIndex);
   }
@@ -53,14 +53,14 @@ export class JournalGroup {
     }
   }
 
-  /** All of it is written again, so that files before this one are not needed. */
+  /** Schedules a rewrite of the whole log, after which the group needs no earlier segment. */
   complete(log: RaftLog): void {
     const { index, term } = log.marker;
     this.#isComplete = true;
     this.#runs = [{ entries: log.from(index + 1, Number.POSITIVE_INFINITY), previousTerm: term }];
   }
 
-  /** What the next batch says of it, in this file. */
+  /** Removes and returns the group's part of the next batch, which will be written to `segment`. */
   take(segment: number): GroupPart {
     const runs = this.#runs;
     const isComplete = this.#isComplete;

@@ -25,11 +25,11 @@ export interface FoundJournal {
   readonly watermark: Watermark | null;
   readonly groups: Map<string, GroupHistory>;
   readonly segments: readonly number[];
-  /** Of the last segment. */
+  /** The offset at which the last segment's batches end. */
   readonly end: number;
-  /** The next batch may follow there. Otherwise something stands behind the end that must not shine through. */
+  /** True if the next batch can be appended at `end`. Otherwise stale bytes follow it, and a new segment must be started. */
   readonly goesOn: boolean;
-  /** Numbers are never used again. */
+  /** Segment and batch numbers are never reused. */
   readonly nextSegment: number;
   readonly nextBatch: number;
   /** At least one durable batch is missing entirely. */
@@ -44,7 +44,7 @@ interface ReadSegment {
   readonly bytes: Uint8Array;
 }
 
-/** Throws ServerError when it cannot be read, which is never taken for an empty one. */
+/** Throws ServerError if the journal cannot be read; an unreadable journal is never treated as empty. */
 export function recoverJournal(
   deps: LogDeps,
   directory: string,
@@ -197,11 +197,11 @@ class JournalRecovery {
     });
   }
 
-  /** Only the last batch may not be on disk, whatever the system says: it is written once more before anybody relies on it. */
+  /** Rewrites and syncs the last batch before it is relied on. It is the only one that may be readable without being durable. */
   #settle(path: string, size: number, last: FoundBatch | undefined): void {
     const { files, rewriting, disk } = this.#deps;
     if (last?.head === null) {
-      // It stays as it is, or the next start would not know that something is missing.
+      // Leave the damaged batch in place, so that the next startup detects the loss too.
       this.#end = size;
       this.#goesOn = false;
       return;
@@ -215,7 +215,7 @@ class JournalRecovery {
   }
 }
 
-/** A new file whose head never came to disk, or not all of it: nobody was told of anything in it. */
+/** True for a new segment whose header was not completely written. Nothing in such a segment was acknowledged. */
 function isUnwritten(bytes: Uint8Array): boolean {
   return (
     bytes.length < segmentHeadBytes ||

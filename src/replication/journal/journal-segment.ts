@@ -1,5 +1,5 @@
-// The files of the journal, and the first bytes of each: a magic number, the salt of all checksums, the file's number and whose
-// journal it is; once more in another page.
+// Defines the names and headers of journal segments. A header holds a magic number, the checksum salt, the segment number and the
+// journal's owner, and is repeated in a second page.
 
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { trimEnd } from "../../base/trim.ts";
@@ -14,16 +14,16 @@ const ownerAt = 32;
 const ownerBytes = 24;
 const sumAt: number = headBytes - 8;
 const pageBytes = 4096;
-/** Where the first batch begins. */
+/** The offset of the first batch. */
 export const segmentHeadBytes: number = pageBytes + headBytes;
 const nameForm: RegExp = /^\d{10}\.raft$/;
 
 export interface SegmentHead {
   readonly salt: bigint;
   readonly number: number;
-  /** Where the file before this one ends: what is behind that was never finished. */
+  /** The offset at which the previous segment's batches end. Any bytes after it are from an unfinished write. */
   readonly previousEnd: number;
-  /** Drawn with the journal: a disk that was wiped is another one. */
+  /** The server's peer ID. It is generated with the journal, so a wiped disk gets a new one. */
   readonly owner: string;
 }
 
@@ -31,7 +31,7 @@ export function segmentName(number: number): string {
   return `${String(number).padStart(10, "0")}.raft`;
 }
 
-/** Of a folder's files those of a journal, in order. */
+/** Returns the sorted numbers of the journal segments among a directory's file names. */
 export function segmentNumbers(names: readonly string[]): readonly number[] {
   return names
     .filter((name) => nameForm.test(name))
@@ -55,7 +55,7 @@ export function encodeSegmentHead(
   return bytes;
 }
 
-/** Null: neither copy can be read. */
+/** Returns null if neither copy of the header is readable. */
 export function readSegmentHead(bytes: Uint8Array, checksum: RecordChecksum): SegmentHead | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const at = [0, pageBytes].find(

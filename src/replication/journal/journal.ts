@@ -1,5 +1,5 @@
-// One journal for all groups of a server: each turn is one write and one sync, however many groups it concerns. The next
-// batch is written when the one before is durable, so that only the last can ever be torn.
+// Stores the Raft logs of all groups of a server in one journal, so that a turn costs one write and one sync however many groups
+// changed. A batch is written only after the previous one is durable, so only the last batch can be torn.
 
 import { assert } from "../../base/assert.ts";
 import { newToken } from "../../base/ids.ts";
@@ -17,11 +17,14 @@ import { type FoundJournal, recoverJournal } from "./journal-recovery.ts";
 import { encodeSegmentHead, segmentName } from "./journal-segment.ts";
 import { type Watermark, WatermarkFile, watermarkPath } from "./watermark.ts";
 
-/** A file that has more is followed by another. */
+/** A new segment is started when the current one reaches this size. */
 const maxSegmentBytes = 16 * 1024 * 1024;
-/** More files are not kept: what groups need of the oldest is written again. */
+/** Beyond this many segments, the live entries of the oldest are rewritten so that it can be deleted. */
 const maxSegments = 8;
-/** Of a batch's memory that is kept for the next; more until `rest`, since fresh pages cost more than what is copied into them. */
+/**
+ * Limits on the batch buffer that is kept after `rest` and between batches. Faulting in new pages costs more than copying data
+ * into them.
+ */
 const maxBufferBytes = 1024 * 1024;
 const maxBusyBytes = 16 * 1024 * 1024;
 const ownerLength = 12;
@@ -36,16 +39,16 @@ const maxLostTerms = 1024;
 export interface JournalOptions {
   readonly deps: LogDeps;
   readonly directory: string;
-  /** Of entries; who belongs to which group can be read by anybody. */
+  /** Encrypts log entries. Group names and membership summaries stay in plaintext. */
   readonly sealer: Sealer | null;
-  /** Smaller ones let tests see in little what happens in large. */
+  /** Overrides the segment size, so that tests reach a rollover with little data. */
   readonly segmentBytes?: number;
 }
 
 export interface JournalOwner {
-  /** All changes up to this ticket survive a loss of power. */
+  /** Reports that all changes up to `ticket` are durable. */
   onDurable(ticket: number): void;
-  /** Nothing more will. Called once. */
+  /** Reports that no further change will become durable. Called at most once. */
   onFailed(reason: string): void;
 }
 
@@ -55,7 +58,7 @@ export interface FoundGroup {
 }
 
 export class Journal {
-  /** Whose journal this is: another one behind each loss of it. */
+  /** The server's peer ID. It changes if the journal is lost. */
   readonly owner: string;
   readonly found: Map<string, FoundGroup> = new Map();
   readonly #options: JournalOptions;
@@ -68,7 +71,7 @@ export class Journal {
   #touched: Set<JournalGroup> = new Set();
   #segments: number[];
   #nextSegment: number;
-  /** The next batch begins another file. */
+  /** True if the next batch must start a new segment. */
   #isEnded: boolean;
   readonly #salt: bigint;
   #end: number;
@@ -77,15 +80,15 @@ export class Journal {
   #reserveBytes = minReserveBytes;
   #nextBatch: number;
   #written = 0;
-  /** Segments that no group needs. They are deleted when the watermark durably says so. */
+  /** Segments that no group needs. They are deleted once the watermark durably records that. */
   #retired: number[] = [];
-  /** The watermark stops saying that groups may be missing when this ticket is durable. */
+  /** The watermark's `mayLackGroups` flag is cleared when this ticket is durable. */
   #confirmedAt: number = Number.POSITIVE_INFINITY;
   /** The watermark has a new reserved length that must not wait for the periodic sync. */
   #isSyncDue = false;
   #failure: string | null = null;
 
-  /** Throws ServerError when it cannot be read. */
+  /** Throws ServerError if the journal cannot be read. */
   constructor(options: JournalOptions, owner: JournalOwner) {
     const { deps, directory, sealer } = options;
     this.#options = options;
@@ -134,7 +137,7 @@ export class Journal {
     return this.#failure;
   }
 
-  /** What is changed now is written when the disk is done with what came before. */
+  /** True while a sync is running. New changes are written after it completes. */
   get isWriting(): boolean {
     return this.#sync.isRunning;
   }
@@ -183,10 +186,10 @@ export class Journal {
     this.#attempt(() => this.#watermark.write());
   }
 
-  /** A replica that is new here. It is there when its ticket is durable. */
+  /** Adds a new replica. Returns the ticket with which it becomes durable. */
   begin(name: string, member: MemberId, saved: SavedMember): number {
     const group = new JournalGroup(name, member, saved);
-    // What stands there of an earlier replica is none of its business.
+    // Supersede any records of an earlier replica of this group.
     group.complete(saved.log);
     return this.#touch(group);
   }
@@ -198,7 +201,7 @@ export class Journal {
     return this.#touch(group);
   }
 
-  /** By order alone: the replica is forgotten, with its vote. */
+  /** Removes a replica, including its vote. This must only be done on an explicit request. */
   remove(name: string): number {
     const group = this.#groups.get(name);
     if (group === undefined) {
@@ -227,7 +230,7 @@ export class Journal {
     }
   }
 
-  /** Writes what is pending, unless the disk is still at what came before. */
+  /** Writes the pending changes, unless the previous batch is still being synced. */
   flush(): void {
     if (!this.#sync.isRunning && this.#touched.size > 0 && this.#attempt(() => this.#write())) {
       this.#sync.start(this.#written);
@@ -240,7 +243,7 @@ export class Journal {
     this.#syncWatermark();
   }
 
-  /** Everything is durable, or never will be. */
+  /** Resolves when all changes are durable or the journal has failed. */
   async close(): Promise<void> {
     await Promise.resolve();
     while (this.#failure === null && (this.#sync.isRunning || this.#touched.size > 0)) {
@@ -310,7 +313,7 @@ export class Journal {
     );
   }
 
-  /** Others know the owner from now on: it is waited for. Throws DiskError. */
+  /** Creates the first segment and syncs it before returning, because peers learn the owner ID next. Throws DiskError. */
   #create(): void {
     const { deps, directory } = this.#options;
     deps.directories.settleNow(directory);

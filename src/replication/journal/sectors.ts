@@ -1,9 +1,9 @@
-// A disk writes whole sectors or nothing of them. What it did not write of a file that only grows reads as zeros, or lies behind
-// the file's end: so bytes that were never written can be told from bytes that were damaged.
+// Detects unwritten sectors. A disk writes a sector completely or not at all, and an unwritten sector of an append-only file
+// reads as zeros or is beyond the end of the file. This distinguishes a torn write from damage.
 
 export const sectorBytes = 512;
 
-/** Sectors of which bytes[from, to) has nothing but zeros; `origin` is where in the file the bytes begin. */
+/** Counts the sectors whose part of bytes[from, to) is all zeros. `origin` is the file offset of `bytes`. */
 export function countEmptySectors(
   bytes: Uint8Array,
   from: number,

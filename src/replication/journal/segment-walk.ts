@@ -1,5 +1,4 @@
-// What can be read of one file of the journal, batch by batch. It tells which batches have damage; what that means for a group
-// is not its business.
+// Parses one journal segment into batches and flags the damaged ones. The caller decides what the damage means for each group.
 
 import { SealError, type Sealer } from "../../storage/crypto/sealing.ts";
 import type { RecordChecksum } from "../../storage/log/record-checksum.ts";
@@ -16,19 +15,19 @@ import { segmentHeadBytes } from "./journal-segment.ts";
 import { countEmptySectors, isEmpty, sectorBytes } from "./sectors.ts";
 
 export interface FoundBatch {
-  /** Where its bytes begin, as far as can be told. */
+  /** The file offset of the batch; an estimate if it is damaged. */
   start: number;
-  /** Null: neither copy can be read. */
+  /** Null if neither the head nor the tail is readable. */
   head: BatchHead | null;
   readonly entries: BatchEntry[];
   isDamaged: boolean;
-  /** Its last record was found. */
+  /** True if the batch's tail was found. */
   isClosed: boolean;
 }
 
 export class SegmentWalk {
   readonly batches: FoundBatch[] = [];
-  /** There is a sealer, and an entry was written without it. */
+  /** True if encryption is configured and an entry was found in plaintext. */
   hasPlaintext = false;
   readonly #bytes: Uint8Array;
   readonly #view: DataView;
@@ -63,7 +62,7 @@ export class SegmentWalk {
       }
       if (good < length) {
         at = this.#nextSound(good);
-        // Zeros at the end are room that was made ahead.
+        // Trailing zeros are preallocated space, not damage.
         if (at < length || !isEmpty(this.#bytes, good, length)) {
           this.#batch(good).isDamaged = true;
         }
@@ -73,7 +72,7 @@ export class SegmentWalk {
     this.#missLast();
   }
 
-  /** Damage in the end of a batch may reach over others behind it. */
+  /** Records a further damaged batch if the damage at the end of the last one extends past it. */
   #missLast(): void {
     const last = this.batches.at(-1);
     if (last?.head && !last.isClosed) {
@@ -85,17 +84,17 @@ export class SegmentWalk {
     }
   }
 
-  /** A batch that was being written when the power went: parts of it were never there. */
+  /** True if parts of the batch were never written, as after a power failure during the write. */
   isTorn({ start, head }: FoundBatch): boolean {
     if (head === null) {
       return this.#isHeadTorn(start);
     }
-    // A write that failed may have done the first part. What is whole does not end with a zero.
+    // A failed write may have stored a prefix. A complete batch never ends with a zero byte.
     const isShort = this.#written < start + head.length;
     return isShort || this.#emptyIn(start, head.length) > head.empty;
   }
 
-  /** Each sector of it is as it was written, or was not written at all. A batch of which nothing is right was damaged. */
+  /** True if the unreadable head at `start` is explained by unwritten sectors. Any other corruption counts as damage. */
   #isHeadTorn(start: number): boolean {
     const kindAt = start + 4;
     const { length } = this.#bytes;
@@ -104,7 +103,7 @@ export class SegmentWalk {
       return true;
     }
     const recordLength = this.#view.getUint32(start, true);
-    // There is always something behind a head.
+    // In a complete batch, the head is always followed by more data.
     const isShort = this.#written <= start + recordLength;
     const isHead = this.#bytes[kindAt] === batchKind.head;
     return isHead && (isShort || this.#emptyIn(start, recordLength) > 0);
@@ -114,7 +113,7 @@ export class SegmentWalk {
     return countEmptySectors(this.#bytes, start, start + length, 0);
   }
 
-  /** Behind the last byte that is none of the zeros which may follow. */
+  /** The offset after the last non-zero byte. */
   get #written(): number {
     let end = this.#bytes.length;
     while (end > 0 && this.#bytes[end - 1] === 0) {
@@ -123,7 +122,7 @@ export class SegmentWalk {
     return end;
   }
 
-  /** From there to the end of its sector. */
+  /** True if the bytes from `from` to the end of that sector are all zeros. */
   #isSectorEmpty(from: number): boolean {
     const end = (Math.floor(from / sectorBytes) + 1) * sectorBytes;
     return isEmpty(this.#bytes, from, Math.min(end, this.#bytes.length));
@@ -193,7 +192,7 @@ export class SegmentWalk {
     }
   }
 
-  /** The next record that can be read: most of the time the one behind the damaged one, whose length is still right. */
+  /** Finds the next valid record. It first tries the damaged record's length field, which is usually intact, and then scans. */
   #nextSound(from: number): number {
     const { length } = this.#bytes;
     const behind = from + 4 <= length ? from + this.#view.getUint32(from, true) : length;
