@@ -258,9 +258,6 @@ function removeExtension(subscription: Subscription): void {
   if (extension.primary != 0) {
     untieShadow(subscription, extension);
   }
-  while (extension.firstShadow != 0) {
-    removeSubscription(changetype<Subscription>(<usize>extension.firstShadow));
-  }
   if (extension.denied != 0) {
     freePatternSet(changetype<PatternSet>(<usize>extension.denied));
   }
@@ -317,6 +314,12 @@ function bumpOfNode(account: Account, record: usize, _isTail: bool): void {
 
 /** Unlinks it everywhere, its shadows with it. */
 export function removeSubscription(subscription: Subscription): void {
+  // Shadows go first, so that they are not counted as remaining interest. The extension stays until the departure is noted.
+  let shadow = firstShadowOf(subscription);
+  while (shadow != null) {
+    removeSubscription(shadow);
+    shadow = firstShadowOf(subscription);
+  }
   const account = accountOf(subscription);
   if (isFollowed(account)) {
     noteDeparture(account, subscription, subjectScratch, writeSubject(subscription));
