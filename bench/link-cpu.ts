@@ -17,7 +17,7 @@ const payload = "x".repeat(128);
 const batchMessages = 10_000;
 const batchesInFlight = 4;
 const warmUpBatches = 100;
-const measuredBatches = 500;
+const measuredBatches = 300;
 const batch: Buffer = Buffer.from(
   `PUB load ${payload.length}\r\n${payload}\r\n`.repeat(batchMessages),
 );

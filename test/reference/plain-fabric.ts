@@ -369,8 +369,7 @@ export class PlainFabric implements Fabric {
 
   publish(options: PublishOptions): number {
     const { account, subject, reply, headers, body } = options;
-    const isRoute =
-      options.origin !== noSlot && this.#state.slot(options.origin).link?.kind === linkKind.route;
+    const isRoute = this.#state.slots.get(options.origin)?.link?.kind === linkKind.route;
     const origin = isRoute ? noSlot : options.origin;
     return this.#deliver({ account, origin, subject, reply }, textOf(headers), textOf(body));
   }
