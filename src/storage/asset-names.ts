@@ -1,5 +1,5 @@
-// Names of accounts, streams and consumers as names of folders, and back: what a file system may not like is written as
-// its number. Such a name never begins with a dot, so that what does is ours.
+// Converts account, stream and consumer names to directory names and back, escaping characters that a file system may reject. An
+// escaped name never starts with a dot, so such names are reserved for the server's own files.
 
 const safe = /[A-Za-z0-9_$=@+,~-]/;
 const escapes = /%u([0-9A-F]{4})|%([0-9A-F]{2})/g;
@@ -14,7 +14,7 @@ export function directoryName(name: string): string {
   return directory;
 }
 
-/** Null for a folder that was not named by `directoryName`. */
+/** Returns null for a name that `directoryName` cannot have produced. */
 export function nameOfDirectory(directory: string): string | null {
   const name = directory.replace(
     escapes,

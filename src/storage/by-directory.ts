@@ -1,4 +1,4 @@
-// Values by the paths of files, found by any folder above them too, however many others there are.
+// Maps file paths to values, with an index that finds the entries under any ancestor directory without scanning the others.
 
 export class ByDirectory<Value> {
   readonly #values: Map<string, Value> = new Map();
@@ -50,7 +50,7 @@ export class ByDirectory<Value> {
   }
 }
 
-/** "a/b/c" lies in "a/b" and "a". */
+/** Yields the ancestors of a path: "a/b" and "a" for "a/b/c". */
 export function* directoriesAbove(path: string): Generator<string> {
   for (let end = path.lastIndexOf("/"); end > 0; end = path.lastIndexOf("/", end - 1)) {
     yield path.slice(0, end);

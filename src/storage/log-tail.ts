@@ -1,5 +1,5 @@
-// The end of a log that may never have reached the disk, though it can be read: everything behind the place that the last
-// mark calls durable. It is written again.
+// Rewrites the tail of a log after an unclean shutdown. Data after the position in the last sync marker may be readable from the
+// page cache without ever having reached the disk.
 
 import type { LogDeps } from "./log/log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./log/record.ts";
@@ -8,20 +8,20 @@ import type { Segment } from "./segment/segment.ts";
 import { headerBytes } from "./segment/segment-header.ts";
 import type { SegmentList } from "./segment/segment-list.ts";
 
-/** All before it is durable. */
+/** A segment number and a byte offset in that segment. */
 export interface LogPosition {
   readonly segment: number;
   readonly place: number;
 }
 
 export interface RewrittenTail extends LogPosition {
-  /** Yet to be synced. */
+  /** The rewritten files, which still have to be synced. */
   readonly paths: readonly string[];
 }
 
 /**
- * `mark` is what the last one in the last segment says, if there is any; `known` is surely durable. Null: there is no such
- * end. Throws DiskError.
+ * `mark` is the position in the last segment's last sync marker, if any; the log is certainly durable up to `known`. Returns null
+ * if nothing had to be rewritten. Throws DiskError.
  */
 export function rewriteTail(
   deps: LogDeps,
@@ -37,7 +37,7 @@ export function rewriteTail(
   const paths: string[] = [];
   for (const { number, path, end } of list.segments) {
     const { place } = durable;
-    // The header comes with the first record.
+    // The header is written with the first record, so it may be unsynced too.
     const from = number === durable.segment && place > headerBytes ? place : 0;
     if (number >= durable.segment && from < end) {
       deps.rewriting.rewrite(path, from, end);
@@ -47,7 +47,9 @@ export function rewriteTail(
   return paths.length === 0 ? null : { ...durable, paths };
 }
 
-/** A log that is seldom synced may have finished whole segments since it last knew what is durable. */
+/**
+ * Finds the last sync marker in the earlier segments. A log that is rarely synced can fill whole segments without writing one.
+ */
 function markBefore(deps: LogDeps, list: SegmentList, known: LogPosition): LogPosition | null {
   const before = list.segments.filter(({ number }) => number > known.segment).slice(0, -1);
   for (const segment of before.reverse()) {
@@ -79,7 +81,7 @@ function lastMark(
   return mark;
 }
 
-/** What a record says, if it is a mark. */
+/** Returns the durable position in a sync marker, or null for any other record. */
 export function markAt(bytes: Uint8Array, view: DataView, at: number): LogPosition | null {
   return bytes[at + fieldOffset.kind] === recordKind.mark
     ? {

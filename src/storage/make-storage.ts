@@ -1,4 +1,4 @@
-// Puts together what all logs and journals of a server share.
+// Creates the storage components that all logs and journals of a server share.
 
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -19,28 +19,32 @@ import { RecordChecksum } from "./log/record-checksum.ts";
 import { Rewriting } from "./rewriting.ts";
 import { type SegmentLimits, segmentLimits } from "./segment/segment-size.ts";
 
-/** Blocks and tables of all logs together. */
+/** The size of the cache of blocks and block tables, for all logs together. */
 const blockCacheBytes = 1 << 26;
-/** So much of a log is written before its checkpoint is written again. */
+/** The minimum growth of a log between two checkpoints. */
 const checkpointBytes = 1 << 26;
-/** Two thousand descriptions, more or less: with many more a start would take long. */
+/**
+ * The size limit of the small-files journal, about 2,000 stored configurations. A much longer journal would slow down startup.
+ */
 const smallFilesBytes = 1 << 20;
-/** What is worth a sync of its own while more comes in. */
+/** A batch of this size is written and synced immediately, while more messages arrive. */
 const longBatchBytes = 1 << 20;
-/** What is worth a sync of its own in the middle of a turn, when none runs: some hundred small messages. */
+/** A batch of this size, about a hundred small messages, is synced in the middle of a turn if no sync is running. */
 const partSyncBytes = 1 << 13;
-/** What is worth a sync beside one that runs: less gets there sooner alone, with the next. */
+/**
+ * A batch of this size starts a second, overlapping sync. Smaller batches become durable sooner by waiting for the running one.
+ */
 const secondSyncBytes = 1 << 16;
-/** Files open at the same time, save those that are being synced; fewer where the process may have few. */
+/** The maximum number of open files, not counting those being synced. It is reduced if the file descriptor limit is low. */
 const maxCachedFiles = 512;
-/** Syncs that run at the same time, when the configuration names no other number; fewer likewise. */
+/** The default maximum number of concurrent syncs. It is reduced if the file descriptor limit is low. */
 const maxSyncs = 256;
-/** Of all that the process may have open: the rest is for clients. */
+/** Fractions of the file descriptor limit. The rest is left for clients. */
 const shareOfFiles = 1 / 4;
 const shareOfSyncs = 1 / 8;
-/** Each sync holds a file or folder open; beside them one is written to, one is read, and one was used just before. */
+/** Descriptors reserved in addition to one per sync: for a write, a read and the most recently used file. */
 const besideSyncs = 3;
-/** What is promised without a sync gets one this soon when the configuration names no other time. */
+/** The default interval at which data that was acknowledged without a sync is synced. */
 const relaxedSyncMillis = 1000;
 
 export interface StorageOptions {
@@ -50,13 +54,13 @@ export interface StorageOptions {
   readonly random: Random;
   readonly log: Log;
   readonly checksumModule: WebAssembly.Module;
-  /** The cheapest way there is. */
+  /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
   readonly syncIntervalMillis: number;
-  /** Syncs at the same time; 0 is the default. */
+  /** The maximum number of concurrent syncs; 0 selects the default. */
   readonly maxConcurrentIo?: number;
   readonly wake: () => void;
-  /** Smaller ones let tests see in little what happens in large. */
+  /** Overrides of the size limits, so that tests reach them with little data. */
   readonly segmentLimits?: SegmentLimits;
   readonly blockCacheBytes?: number;
   readonly checkpointBytes?: number;

@@ -1,13 +1,13 @@
-// Parts of files that may have been written without ever reaching the disk. A system that fails to write a page takes it
-// for written all the same, and no later sync says a word: only writing it again makes the system try again. All of them
-// are synced together before anything that was found in them is used.
+// Rewrites file ranges that may never have reached the disk. After a failed writeback the kernel marks the page as clean, and
+// later syncs report no error; only writing the page again makes it retry. All rewritten files are synced together before their
+// data is used.
 
 import { failureOf } from "../base/server-error.ts";
 import type { Disk, DiskFile } from "../ports/disk.ts";
 import type { OpenFiles } from "./file/open-files.ts";
 import type { SyncGate } from "./file/sync-gate.ts";
 
-/** Read and written at once. */
+/** The number of bytes that are read and written at a time. */
 const stepBytes = 1 << 20;
 
 type OnFailed = (reason: string) => void;
@@ -29,7 +29,7 @@ export class Rewriting {
     this.#gate = gate;
   }
 
-  /** Writes what stands there once more; `syncLater` has to follow. Throws DiskError. */
+  /** Writes a range again with its current contents. The caller must then call `syncLater`. Throws DiskError. */
   rewrite(path: string, from: number, to: number): void {
     const file = this.#files.file(path);
     const bytes = new Uint8Array(Math.min(stepBytes, Math.max(0, to - from)));
@@ -43,12 +43,15 @@ export class Rewriting {
     }
   }
 
-  /** `onFailed` is told when the file cannot be made durable. */
+  /** Queues a file for the next `settle`. `onFailed` is called if its sync fails. */
   syncLater(path: string, onFailed: OnFailed): void {
     this.#unsynced.push({ path, onFailed });
   }
 
-  /** Calls onDone when all is durable, or those are told whose files are not; at once when there is nothing. */
+  /**
+   * Syncs the queued files. Calls `onDone` when each is durable or has had its failure reported, or immediately if there are
+   * none.
+   */
   settle(directory: string, onDone: () => void): void {
     const unsynced = this.#unsynced;
     this.#unsynced = [];
@@ -56,7 +59,7 @@ export class Rewriting {
       onDone();
       return;
     }
-    // One sync of all takes a small part of the time that each of thousands would; whose failed, only its own tells.
+    // One sync of the volume is much faster than thousands of file syncs, but only a file's own sync reports its errors.
     failureOf(() => this.#disk.syncVolumeNow(directory));
     let left = unsynced.length;
     for (const { path, onFailed } of unsynced) {
@@ -75,7 +78,7 @@ export class Rewriting {
   #sync(path: string, onDone: (failure: string | null) => void): void {
     this.#gate.enter(() => {
       const failure = failureOf(() => {
-        // Nobody needed it any more.
+        // The file has been deleted in the meantime.
         if (!this.#disk.exists(path)) {
           this.#gate.leave();
           onDone(null);

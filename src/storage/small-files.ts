@@ -1,6 +1,6 @@
-// Small files that are replaced whole, many in one turn: what they are to hold is written down in one journal, whose sync
-// makes all of it durable at once. The files follow without a sync; a start writes those that are not as the journal says.
-// When it has grown long they are synced one by one in the background, and the journal begins anew.
+// Replaces many small files durably with a single sync, by first appending their contents to a shared journal. The files are then
+// written without a sync, and startup rewrites any that differ from the journal. When the journal grows too long, its files are
+// synced one by one in the background and a new journal is started.
 
 import { concatBytes, equalBytes, utf8Bytes, utf8Text } from "../base/bytes.ts";
 import { failureOf } from "../base/server-error.ts";
@@ -11,14 +11,14 @@ import { journalPath } from "./file/journal-format.ts";
 import type { LogDeps } from "./log/log-deps.ts";
 
 const journalName = ".files";
-/** Length of the path, and of the content; that of a folder that is gone has a length that no content has. */
+/** An entry starts with the lengths of its path and content (u32 each). The content length `gone` marks a deleted directory. */
 const headBytes = 8;
 const gone = 0xffff_ffff;
 
 interface Entry {
-  /** As seen from the folder of the journal. */
+  /** The path relative to the journal's directory. */
   readonly path: string;
-  /** Null: a folder that is gone, with all that was in it. */
+  /** Null marks a directory that was deleted with all its contents. */
   readonly content: Uint8Array | null;
 }
 
@@ -32,20 +32,20 @@ export class SmallFiles {
   readonly #deps: LogDeps;
   readonly #directory: string;
   #journal: JournalFile;
-  /** What the journal says and is durable, by path. */
+  /** The durable journal entries, by path. */
   readonly #entries: ByDirectory<Entry> = new ByDirectory();
-  /** Folders that it says are gone, until that is so after a loss of power too. */
+  /** Directories that the journal lists as deleted, until their removal is durable. */
   readonly #gone: Set<string> = new Set();
-  /** Entries whose files are synced: the journal need not have them. */
+  /** Entries whose files are synced, so that the next journal can omit them. */
   readonly #settled: Set<Entry> = new Set();
-  /** The change by which it does not have them any more. */
+  /** The ticket of the journal snapshot that omits the settled entries. */
   #leavingWith = Number.POSITIVE_INFINITY;
   readonly #waiting: Waiting[] = [];
   #isFlushDue = false;
   #settling: PromiseWithResolvers<void> | null = null;
   #isClosed = false;
 
-  /** Folders that were to go when the process ended are given to `onGone`. */
+  /** `onGone` is called for each directory whose deletion the previous process did not finish. */
   constructor(deps: LogDeps, directory: string, onGone: (path: string) => void) {
     this.#deps = deps;
     this.#directory = directory;
@@ -59,23 +59,25 @@ export class SmallFiles {
     this.#restore(onGone);
   }
 
-  /** Durable when onDone is called, which is never before this returns. */
+  /** Replaces a file. `onDone` is called asynchronously, once the content is durable. */
   replace(path: string, content: Uint8Array, onDone: OnReplaced): void {
     this.#put({ path: this.#inside(path), content }, onDone);
   }
 
-  /** There for who reads it when this returns, and durable before what is replaced next. Throws DiskError. */
+  /** Writes the file before returning. It becomes durable no later than any subsequent replacement. Throws DiskError. */
   replaceSync(path: string, content: Uint8Array): void {
     replaceUnsynced(this.#deps, path, content);
     this.replace(path, content, (failure) => {
       if (failure !== null) {
-        // The journal that follows has it.
+        // Keep the entry, so that the next journal includes it.
         this.#note({ path: this.#inside(path), content });
       }
     });
   }
 
-  /** The file was replaced and synced by somebody else: the journal must not know better. */
+  /**
+   * Updates the journal after the caller has replaced and synced a file itself, so that startup does not restore the old content.
+   */
   renew(path: string, content: Uint8Array): void {
     const inside = this.#inside(path);
     if (
@@ -86,7 +88,7 @@ export class SmallFiles {
     }
   }
 
-  /** Before a folder goes: else the next start would bring back what was in it. */
+  /** Must be called before a directory is deleted; otherwise the next startup would recreate its files. */
   forget(directory: string, onDone: OnReplaced): void {
     const path = this.#inside(directory);
     if (
@@ -99,12 +101,12 @@ export class SmallFiles {
     }
   }
 
-  /** The folder went, and a loss of power does not bring it back. */
+  /** Records that the directory's removal is durable. */
   isGone(directory: string): void {
     this.#gone.delete(this.#inside(directory));
   }
 
-  /** All files are synced together, and the journal goes: who changes files by hand meanwhile finds them so. */
+  /** Syncs all files together and removes the journal, so that manual edits made while the server is down are not overwritten. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#settling?.promise;
@@ -155,7 +157,7 @@ export class SmallFiles {
 
   #put(entry: Entry, onDone: OnReplaced): void {
     if (this.#journal.failure !== null) {
-      // Once failed it stays so; the disk may be well again.
+      // A failed journal stays failed, but the disk may have recovered, so open a new one.
       void this.#journal.close();
       this.#journal = this.#open();
       this.#journal.replace(encoded(this.#kept()));
@@ -172,7 +174,7 @@ export class SmallFiles {
     this.#flushSoon();
   }
 
-  /** With all others of this turn. */
+  /** Flushes the journal at the end of the turn, once for all changes of that turn. */
   #flushSoon(): void {
     if (!this.#isFlushDue) {
       this.#isFlushDue = true;
@@ -211,7 +213,7 @@ export class SmallFiles {
     const { path, content } = entry;
     if (content !== null) {
       this.#entries.set(path, entry);
-      // What is made where something was removed is another.
+      // A file created under a deleted directory belongs to a new directory, which must not be deleted.
       for (const directory of directoriesAbove(path)) {
         this.#gone.delete(directory);
       }
@@ -227,7 +229,9 @@ export class SmallFiles {
     }
   }
 
-  /** It is durable in the journal already: a start writes it when this cannot. */
+  /**
+   * Writes an entry's file. A failure is only logged: the entry is durable in the journal, and the next startup writes the file.
+   */
   #write({ path, content }: Entry): void {
     if (content === null) {
       return;
@@ -271,7 +275,7 @@ export class SmallFiles {
     return found !== null && content !== null && equalBytes(found, content);
   }
 
-  /** One after the other: others want the disk too. */
+  /** Syncs the entries' files one at a time, to leave the disk available for other work, and then starts a new journal. */
   #settle(entries: Entry[]): void {
     const entry = entries.pop();
     if (entry === undefined || this.#isClosed) {
@@ -298,7 +302,7 @@ export class SmallFiles {
     replaceFile(this.#deps, directory, path.slice(at + 1), content, onDone, isWanted);
   }
 
-  /** What the journal has to have: not what is settled, but what waits, and folders that are yet to go. */
+  /** The entries for a new journal: unfinished directory deletions, files that are not yet synced, and pending changes. */
   #kept(): readonly Entry[] {
     return [
       ...[...this.#gone].map((path) => ({ path, content: null })),

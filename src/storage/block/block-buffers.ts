@@ -1,17 +1,19 @@
-// Buffers of blocks that left the cache, kept for the next ones: fresh memory costs the system's zeroed pages, and is given
-// back only when the collector comes by. What was given is not handed out before the turn is over, since somebody may
-// still look at it until then.
+// Pools the buffers of evicted blocks for reuse, because new memory needs zeroed pages from the kernel and is freed only by
+// garbage collection. A returned buffer is not reused until the end of the turn, since readers may still refer to it until then.
 
 import type { BlockMemory } from "./block-memory.ts";
 
-/** Lengths are rounded up to these steps, so that buffers fit each other; longer ones to a quarter of a power of two. */
+/**
+ * Lengths are rounded up so that buffers are interchangeable: to `stepBytes`, or above `maxSteppedBytes` to a quarter of a power
+ * of two.
+ */
 const stepBytes = 8 * 1024;
 const maxSteppedBytes = 64 * 1024;
-/** All that is kept beside the room. */
+/** Limits the pooled bytes outside `BlockMemory`. */
 const maxRetainedBytes = 16 * 1024 * 1024;
 
 export class BlockBuffers {
-  /** Where buffers come from as long as there are any. */
+  /** The preferred source of buffers, as long as it has space. */
   readonly #room: BlockMemory | null;
   readonly #free: Map<number, Uint8Array<ArrayBuffer>[]> = new Map();
   #given: Uint8Array<ArrayBuffer>[] = [];
@@ -25,7 +27,7 @@ export class BlockBuffers {
     return this.#keptBytes;
   }
 
-  /** At least so long. What stands in it is of no meaning. */
+  /** Returns a buffer of at least `length` bytes with arbitrary contents. */
   take(length: number): Uint8Array<ArrayBuffer> {
     const rounded = roundedUp(length);
     const piece = this.#room?.take(rounded) ?? null;
@@ -40,7 +42,10 @@ export class BlockBuffers {
     return buffer;
   }
 
-  /** Nobody will look at it after this turn. Others than those of take() are left to the collector. */
+  /**
+   * Returns a buffer that is not used after this turn. Buffers that `take` could not have produced are left to the garbage
+   * collector.
+   */
   give(buffer: Uint8Array<ArrayBuffer>): void {
     const { length } = buffer;
     if (this.#room?.has(buffer) === true) {
@@ -55,7 +60,7 @@ export class BlockBuffers {
     }
   }
 
-  /** The turn is over. */
+  /** Called at the end of the turn to make the returned buffers available. */
   settle(): void {
     if (this.#given.length === 0) {
       return;

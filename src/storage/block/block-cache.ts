@@ -1,24 +1,24 @@
-// What was read from disk or written not long ago and is kept in memory within a limit: blocks of records and tables of
-// segments. Whoever put something in gets it taken away again when others need the room; it knows nothing else of it.
+// Implements a size-limited cache of recently read or written blocks and block tables. Entries are opaque to the cache, which
+// notifies their owners on eviction.
 
 import { BlockBuffers } from "./block-buffers.ts";
 import type { BlockMemory } from "./block-memory.ts";
 
-/** The part of the limit that may be taken by large ones, beyond it. */
+/** Large entries have an additional budget of 1/`largePart` of the limit. */
 const largePart = 32;
 
 export interface Cached {
-  /** What it takes, roughly; must not change while it is in. */
+  /** The approximate memory use. It must not change while the entry is cached. */
   readonly cachedBytes: number;
-  /** Set by who uses it: it then survives one more round. */
+  /** Set on each use, so that the entry survives one more sweep of the clock hand. */
   wasUsed: boolean;
-  /** Where the cache has it; -1 is nowhere. The cache's own. */
+  /** The entry's position in the cache, or -1. Only the cache changes it. */
   cacheSlot: number;
-  /** Soon read again, for what it takes: only a few of these are kept. */
+  /** Large entries are read again soon or not at all, so only a few are kept. */
   readonly isLarge: boolean;
-  /** Not written yet: may not be taken away. */
+  /** True while the entry has unwritten data and must not be evicted. */
   readonly isPinned: boolean;
-  /** Its owner forgets it. */
+  /** Tells the owner to drop its reference to the entry. */
   evict(): void;
 }
 
@@ -39,14 +39,14 @@ export class BlockCache {
     return this.#usual.bytes + this.#large.bytes;
   }
 
-  /** Once is enough: what it has already stays where it is. */
+  /** Adds an entry, unless it is already cached. */
   add(entry: Cached): void {
     if (entry.cacheSlot < 0) {
       this.#ringOf(entry).add(entry);
     }
   }
 
-  /** Its owner has no use for it any more. */
+  /** Removes an entry that its owner no longer needs. */
   remove(entry: Cached): void {
     if (entry.cacheSlot >= 0) {
       this.#ringOf(entry).remove(entry);
@@ -84,7 +84,7 @@ class Ring {
     this.#takeOut(entry.cacheSlot);
   }
 
-  /** Second chance: the hand goes round, and takes what was not used since it came by; the new one is being used. */
+  /** Evicts with the second-chance (clock) algorithm: entries not used since the last sweep go, but never the one just added. */
   #makeRoom(added: Cached): void {
     let steps = this.#entries.length * 2;
     while (this.#bytes > this.#limitBytes && steps > 0) {

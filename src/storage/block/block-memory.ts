@@ -1,5 +1,5 @@
-// Pieces of the memory in which checksums are made: what is laid out there is checked and sealed where it lies. One for all
-// servers of a program, as the checksum is. It knows how much it has given, not who has it.
+// Allocates block buffers inside the checksum module's WASM memory, so that records are checksummed without copying. Like that
+// module, it is shared by all servers in a process. It does not track which caller holds a buffer.
 
 import type { Checksum } from "../../wasm/checksum.ts";
 
@@ -7,7 +7,7 @@ const made: WeakMap<Checksum, BlockMemory> = new WeakMap();
 
 export class BlockMemory {
   readonly #room: Uint8Array<ArrayBuffer>;
-  /** Pieces that were given back, by length. */
+  /** Returned buffers, by length. */
   readonly #free: Map<number, Uint8Array<ArrayBuffer>[]> = new Map();
   #used = 0;
 
@@ -25,7 +25,7 @@ export class BlockMemory {
     return room;
   }
 
-  /** Null when there is none. What stands in it is of no meaning. */
+  /** Returns a buffer with arbitrary contents, or null if there is no space. */
   take(length: number): Uint8Array<ArrayBuffer> | null {
     const piece = this.#free.get(length)?.pop();
     if (piece !== undefined) {
@@ -44,7 +44,7 @@ export class BlockMemory {
     return bytes.buffer === this.#room.buffer;
   }
 
-  /** A whole piece, which nobody looks at any more. */
+  /** Returns a whole buffer that is no longer referenced. */
   give(piece: Uint8Array<ArrayBuffer>): void {
     const others = this.#free.get(piece.length);
     if (others === undefined) {

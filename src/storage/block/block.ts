@@ -1,51 +1,51 @@
-// A run of whole records as it stands, or will stand, in a segment: what is read, written and cached as one. It finds the
-// message of a sequence among them.
+// Implements a block: a run of whole records of a segment, which is the unit of reading, writing and caching. It looks up its
+// messages by sequence.
 
 import { fieldOffset, readUint64, recordKind } from "../log/record.ts";
 import type { BlockBuffers } from "./block-buffers.ts";
 import type { Cached } from "./block-cache.ts";
 
-/** A block of records is about this long, or one record if that is longer: what a look at one message reads. */
+/** The target size of a block, and so the amount read to load one message. A longer record gets a block of its own. */
 export const blockBytes: number = 8 * 1024;
-/** Of records that are sealed together, which pays with more of them. */
+/** The target size of a sealed block. Compression and encryption are more efficient on larger runs. */
 export const sealedBlockBytes: number = 64 * 1024;
 
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 const noSequences: Float64Array = new Float64Array(0);
 const noOffsets: Uint32Array = new Uint32Array(0);
 const firstCapacity = 1024;
-/** Views, tables, and the object. */
+/** The approximate memory use of a block's object, views and tables. */
 const blockOverhead = 400;
 
 export class Block implements Cached {
   bytes: Uint8Array<ArrayBuffer>;
   view: DataView;
-  /** Bytes of records. */
+  /** The number of bytes that hold records. */
   used: number;
-  /** How many of them the file has; the others are yet to be written. */
+  /** The number of those bytes that have been written to the file. */
   written: number;
   wasUsed = true;
   cachedBytes = 0;
   cacheSlot = -1;
-  /** One long record, as it stands in the file. */
+  /** True if the block is a single long, unsealed record. */
   readonly isLarge: boolean;
-  /** Offsets in it are those in the file. */
+  /** True if the bytes have the same layout as in the file, so that their offsets can be used for writes. */
   isAsOnDisk = true;
-  /** Something that could not be read was left out. */
+  /** True if unreadable records were omitted. */
   isDamaged = false;
-  /** The checksums of what is yet to be written are there. */
+  /** True if the checksums of the unwritten records have been computed. */
   isSummed = false;
-  /** The cache has it. */
+  /** True once the block has been added to the cache. */
   isCached = false;
-  /** Its room was taken: whoever still knows it must look for another. */
+  /** True after eviction. A holder of this block must look it up again. */
   isGone = false;
-  /** What to do when the cache wants its room. */
+  /** Called when the cache evicts the block. */
   onEvict: () => void;
   #sequences: Float64Array = noSequences;
   #offsets: Uint32Array = noOffsets;
   #count = 0;
   #indexed = 0;
-  /** It grows up to this. */
+  /** The size up to which the block can grow. */
   readonly #max: number;
   readonly #buffers: BlockBuffers | null;
 
@@ -66,7 +66,7 @@ export class Block implements Cached {
     this.written = used;
   }
 
-  /** Empty, to be filled; it grows as it must. */
+  /** Creates an empty block for writing, whose buffer grows on demand. */
   static forWriting(
     length: number,
     isBusy: boolean,
@@ -84,7 +84,7 @@ export class Block implements Cached {
     );
   }
 
-  /** Records that were read and checked: the first `used` bytes. Without buffers the bytes are the collector's. */
+  /** Wraps verified records in the first `used` bytes. If `buffers` is null, the bytes are left to the garbage collector. */
   static of(bytes: Uint8Array<ArrayBuffer>, used: number, buffers: BlockBuffers | null): Block {
     return new Block(bytes, used, used, buffers !== null && used > blockBytes, buffers);
   }
@@ -93,7 +93,7 @@ export class Block implements Cached {
     return this.written < this.used;
   }
 
-  /** What the cache counts it for. */
+  /** Computes the size that the cache charges for this block. */
   measure(): number {
     this.cachedBytes = this.bytes.length + blockOverhead;
     return this.cachedBytes;
@@ -104,19 +104,19 @@ export class Block implements Cached {
     this.leave();
   }
 
-  /** Nobody asks for it any more. What is yet to be written keeps its bytes. */
+  /** Marks the block as evicted and releases its buffer, unless it has unwritten records. */
   leave(): void {
     this.isGone = true;
     if (this.isPinned) {
       return;
     }
     this.#buffers?.give(this.bytes);
-    // Another block may soon write where this one stood: nobody shall read it here.
+    // Another block may soon reuse the buffer, so it must not be readable through this one.
     this.bytes = noBytes;
     this.view = new DataView(noBytes.buffer);
   }
 
-  /** Where a record of this length can be written; -1 when it has to go into another block. */
+  /** Reserves space for a record and returns its offset, or -1 if it needs another block. */
   reserve(length: number): number {
     const place = this.used;
     const end = place + length;
@@ -130,7 +130,7 @@ export class Block implements Cached {
     return place;
   }
 
-  /** Where the message stands, be it erased; -1 when it is not in here. */
+  /** Returns the offset of a message, even an erased one, or -1 if it is not in this block. */
   find(sequence: number): number {
     const index = this.#lowerBound(sequence);
     return index < this.#count && this.#sequences[index] === sequence
@@ -138,13 +138,13 @@ export class Block implements Cached {
       : -1;
   }
 
-  /** Where the first message from this sequence on stands; -1 when there is none in here. */
+  /** Returns the offset of the first message at or after `sequence`, or -1 if this block has none. */
   findFrom(sequence: number): number {
     const index = this.#lowerBound(sequence);
     return index < this.#count ? (this.#offsets[index] ?? -1) : -1;
   }
 
-  /** Where the last message up to this sequence stands; -1 when there is none in here. */
+  /** Returns the offset of the last message at or before `sequence`, or -1 if this block has none. */
   findUpTo(sequence: number): number {
     const index = this.#lowerBound(sequence + 1) - 1;
     return index >= 0 ? (this.#offsets[index] ?? -1) : -1;
@@ -155,10 +155,10 @@ export class Block implements Cached {
       this.#index();
     }
     const sequences = this.#sequences;
-    // Without gaps before it, the place can be told at once.
+    // Without gaps in the sequences, the position follows directly.
     const distance = sequence - (sequences[0] ?? 0);
     if (distance >= 0 && distance < this.#count) {
-      // As an index it must be a whole number for the runtime, too.
+      // Convert to int32, so that the JIT uses an integer index.
       const guess = distance | 0;
       if (sequences[guess] === sequence) {
         return guess;
@@ -181,7 +181,7 @@ export class Block implements Cached {
     const { bytes, view, used } = this;
     let at = this.#indexed;
     if (at === 0) {
-      // Records of one block are mostly alike.
+      // Estimate the record count from the first record, since those in one block usually have similar sizes.
       this.#resize(Math.ceil(this.#max / Math.max(1, view.getUint32(0, true))) + 1);
     }
     while (at < used) {

@@ -1,7 +1,7 @@
-// The Castagnoli checksum, which frames of S2 streams bear.
+// Computes CRC-32C (Castagnoli), the checksum used in S2 stream chunks.
 
 const polynomial = 0x82f63b78;
-/** Made when the first frame comes: most servers see none. */
+/** Built on first use, because most servers never need them. */
 let tables: readonly Uint32Array[] | null = null;
 
 export function crc32c(bytes: Uint8Array): number {
@@ -30,7 +30,7 @@ export function crc32c(bytes: Uint8Array): number {
   return ~sum >>> 0;
 }
 
-/** Four bytes at a time: table n holds the effect of a byte that n more bytes follow. */
+/** Builds the slicing-by-4 tables: table n holds the effect of a byte that is followed by n more bytes. */
 function makeTables(): readonly Uint32Array[] {
   const first = Uint32Array.from({ length: 256 }, (_, byte) => {
     let sum = byte;

@@ -1,5 +1,5 @@
-// The block format of S2, which is that of snappy with repeated offsets: decodes all of it, encodes the part that snappy
-// reads too. It knows no frames and no checksums.
+// Implements the S2 block format, which extends Snappy with repeat offsets. The decoder accepts the whole format, and the encoder
+// emits only the Snappy-compatible subset. Framing and checksums are in s2-stream.ts.
 
 const literalTag = 0;
 const nearTag = 1;
@@ -11,25 +11,25 @@ const longestFar = 64;
 const shortestMatch = 4;
 const hashBits = 14;
 const hashFactor = 0x1e35a7bd;
-/** So many bytes at the end are always literals, so that the search may read whole words. */
+/** No match starts in this many final bytes, so that the search can read whole words. */
 const margin = 15;
-/** After so many misses in a row the search takes larger steps: what does not compress costs little. */
+/** The search step grows by one for every 2^`skipShift` bytes without a match, which makes incompressible data cheap. */
 const skipShift = 5;
 const longestHeader = 5;
 const maxLength = 2 ** 32 - 1;
 
-/** Bytes that are no S2 block. */
+/** Thrown for invalid S2 data. */
 export class S2Error extends Error {
   override name = "S2Error";
 }
 
-/** Encodes one block after the other; the memory it needs is kept. */
+/** Encodes blocks, reusing its buffers between calls. */
 export class S2Encoder {
   readonly #table: Int32Array = new Int32Array(1 << hashBits);
   #target: Uint8Array = new Uint8Array(0);
   #end = 0;
 
-  /** Valid until the next call. */
+  /** The result is valid until the next call. */
   encode(source: Uint8Array): Uint8Array {
     const max = longestHeader + source.length + Math.ceil(source.length / 60) + 16;
     if (this.#target.length < max) {
@@ -41,7 +41,7 @@ export class S2Encoder {
     return this.#target.subarray(0, this.#end);
   }
 
-  /** Writes all that repeats; gives where the literals at the end begin. */
+  /** Writes all matches and the literals between them. Returns the offset of the trailing literals. */
   #search(source: Uint8Array): number {
     const table = this.#table.fill(-1);
     const limit = source.length - margin;
@@ -119,12 +119,12 @@ export class S2Encoder {
   }
 }
 
-/** How long the block is when it is decoded. Throws S2Error. */
+/** Returns the decoded length of a block. Throws S2Error. */
 export function s2DecodedLength(block: Uint8Array): number {
   return new Decoder(block).length;
 }
 
-/** Throws S2Error; also when the block says that it is longer than `most`. */
+/** Throws S2Error if the block is invalid or its decoded length exceeds `max`. */
 export function decodeS2(block: Uint8Array, max: number): Uint8Array {
   const decoder = new Decoder(block);
   if (decoder.length > max) {
@@ -195,7 +195,7 @@ class Decoder {
     return (code < 60 ? code : this.#little(code - 59)) + 1;
   }
 
-  /** Sets the offset too, unless the tag repeats it. */
+  /** Decodes the length of a copy, and its offset unless the tag repeats the previous one. */
   #copyLength(tag: number): number {
     const code = tag >>> 2;
     if ((tag & 3) !== nearTag) {
@@ -249,7 +249,7 @@ class Decoder {
   }
 }
 
-/** Source and target may overlap: what was just written is then read again. */
+/** Copies forwards, so that overlapping ranges repeat the bytes just written. */
 function copyWithin(target: Uint8Array, from: number, to: number, length: number): void {
   if (to - from >= length) {
     target.copyWithin(to, from, from + length);

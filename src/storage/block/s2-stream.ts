@@ -1,5 +1,5 @@
-// The stream format of S2 and snappy: an identifier, then chunks with checksums. Reader and writer take bytes as they come
-// and give bytes as they are ready; where they come from and go to they do not know.
+// Implements the S2 and Snappy stream format: an identifier followed by checksummed chunks. The reader and writer work
+// incrementally and perform no I/O.
 
 import { crc32c } from "./crc32c.ts";
 import { decodeS2, S2Encoder, S2Error } from "./s2-block.ts";
@@ -7,13 +7,13 @@ import { decodeS2, S2Encoder, S2Error } from "./s2-block.ts";
 const identifierChunk = 0xff;
 const compressedChunk = 0x00;
 const plainChunk = 0x01;
-/** Chunks from here on may be passed over when they are not known. */
+/** Unknown chunk types from this value on may be skipped. */
 const firstSkippable = 0x80;
 const headerBytes = 4;
 const checksumBytes = 4;
-/** Snappy's readers take blocks of so many bytes, and so we write no longer ones. */
+/** The size of the blocks that are written, which is the maximum that Snappy readers accept. */
 const writtenBlock = 65_536;
-/** The longest block that S2 writes. */
+/** The maximum block size of S2. */
 const longestBlock = 4 << 20;
 const longestChunk = longestBlock + (longestBlock >>> 3) + 64;
 const maskDelta = 0xa282ead8;
@@ -28,7 +28,7 @@ export class S2StreamWriter {
   #filled = 0;
   #hasBegun = false;
 
-  /** What `emit` is given is valid until it returns. */
+  /** The bytes passed to `emit` are valid only during the call. */
   constructor(emit: (bytes: Uint8Array) => void) {
     this.#emit = emit;
   }
@@ -45,7 +45,7 @@ export class S2StreamWriter {
     }
   }
 
-  /** Writes what is waiting, and always the identifier: also an empty stream has one. */
+  /** Writes the buffered data. The first call also writes the identifier, so that even an empty stream has one. */
   flush(): void {
     if (!this.#hasBegun) {
       this.#hasBegun = true;
@@ -86,7 +86,7 @@ export class S2StreamReader {
     this.#emit = emit;
   }
 
-  /** Gives all that is whole with these bytes. Throws S2Error; it takes no more bytes then. */
+  /** Emits every chunk that these bytes complete. Throws S2Error, after which the reader must not be used. */
   write(bytes: Uint8Array): void {
     const joined = this.#waiting.length === 0 ? bytes : joinedOf(this.#waiting, bytes);
     let at = 0;
@@ -144,7 +144,7 @@ export class S2StreamReader {
   }
 }
 
-/** As the format asks: a checksum of bytes that hold checksums would be weak. */
+/** Masks a checksum as the format requires, because a CRC of data that contains CRCs is weak. */
 function masked(sum: number): number {
   return (((sum >>> 15) | (sum << 17)) + maskDelta) >>> 0;
 }

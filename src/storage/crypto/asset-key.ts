@@ -1,11 +1,11 @@
-// The key of one asset, and how it is kept on disk: sealed with a key that is made of the server's key and the asset's
-// name. It knows nothing of what the asset's key then seals.
+// Generates an asset's data key and wraps it for storage on disk. The wrapping key is derived from the server's key and the
+// asset's name.
 
 import { concatBytes, equalBytes, utf8Bytes } from "../../base/bytes.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
 
-/** How many bytes of each part; in this order. */
+/** The format version of a wrapped key, followed by the sizes of its fields in their stored order. */
 const version = 1;
 const idBytes = 8;
 const saltBytes = 16;
@@ -19,17 +19,17 @@ export const cipherNumbers: Readonly<Record<CipherName, number>> = {
   "aes-256-gcm": 2,
 };
 
-/** Null for a number that names none. */
+/** Returns null for an unknown cipher number. */
 export function cipherOf(number: number | undefined): CipherName | null {
   const found = Object.entries(cipherNumbers).find(([, known]) => known === number);
   return (found?.[0] ?? null) as CipherName | null;
 }
 
-/** What a server seals its assets' keys with, made of the text in its configuration. */
+/** The key that wraps the assets' keys, derived from the key text in the configuration. */
 export class ServerKey {
   readonly #ciphers: Ciphers;
   readonly #master: Uint8Array;
-  /** Tells keys apart without telling anything of them. */
+  /** Identifies this key without revealing it. */
   readonly #id: Uint8Array;
 
   constructor(ciphers: Ciphers, text: string) {
@@ -38,7 +38,7 @@ export class ServerKey {
     this.#id = ciphers.hmacSha256(this.#master, utf8Bytes("id")).slice(0, idBytes);
   }
 
-  /** The asset's key as it may lie on disk. */
+  /** Wraps an asset's key for storage. */
   save(cipher: CipherName, context: string, key: Uint8Array, random: Random): Uint8Array {
     const salt = random.bytes(saltBytes);
     const nonce = random.bytes(nonceBytes);
@@ -48,13 +48,13 @@ export class ServerKey {
     return concatBytes([head, this.#id, salt, nonce, sealed]);
   }
 
-  /** Whether this key saved it. */
+  /** Whether `saved` was wrapped with this server key. */
   hasSaved(saved: Uint8Array): boolean {
     const id = saved.subarray(2, 2 + idBytes);
     return equalBytes(this.#id, id);
   }
 
-  /** Null when it is damaged, or not of this asset. */
+  /** Unwraps an asset's key. Returns null if it is damaged or belongs to another asset. */
   open(saved: Uint8Array, context: string): Uint8Array | null {
     const cipher = cipherOf(saved[1]);
     if (saved.length !== savedBytes || saved[0] !== version || cipher === null) {

@@ -1,7 +1,7 @@
-// Seals what one asset writes: compressed if that makes it smaller, encrypted if there is a key. A sealed frame tells what
-// was done to it, and opens whatever the settings are now.
+// Seals an asset's data: compresses it if that makes it smaller, and encrypts it if there is a key. A frame records how it was
+// sealed, so it can be opened after the settings have changed.
 //
-// frame  marks: 1 compressed, cipher << 1 | when encrypted: salt 16, count 6 | content | when encrypted: tag 16
+// frame: flags (1 = compressed, cipher << 1) | if encrypted: salt (16 bytes), counter (6) | content | if encrypted: tag (16)
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
@@ -14,13 +14,13 @@ const compressedMark = 1;
 const saltBytes = 16;
 const countBytes = 6;
 const headBytes = 1 + saltBytes + countBytes;
-/** Frames sealed with one salt. */
+/** The maximum number of frames that are encrypted with one salt. */
 const maxFrames = 2 ** 32;
-/** Salts whose keys are remembered while reading. */
+/** The number of salts whose derived keys are cached for reading. */
 const maxSessions = 64;
-/** The longest frame that is opened. */
+/** The maximum size of an opened frame. */
 const longestFrame = 2 ** 30;
-/** Less is not worth compressing. */
+/** Shorter data is not worth compressing. */
 const shortestCompressed = 64;
 
 interface Session {
@@ -31,7 +31,7 @@ interface Session {
 export interface AssetSealerOptions {
   readonly ciphers: Ciphers;
   readonly random: Random;
-  /** Null: what is written is not encrypted. */
+  /** Null disables encryption of written data. */
   readonly encryption: { readonly cipher: CipherName; readonly key: Uint8Array } | null;
   readonly compresses: boolean;
   /** See `SealRequest.acceptsPlaintext`. */
@@ -41,7 +41,10 @@ export interface AssetSealerOptions {
 export class AssetSealer implements Sealer {
   readonly #options: AssetSealerOptions;
   readonly #encoder: S2Encoder | null;
-  /** Random for every opening of the asset, so that counting frames never repeats a nonce. */
+  /**
+   * The salt and derived key for writing. The salt is new each time the asset is opened, so the frame counter never repeats a
+   * nonce.
+   */
   #session: Session | null = null;
   #count = 0;
   readonly #known: Map<string, Session> = new Map();

@@ -1,5 +1,5 @@
-// Gives every asset its sealer: with a key of its own, which the server's key seals. A former server key still opens, and
-// what it opened is sealed with the present one. It knows no disk: where a key is saved, the asset's owner says.
+// Creates a sealer for each asset, with its own data key that is wrapped by the server's key. A data key wrapped by the previous
+// server key is rewrapped with the current one. The asset's owner stores the wrapped key.
 
 import type { CipherName, Ciphers } from "../../ports/crypto.ts";
 import type { Random } from "../../ports/random.ts";
@@ -10,9 +10,9 @@ import { SealError, type Sealer, type SealerSource, type SealRequest } from "./s
 export interface KeyedSealersOptions {
   readonly ciphers: Ciphers;
   readonly random: Random;
-  /** Null does not encrypt; what is encrypted already cannot be opened then. */
+  /** Null disables encryption. Existing encrypted data then cannot be opened, except with `previousKey`. */
   readonly key: string | null;
-  /** Opens what was sealed before the key was changed. */
+  /** The key before a key rotation, which is used only for unwrapping. */
   readonly previousKey: string | null;
   readonly cipher: CipherName;
 }
@@ -41,7 +41,7 @@ export class KeyedSealers implements SealerSource {
     return new AssetSealer({ ciphers, random, encryption, compresses, acceptsPlaintext });
   }
 
-  /** Null: it is not encrypted, and will not be. */
+  /** Returns the asset's data key, or null if it is not encrypted and no key is configured. */
   #keyFor(request: SealRequest): Uint8Array | null {
     const { savedKey, context } = request;
     const present = this.#present;

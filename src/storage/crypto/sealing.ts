@@ -1,13 +1,13 @@
-// What stands between the bytes a log is made of and the bytes that lie on disk: compression, encryption, or both. The
-// log seals whole frames of records and knows nothing of ciphers, keys or codecs.
+// Defines sealing: the compression or encryption, or both, of data on its way to disk. A log seals whole frames of records
+// through this interface, without knowing about ciphers, keys or codecs.
 
 import { ServerError } from "../../base/server-error.ts";
 
-/** Bytes that cannot be opened: damaged, or sealed with another key. */
+/** Thrown for data that cannot be opened because it is damaged or was sealed with another key. */
 export class SealError extends ServerError {}
 
 export interface Sealer {
-  /** What goes to disk. The result is valid until the next call; the input is not kept. */
+  /** Returns the bytes to store, valid until the next call. The input is not retained. */
   seal(bytes: Uint8Array): Uint8Array;
   /**
    * Returns what `seal` was given, valid until the next call. Throws SealError for bytes that it did not seal, unless it accepts
@@ -16,20 +16,22 @@ export interface Sealer {
   open(bytes: Uint8Array): Uint8Array;
 }
 
-/** Whose bytes are to be sealed. Each asset has its own key, kept beside it in a form that the source chooses. */
+/**
+ * Describes the asset that needs a sealer. Each asset has its own key, which is stored with it in a form that the source chooses.
+ */
 export interface SealRequest {
-  /** Names the asset for ever: "account/stream" or "account/stream/consumer". */
+  /** The asset's permanent name: "account/stream" or "account/stream/consumer". */
   readonly context: string;
   readonly compression: "none" | "s2";
   /** The data may predate the key, and nothing but failing to decrypt distinguishes it from sealed data. Excludes compression. */
   readonly acceptsPlaintext?: boolean;
-  /** What `saveKey` was given for this asset; null is a new one. */
+  /** The bytes that were passed to `saveKey` for this asset, or null if it has no key yet. */
   readonly savedKey: Uint8Array | null;
-  /** Durable when it returns. Throws DiskError. */
+  /** Stores the wrapped key durably before returning. Throws DiskError. */
   saveKey(key: Uint8Array): void;
 }
 
-/** Hands out sealers. Null is plain bytes. Throws SealError when the saved key cannot be used. */
+/** Creates sealers; null means that data is stored unchanged. Throws SealError if the saved key cannot be used. */
 export interface SealerSource {
   sealerFor(request: SealRequest): Sealer | null;
 }

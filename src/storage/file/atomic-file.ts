@@ -1,5 +1,5 @@
-// Replaces a small file whole: what is read afterwards is all of the old one or all of the new, whenever the power goes.
-// The bytes carry a checksum, so that what was damaged later is not taken for what was written.
+// Replaces a small file atomically: after a power failure, it has either the old or the new content. A checksum detects later
+// damage.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { messageOrRethrow, ServerError } from "../../base/server-error.ts";
@@ -10,11 +10,11 @@ import type { Directories } from "./directories.ts";
 import { readAll } from "./open-files.ts";
 import type { SyncGate } from "./sync-gate.ts";
 
-/** "MDG1", little-endian, and the length. */
+/** The header holds the magic number "MDG1" (little-endian) and the content length. */
 const headBytes = 8;
 const tailBytes = 8;
 const magic = 0x3147444d;
-/** Of the name that a new content has until it is durable. */
+/** The suffix of the temporary file that holds the new content until it is durable. */
 export const asideEnding = ".tmp";
 
 export interface AtomicDisk {
@@ -25,12 +25,12 @@ export interface AtomicDisk {
   readonly gate: SyncGate;
 }
 
-/** Null when it worked. */
+/** `failure` is null on success. */
 export type OnReplaced = (failure: string | null) => void;
 
 /**
- * Durable when onDone is called, which is never before this returns. The folder is made when it is missing. Nothing is
- * written yet when this returns while many other files are being synced, nor ever if it is not wanted any more by then.
+ * Replaces a file, creating its directory if needed. `onDone` is called asynchronously, once the file is durable. The write is
+ * deferred while too many syncs are running, and is cancelled if `isWanted` returns false by then.
  */
 export function replaceFile(
   deps: AtomicDisk,
@@ -49,7 +49,7 @@ export function replaceFile(
       beginToReplace(deps, directory, name, content, onDone);
     } catch (failure) {
       gate.leave();
-      // A failure that is known at once is told later all the same.
+      // Report even an immediate failure asynchronously.
       timers.endOfTurn(() => {
         onDone(messageOrRethrow(failure));
       });
@@ -84,7 +84,7 @@ function beginToReplace(
   });
 }
 
-/** Whole for who reads it, and durable some day. Throws DiskError. */
+/** Replaces a file atomically for readers, without syncing it. Throws DiskError. */
 export function replaceUnsynced(
   { disk, directories, checksum }: Pick<AtomicDisk, "disk" | "directories" | "checksum">,
   path: string,
@@ -96,7 +96,7 @@ export function replaceUnsynced(
   disk.rename(aside, path);
 }
 
-/** The same, waited for. Throws DiskError. */
+/** Like `replaceFile`, but blocks until the file is durable. Throws DiskError. */
 export function replaceFileNow(
   { disk, directories, checksum }: Pick<AtomicDisk, "disk" | "directories" | "checksum">,
   directory: string,
@@ -126,7 +126,7 @@ function writeAside(disk: Disk, path: string, bytes: Uint8Array): DiskFile {
   return file;
 }
 
-/** Null when there is no such file, or it is not right. Throws DiskError when it cannot be read. */
+/** Returns the content, or null if the file is missing or damaged. Throws DiskError if the read fails. */
 export function readWhole(
   { disk, checksum }: Pick<AtomicDisk, "disk" | "checksum">,
   path: string,

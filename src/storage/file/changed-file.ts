@@ -1,4 +1,4 @@
-// A file whose changes are kept in memory, by pages; what was not changed comes from the file below it.
+// Implements a copy-on-write file: changed pages are kept in memory, and the rest is read from the underlying file.
 
 import type { DiskFile, OnSynced } from "../../ports/disk.ts";
 
@@ -6,15 +6,15 @@ const pageBytes = 4096;
 
 export class ChangedFile {
   readonly #openBelow: (() => DiskFile) | null;
-  /** Open while somebody has this one open: there may be more such files than a process may have open. */
+  /** The underlying file. It is open only while this file is, because there may be more such files than file descriptors. */
   #below: DiskFile | null = null;
   #users = 0;
   readonly #pages: Map<number, Uint8Array> = new Map();
-  /** Up to here the file below counts. */
+  /** The length of the part of the underlying file that is still visible. */
   #belowLength: number;
   #length: number;
 
-  /** `openBelow` null: there is none. */
+  /** `openBelow` is null if there is no underlying file. */
   constructor(openBelow: (() => DiskFile) | null, length: number) {
     this.#openBelow = openBelow;
     this.#belowLength = length;
@@ -45,7 +45,7 @@ export class ChangedFile {
         void Promise.resolve().then(() => onDone(null));
       },
       syncNow: () => undefined,
-      // What was written is still to be found.
+      // Closing keeps the changed pages.
       [Symbol.dispose]: () => {
         this.#users -= isOpen ? 1 : 0;
         isOpen = false;
@@ -75,7 +75,7 @@ export class ChangedFile {
     return Math.max(0, end - position);
   }
 
-  /** Behind its end there are zeros. */
+  /** Reads from the underlying file. Bytes beyond its end are zeros. */
   #readBelow(into: Uint8Array, start: number, length: number, position: number): void {
     const there = Math.max(0, Math.min(length, this.#belowLength - position));
     into.fill(0, start, start + length);

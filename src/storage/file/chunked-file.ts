@@ -1,5 +1,5 @@
-// A file read once from its beginning to its end, in chunks that each carry their checksum: what is given out was right
-// on disk. With a sealer each chunk lies sealed. It knows nothing of what stands in it.
+// Writes and reads a sequential file of checksummed chunks, so that the reader returns only verified bytes. With a sealer, each
+// chunk is compressed or encrypted. The content is opaque.
 //
 //    +-----------------+---------------+--------+----------------+-----+---------------------+
 //    | magic, 8 bytes  | length (u32)  | bytes  | checksum (u64) | ... | length 0 is the end |
@@ -11,7 +11,7 @@ import { checksumBytes } from "../log/record.ts";
 import type { RecordChecksum } from "../log/record-checksum.ts";
 
 const maxChunkBytes = 1 << 20;
-/** A sealed chunk may be so much larger. */
+/** The maximum size of a chunk, including the overhead of sealing. */
 const maxSealedBytes = maxChunkBytes + (1 << 16);
 const lengthBytes = 4;
 /** "MIDGECHK" */
@@ -26,7 +26,7 @@ export class ChunkedWriter {
   #used = lengthBytes;
   #place = magicBytes;
 
-  /** The file is new. Throws DiskError. */
+  /** `file` must be empty. Throws DiskError. */
   constructor(
     file: DiskFile,
     checksum: RecordChecksum,
@@ -54,7 +54,7 @@ export class ChunkedWriter {
     }
   }
 
-  /** Gives the size of the file. */
+  /** Finishes the file and returns its size. */
   end(): number {
     if (this.#used > lengthBytes) {
       this.#flush();
@@ -74,7 +74,7 @@ export class ChunkedWriter {
     this.#used = lengthBytes;
   }
 
-  /** With room for length and checksum around it. An empty chunk is the end, and stays so. */
+  /** Returns the sealed chunk, with space for its length and checksum. The empty chunk that ends the file is not sealed. */
   #sealed(): Uint8Array {
     const plain = this.#chunk.subarray(0, this.#used + checksumBytes);
     if (this.#sealer === null || this.#used === lengthBytes) {
@@ -107,7 +107,7 @@ export class ChunkedReader {
     }
   }
 
-  /** The next bytes, valid until the next call; null when there are not so many, or they are not right. */
+  /** Returns the next `length` bytes, valid until the next call, or null if they are missing or damaged. */
   take(length: number): Uint8Array | null {
     if (length <= this.#chunk.length - this.#at) {
       const taken = this.#chunk.subarray(this.#at, this.#at + length);
@@ -137,7 +137,7 @@ export class ChunkedReader {
     return gathered;
   }
 
-  /** False at the end, and where the file is not right. */
+  /** Returns false at the end of the file or at a damaged chunk. */
   #readChunk(): boolean {
     if (this.#place < 0) {
       return false;
@@ -167,7 +167,7 @@ export class ChunkedReader {
 
   #opened(content: Uint8Array): Uint8Array | null {
     try {
-      // What was taken of a chunk may be read until the next one is taken.
+      // Copy the sealer's output, because bytes taken from this chunk must stay valid until the next `take`.
       return this.#sealer === null ? content : this.#sealer.open(content).slice();
     } catch (failure) {
       if (failure instanceof SealError) {

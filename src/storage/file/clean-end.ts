@@ -1,12 +1,12 @@
-// Whether the process before ended by itself. One that was killed leaves bytes that it wrote and never synced: what is found
-// of them has to stay, so all of the volume is synced before anybody looks. That can take long, and is spared otherwise.
+// Records and detects a clean shutdown. A killed process leaves unsynced data, and everything that recovery finds must stay, so
+// the whole volume is synced first. That can be slow, and is skipped after a clean shutdown.
 
 import { ServerError } from "../../base/server-error.ts";
 import type { Disk } from "../../ports/disk.ts";
 
 const name = ".clean";
 
-/** `lockName` is all that a folder has before anything was kept there. Throws DiskError. */
+/** Syncs the volume unless the last shutdown was clean. A directory that holds only `lockName` is new. Throws DiskError. */
 export function beginAfter(
   assets: OpenAssets,
   disk: Disk,
@@ -22,11 +22,13 @@ export function beginAfter(
   }
 }
 
-/** Logs and journals that are open, and whether all of those before ended with everything durable. */
+/** Counts the open logs and journals, and tracks whether all closed ones were fully durable. */
 export class OpenAssets {
   #count = 0;
   #isClean = true;
-  /** What is found may be in the system's memory alone: a sync of it may have failed, which the next one does not tell. */
+  /**
+   * True if data on disk may exist only in the page cache, because a sync may have failed and later syncs would not report that.
+   */
   mayBeUnsynced = false;
 
   opened(): void {
@@ -44,7 +46,9 @@ export class OpenAssets {
   }
 }
 
-/** Nobody waits for this: without it the next start takes longer. */
+/**
+ * Writes the clean-shutdown marker. It is not synced and errors are ignored, since losing it only slows down the next startup.
+ */
 export function endAfter(assets: OpenAssets, disk: Disk, directory: string): void {
   try {
     if (assets.haveEndedCleanly) {

@@ -1,5 +1,5 @@
-// Makes folders so that they survive a loss of power. Several assets share folders above them: each is told of all that
-// are not durable yet, whoever made them.
+// Creates directories durably. Assets share ancestor directories, so each caller is given all ancestors that still need a sync,
+// regardless of which caller changed them.
 
 import { DiskError } from "../../base/server-error.ts";
 import type { Disk, OnSynced } from "../../ports/disk.ts";
@@ -8,7 +8,7 @@ import type { SyncGate } from "./sync-gate.ts";
 export class Directories {
   readonly #disk: Disk;
   readonly #gate: SyncGate;
-  /** Folders with names that are not durable, and how often they were changed. */
+  /** Directories with unsynced entries, each with a count of its changes. */
   readonly #unsettled: Map<string, number> = new Map();
 
   constructor(disk: Disk, gate: SyncGate) {
@@ -16,7 +16,9 @@ export class Directories {
     this.#gate = gate;
   }
 
-  /** Makes the folder if it is missing. Gives those to be synced before what is in it is safe. Throws DiskError. */
+  /**
+   * Creates the directory if it is missing, and returns the ancestors that must be synced for it to be durable. Throws DiskError.
+   */
   make(path: string): readonly string[] {
     let isMissing = false;
     for (let directory = path; !this.#disk.isDirectory(directory); ) {
@@ -34,7 +36,7 @@ export class Directories {
     return this.#unsettled.size === 0 ? [] : this.#above(path);
   }
 
-  /** As the disk's, but not too many at once. */
+  /** Like `Disk.syncDirectory`, but subject to the limit on concurrent syncs. */
   sync(directory: string, onDone: OnSynced): void {
     let isNow = true;
     let thrown: DiskError | null = null;
@@ -73,7 +75,7 @@ export class Directories {
     }
   }
 
-  /** All at once. Throws DiskError. */
+  /** Syncs the directories concurrently. Throws DiskError. */
   syncAll(directories: readonly string[], onDone: (failure: string | null) => void): void {
     let left = directories.length;
     let first: string | null = null;
@@ -88,7 +90,7 @@ export class Directories {
     }
   }
 
-  /** The same for one folder and those above it, waited for. Throws DiskError. */
+  /** Creates a directory if it is missing, and blocks until it and its ancestors are synced. Throws DiskError. */
   settleNow(path: string): void {
     for (const directory of this.make(path)) {
       this.#disk.syncDirectoryNow(directory);

@@ -1,12 +1,12 @@
-// Takes a folder away so that it is gone at once and for good: it loses its name, that is synced, and what was in it goes
-// in the background, one folder after the other. What a loss of power left of it is taken away at the next start.
+// Deletes a directory atomically and durably: it is renamed, the rename is synced, and the contents are removed in the
+// background, one directory at a time. Leftovers from a power failure are removed at the next startup.
 
 import { messageOrRethrow } from "../../base/server-error.ts";
 import type { Disk } from "../../ports/disk.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { OnReplaced } from "./atomic-file.ts";
 
-/** Names that no asset has. */
+/** The prefix of renamed directories. No asset's directory can have it. */
 const goneMark = ".gone-";
 
 export class DirectoryRemoval {
@@ -21,7 +21,7 @@ export class DirectoryRemoval {
     this.#timers = timers;
   }
 
-  /** Durable when onDone is called, never before this returns. A folder that is not there is gone already. */
+  /** `onDone` is called asynchronously, once the removal is durable. Removing a missing directory succeeds. */
   remove(parent: string, name: string, onDone: OnReplaced): void {
     const path = `${parent}/${name}`;
     try {
@@ -42,7 +42,7 @@ export class DirectoryRemoval {
     }
   }
 
-  /** What is left of folders removed before. */
+  /** Removes the leftovers of earlier deletions. */
   sweep(parent: string): void {
     for (const name of this.#disk.list(parent)) {
       if (name.startsWith(goneMark)) {
@@ -67,7 +67,7 @@ export class DirectoryRemoval {
     });
   }
 
-  /** Nobody waits for this: a failure leaves it to the next start. */
+  /** Queues a directory for background removal. After a failure, the next startup tries again. */
   #take(directory: string): void {
     this.#gone.push(directory);
     if (!this.#isRemoving) {

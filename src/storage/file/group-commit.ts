@@ -1,20 +1,20 @@
-// One write a turn for each file that was changed, and one sync for all that was written to it: whoever changes something
-// registers, the end of the turn writes. What comes while a sync runs waits for the next. It knows no format.
+// Implements group commit: each changed log or journal registers here and is flushed at the end of the turn, with one write and
+// one sync for all its changes. Changes made during a sync wait for the next one. This module is independent of file formats.
 
 import { Histogram } from "../../base/histogram.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** Something with changes to write. */
+/** A log or journal with changes to write. */
 export interface Committed {
-  /** Somebody waits for it, and needs no sync or has enough for one: in a long turn it is flushed more than once. */
+  /** True if it should also be flushed in the middle of a long turn, because it needs no sync or has enough data for one. */
   readonly commitsInParts: boolean;
-  /** Writes what is pending and starts a sync if its promise needs one; does nothing while it must wait for one. */
+  /** Writes the pending changes and starts a sync if one is required. Does nothing while it has to wait for a running sync. */
   flush(): void;
-  /** Syncs, in the background, what was written and promised without a sync. */
+  /** Starts a background sync of the data that was acknowledged without one. */
   syncWritten(): void;
 }
 
-/** From a cache that lies about it to a disk that is about to die. */
+/** Histogram bounds for sync times, ranging from a write cache that ignores syncs to a failing disk. */
 export const syncMillisBounds: readonly number[] = [
   ...[0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100, 250, 500, 1000, 2500, 10_000],
 ];
@@ -29,30 +29,30 @@ export class GroupCommit {
   #timer: Disposable | null = null;
   #syncs = 0;
 
-  /** `intervalMillis`: how long what was promised without a sync may stay without one. */
+  /** `intervalMillis` is how long data that was acknowledged without a sync may stay unsynced. */
   constructor(timers: Timers, intervalMillis: number, wake: () => void) {
     this.#timers = timers;
     this.#intervalMillis = intervalMillis;
     this.#wake = wake;
   }
 
-  /** Syncs done or under way. */
+  /** The number of syncs started so far. */
   get syncs(): number {
     return this.#syncs;
   }
 
-  /** It will be flushed at the end of the turn. Once per flush is enough. */
+  /** Schedules a flush at the end of the turn. One call per flush is enough. */
   mark(committed: Committed): void {
     if (this.#dirty.push(committed) === 1) {
       this.#wake();
     }
   }
 
-  /** What it has is worth a sync of its own, which may run while more comes in: it is flushed before the turn ends. */
+  /** Flushes a large batch before the turn ends, so that its sync runs while more data arrives. */
   soon(committed: Committed): void {
     const flushed = Promise.resolve().then(() => committed.flush());
     flushed.catch((error: unknown) => {
-      // A fault of ours must end the process, and not as a promise that nobody heeds.
+      // A bug must end the process, so rethrow it outside the promise.
       this.#timers.endOfTurn(() => {
         throw error;
       });
@@ -63,7 +63,7 @@ export class GroupCommit {
     this.#syncs++;
   }
 
-  /** It has written what is not synced. */
+  /** Schedules a periodic sync for data that was written without one. */
   syncLater(committed: Committed): void {
     this.#unsynced.add(committed);
     this.#timer ??= this.#timers.after(this.#intervalMillis, () => {
@@ -72,7 +72,7 @@ export class GroupCommit {
     });
   }
 
-  /** It has nothing unsynced any more, or never will. */
+  /** Cancels the scheduled flush and sync of a log or journal that has closed or failed. */
   forget(committed: Committed): void {
     this.#unsynced.delete(committed);
     const at = this.#dirty.indexOf(committed);
@@ -92,7 +92,7 @@ export class GroupCommit {
     }
   }
 
-  /** In the middle of a turn: those write for which that is worth it; the others wait for its end, to share a sync. */
+  /** Flushes, in the middle of a turn, those with `commitsInParts`. The others wait for the end of the turn, to share a sync. */
   commitPart(): void {
     const dirty = this.#dirty;
     this.#dirty = [];

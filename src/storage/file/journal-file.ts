@@ -1,5 +1,5 @@
-// A small state that changes often, in a file of its own: a snapshot, twice when it is small, and the changes since. A new
-// snapshot goes into another file, and the old one stays until that is durable. What the bytes mean its owner knows.
+// Stores a small, frequently changing state as a snapshot followed by changes. A new snapshot goes to a second file, and the old
+// file is kept until the new one is durable. Only the owner interprets the bytes.
 
 import { ServerError } from "../../base/server-error.ts";
 import type { Sealer } from "../crypto/sealing.ts";
@@ -17,7 +17,7 @@ import {
   writeJournalRecord,
 } from "./journal-format.ts";
 
-/** A snapshot up to this size is written twice: damage to one of them loses nothing. */
+/** A snapshot up to this size is written twice, so that damage to one copy loses nothing. */
 const maxDuplicatedBytes = 1 << 16;
 const firstCapacity = 256;
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
@@ -25,10 +25,10 @@ const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
 export interface JournalOptions {
   readonly deps: LogDeps;
   readonly directory: string;
-  /** Of its two files, without what tells them apart. */
+  /** The name of the two files, without the `.0` or `.1` suffix. */
   readonly name: string;
   readonly sealer: Sealer | null;
-  /** Durable means written; a sync follows. */
+  /** In a relaxed journal, a change counts as durable once it is written, and is synced later. */
   readonly isRelaxed: boolean;
 }
 
@@ -43,33 +43,33 @@ export class JournalFile implements Committed {
   onFailed: (reason: string) => void = ignore;
   written = 0;
   durable = 0;
-  /** Bytes of changes behind the snapshot. */
+  /** The total size of the changes after the snapshot. */
   changeBytes = 0;
   failure: string | null = null;
-  /** What was written safely before cannot be read any more, or not all of it. */
+  /** True if some or all of the stored state is unreadable. */
   readonly isDamaged: boolean;
   readonly #options: JournalOptions;
   readonly #sync: LogSync;
   #recovered: RecoveredJournal | null = null;
-  /** 0: there is no file. */
+  /** Incremented for each new file; 0 if there is no file yet. */
   #generation = 0;
   #salt = 0n;
   #end = 0;
-  /** What is to be written behind the end; with a new generation the beginning of its file. */
+  /** The bytes to append or, for a new generation, the start of the new file. */
   #bytes: Uint8Array<ArrayBuffer> = noBytes;
   #view: DataView = new DataView(noBytes.buffer);
   #used = 0;
   #sealedUpTo = 0;
   #isNew = false;
   #isDirty = false;
-  /** The change that made the present file, while that is not durable: the one before must stay. */
+  /** The ticket that created the current file, until that is synced; otherwise 0. The previous file must be kept until then. */
   #unsettled = 0;
-  /** The last change that was given to the system. */
+  /** The ticket of the last change that was written to the file. */
   #flushed = 0;
-  /** The last change that somebody waits for. */
+  /** The highest ticket for which a sync was requested. */
   #wanted = 0;
 
-  /** A file that cannot be read makes a journal that has failed. */
+  /** A read error does not throw; it leaves the journal in the failed state. */
   constructor(options: JournalOptions) {
     this.#options = options;
     const { deps, directory } = options;
@@ -163,7 +163,7 @@ export class JournalFile implements Committed {
     return journalPath(directory, name, this.#generation);
   }
 
-  /** True when not all could be read. */
+  /** Loads the newest readable file. Returns true if some of the state is unreadable. */
   #recover(): boolean {
     const { deps, directory, name, sealer } = this.#options;
     const { disk, log } = deps;
@@ -190,7 +190,7 @@ export class JournalFile implements Committed {
 
   #take(found: FoundJournal): void {
     const { snapshot, changes } = found;
-    // The beginning of a first write says nothing yet.
+    // An empty snapshot without changes is an interrupted first write, and holds no state.
     const isEmpty = snapshot.length === 0 && changes.length === 0;
     this.#recovered = isEmpty ? null : { snapshot, changes };
     this.#generation = found.generation;
@@ -205,7 +205,7 @@ export class JournalFile implements Committed {
     this.#secure(found);
   }
 
-  /** Small as it is, it does not say how far it is durable. */
+  /** Rewrites the whole file if it may be unsynced. A journal is small, and has no sync markers that would limit the range. */
   #secure({ path, end }: FoundJournal): void {
     const { assets, rewriting } = this.#options.deps;
     if (assets.mayBeUnsynced) {
@@ -216,7 +216,7 @@ export class JournalFile implements Committed {
     }
   }
 
-  /** A new file, with this snapshot; what was to be written to the old one is in it. */
+  /** Starts a new file with this snapshot, which supersedes any unwritten changes. */
   #begin(snapshot: Uint8Array): void {
     const { deps } = this.#options;
     if (!this.#isNew) {
@@ -278,7 +278,7 @@ export class JournalFile implements Committed {
     if (this.#isNew) {
       this.#sync.makeDirectory();
       if (disk.exists(path)) {
-        // Of two snapshots ago: what is left of it must not show through where the new one is not written yet.
+        // Delete the file of two generations ago, so that its old bytes cannot appear in unwritten parts of the new file.
         files.close(path);
         disk.remove(path);
       }
@@ -293,7 +293,7 @@ export class JournalFile implements Committed {
     this.#sync.wrote(path, 0, 0, false);
     this.#used = 0;
     this.#sealedUpTo = 0;
-    // A file with another snapshot is wanted on disk soon: until then both have to stay.
+    // Sync a new snapshot soon, because both files must be kept until then.
     if (this.#isNew) {
       this.#isNew = false;
       this.#unsettled = this.written;
@@ -305,7 +305,7 @@ export class JournalFile implements Committed {
     }
   }
 
-  /** The file with the snapshot before goes when the new one is durable. */
+  /** Deletes the previous generation's file once the new one is durable. */
   #removeOld(): void {
     const { deps, directory, name } = this.#options;
     const old = journalPath(directory, name, this.#generation + 1);
@@ -368,5 +368,5 @@ export class JournalFile implements Committed {
 }
 
 function ignore(): void {
-  // Nobody listens yet.
+  // The default callback, until the owner sets its own.
 }

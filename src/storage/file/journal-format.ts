@@ -1,11 +1,11 @@
-// The bytes of a journal's file, and what can be read of them again.
+// Defines the format of a journal file, and recovers the readable records from one.
 //
 //    0                8            16                 24              32        64
 //    +----------------+------------+------------------+---------------+---------+----------------+---
-//    | magic, 8 bytes | salt (u64) | generation (u64) | checksum (u64)| the same once more ...   | records
+//    | magic, 8 bytes | salt (u64) | generation (u64) | checksum (u64)| copy    | records ...
 //    +----------------+------------+------------------+---------------+---------+----------------+---
 //
-//    record: length of all of it (u32), kind (u32), bytes, checksum (u64) exclusive-or the salt
+//    record: total length (u32), kind (u32), bytes, checksum (u64) XORed with the salt
 
 import { SealError, type Sealer } from "../crypto/sealing.ts";
 import type { LogDeps } from "../log/log-deps.ts";
@@ -17,7 +17,7 @@ import { readAll } from "./open-files.ts";
 export const journalKind = {
   snapshot: 1,
   change: 2,
-  /** The snapshot again. */
+  /** A second copy of the snapshot. */
   copy: 3,
 } as const;
 
@@ -32,16 +32,16 @@ export interface FoundJournal {
   readonly path: string;
   readonly salt: bigint;
   readonly generation: number;
-  /** Where the records end. */
+  /** The offset at which the records end. */
   readonly end: number;
   readonly size: number;
   readonly snapshot: Uint8Array;
   readonly changes: readonly Uint8Array[];
-  /** Something that was written safely cannot be read any more. */
+  /** True if a completely written record is unreadable. */
   readonly isDamaged: boolean;
 }
 
-/** Two files take turns. */
+/** Generations alternate between two files. */
 export function journalPath(directory: string, name: string, generation: number): string {
   return `${directory}/${name}.${generation % 2}`;
 }
@@ -61,7 +61,7 @@ export function encodeJournalHead(
   return bytes;
 }
 
-/** All but the checksum. */
+/** Writes a record at `at`, except for its checksum. */
 export function writeJournalRecord(
   bytes: Uint8Array,
   view: DataView,
@@ -74,7 +74,7 @@ export function writeJournalRecord(
   bytes.set(content, at + contentAt);
 }
 
-/** Null: it cannot be read. Throws DiskError. */
+/** Returns null if the header or the snapshot is unreadable. Throws DiskError. */
 export function readJournal(
   { disk, checksum }: Pick<LogDeps, "disk" | "checksum">,
   path: string,

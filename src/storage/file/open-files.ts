@@ -1,26 +1,26 @@
-// A bounded set of open file descriptors: ten thousand streams need not hold ten thousand. A file is opened when it is
-// used and closed when others need its place, but never while a sync of it runs.
+// Keeps a bounded LRU cache of open files, so that ten thousand streams do not need ten thousand descriptors. A file is opened on
+// use and closed on eviction, but never while it is being synced.
 
 import { DiskError } from "../../base/server-error.ts";
 import type { Disk, DiskFile, FileAccess } from "../../ports/disk.ts";
 
 interface Opened {
   readonly file: DiskFile;
-  /** Syncs under way. */
+  /** The number of running syncs. */
   pins: number;
 }
 
 export class OpenFiles {
   readonly limit: number;
   readonly #disk: Disk;
-  /** In order of use, the longest unused first. */
+  /** Ordered from least to most recently used. */
   readonly #opened: Map<string, Opened> = new Map();
-  /** Closed by their owners while they were pinned. */
+  /** Files that their owners closed while they were pinned. */
   readonly #leaving: Opened[] = [];
   readonly #share: Disposable;
   #last: Opened | null = null;
 
-  /** `kept`: places that sockets never take. */
+  /** `kept` is the number of file descriptors that are reserved for files and never used for sockets. */
   constructor(disk: Disk, limit: number, kept = 0) {
     this.#disk = disk;
     this.limit = limit;
@@ -31,7 +31,7 @@ export class OpenFiles {
     return this.#opened.size;
   }
 
-  /** Good until the next call of any method here: the file may be closed then. Throws DiskError. */
+  /** Returns the open file. It is valid only until the next call on this cache, which may close it. Throws DiskError. */
   file(path: string, access: FileAccess = "update"): DiskFile {
     if (this.#last !== null && this.#last.file.path === path && access !== "create") {
       return this.#last.file;
@@ -53,7 +53,10 @@ export class OpenFiles {
     return opened.file;
   }
 
-  /** As a file's `read`. One that fails is opened anew first: a network may have lost what was open. Throws DiskError. */
+  /**
+   * Like `DiskFile.read`, but reopens the file and retries once, since a network file system can lose open handles. Throws
+   * DiskError.
+   */
   read(path: string, into: Uint8Array, start: number, length: number, position: number): number {
     try {
       return this.file(path).read(into, start, length, position);
@@ -66,7 +69,7 @@ export class OpenFiles {
     }
   }
 
-  /** Stays open until it was unpinned as often. */
+  /** Returns the file and keeps it open until a matching `unpin`. */
   pin(path: string): DiskFile {
     const file = this.file(path);
     const opened = this.#opened.get(path);
@@ -83,7 +86,7 @@ export class OpenFiles {
       this.#makeRoom();
       return;
     }
-    // Its path is another file's by now.
+    // The file was closed while pinned, and its path may now refer to another file.
     const left = this.#leaving.find((one) => one.file === file);
     if (left !== undefined) {
       left.pins--;
@@ -94,7 +97,7 @@ export class OpenFiles {
     }
   }
 
-  /** Who asks for the path gets another file; a pinned one is closed when it is unpinned. */
+  /** Closes a file, so that the next use of the path reopens it. A pinned file is closed when it is unpinned. */
   close(path: string): void {
     const opened = this.#opened.get(path);
     if (opened === undefined) {
@@ -111,7 +114,7 @@ export class OpenFiles {
     }
   }
 
-  /** For good. */
+  /** Closes all files and releases the reserved descriptors. The cache is not used afterwards. */
   closeAll(): void {
     for (const path of [...this.#opened.keys()]) {
       this.close(path);
@@ -119,7 +122,7 @@ export class OpenFiles {
     this.#share[Symbol.dispose]();
   }
 
-  /** The one used longest ago that nobody needs now. False: there is none. */
+  /** Closes the least recently used file that is not in use. Returns false if there is none. */
   #giveUp(): boolean {
     for (const [path, opened] of this.#opened) {
       if (opened.pins === 0 && opened !== this.#last) {
@@ -132,7 +135,7 @@ export class OpenFiles {
 
   #makeRoom(): void {
     while (this.#opened.size > this.limit && this.#giveUp()) {
-      // One is gone.
+      // The loop condition closes one file per iteration.
     }
   }
 
@@ -145,7 +148,7 @@ export class OpenFiles {
   }
 }
 
-/** All of a file. Asked for once more when that fails, as `read` does. Throws DiskError. */
+/** Reads a whole file, retrying once like `OpenFiles.read`. Throws DiskError. */
 export function readAll(disk: Disk, path: string): Uint8Array {
   try {
     return disk.readBytes(path);

@@ -1,5 +1,5 @@
-// A small file that is only ever replaced whole, by one writer at a time: whoever asks while it is being written shares the next
-// one, with what there is to say by then.
+// Serializes atomic replacements of one small file. Requests made during a write share the next write, which stores the latest
+// content.
 
 import type { Sealer } from "../crypto/sealing.ts";
 import {
@@ -19,7 +19,7 @@ export class ReplacedFile {
   #isWriting = false;
   #waiting: OnReplaced[] = [];
 
-  /** `content` is asked when it is written. */
+  /** `content` is called at the start of each write. */
   constructor(
     deps: AtomicDisk,
     directory: string,
@@ -34,7 +34,10 @@ export class ReplacedFile {
     this.#sealer = sealer;
   }
 
-  /** Returns null if the file is missing or damaged. A file from before there was a key is encrypted now. Throws DiskError or SealError. */
+  /**
+   * Returns null if the file is missing or damaged. Encrypts a plaintext file if there is now a key. Throws DiskError or
+   * SealError.
+   */
   read(): Uint8Array | null {
     const bytes = readWhole(this.#deps, `${this.#directory}/${this.#name}`);
     if (bytes === null || this.#sealer === null) {
@@ -47,7 +50,7 @@ export class ReplacedFile {
     return opened.slice();
   }
 
-  /** What the content is now, or later, is durable when onDone is called. */
+  /** Calls `onDone` once the current content, or a later version, is durable. */
   replace(onDone: OnReplaced): void {
     this.#waiting.push(onDone);
     if (!this.#isWriting) {
@@ -60,7 +63,7 @@ export class ReplacedFile {
     this.#waiting = [];
     this.#isWriting = true;
     const content = this.#content();
-    // It may be written later, when the sealer has sealed something else.
+    // Copy the output, because the write may be deferred until after the sealer has reused its buffer.
     const sealed = this.#sealer?.seal(content).slice() ?? content;
     replaceFile(this.#deps, this.#directory, this.#name, sealed, (failure) => {
       this.#isWriting = false;

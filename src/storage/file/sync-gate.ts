@@ -1,12 +1,12 @@
-// How many syncs of files and folders run at the same time: each holds a file open and a thread of the system, and ten
-// thousand assets may want theirs at once. Who comes later waits for its turn.
+// Limits the number of concurrent file and directory syncs, and queues the rest in order. Each sync holds a file descriptor and a
+// thread, and ten thousand assets may request one at the same time.
 
 import type { Clock } from "../../ports/clock.ts";
 
 export interface SyncWaits {
-  /** Who waits now. */
+  /** The number of syncs that are waiting now. */
   readonly waiters: number;
-  /** Who had to wait, ever. */
+  /** The total number of syncs that have had to wait. */
   readonly waits: number;
   readonly waitMillis: number;
   readonly maxWaitMillis: number;
@@ -22,7 +22,7 @@ export class SyncGate {
   readonly #max: number;
   #running = 0;
   #waiting: Waiting[] = [];
-  /** Of those in the list, how many have begun. */
+  /** The number of entries at the front of `#waiting` that have already started. */
   #begun = 0;
   #isLetting = false;
   #waits = 0;
@@ -43,7 +43,7 @@ export class SyncGate {
     };
   }
 
-  /** Calls `begin`, now or later; it must not throw. Each `enter` has its `leave`. */
+  /** Calls `begin` now or when a slot is free; it must not throw. Every `enter` needs a matching `leave`. */
   enter(begin: () => void): void {
     if (this.#running < this.#max) {
       this.#running++;
@@ -55,7 +55,7 @@ export class SyncGate {
 
   leave(): void {
     this.#running--;
-    // Who is let in and leaves at once must not let in the next from within.
+    // Avoid recursion when an admitted sync leaves immediately.
     if (this.#isLetting) {
       return;
     }
@@ -70,7 +70,7 @@ export class SyncGate {
     }
   }
 
-  /** False when nobody waits. */
+  /** Starts the next waiting sync. Returns false if there is none. */
   #letNextIn(): boolean {
     const next = this.#waiting[this.#begun];
     if (next === undefined) {

@@ -1,5 +1,5 @@
-// A disk to look at: everything can be read, and whoever writes finds what he wrote, but only here, in memory. The disk below it
-// stays as it is, so that whatever a start does to a store can be done to see what it comes to.
+// Implements a copy-on-write view of a disk: reads see the real files, and writes are kept in memory. The real disk is never
+// changed, so recovery can be run on a store as a dry run.
 
 import { decodeText } from "../../base/decode-text.ts";
 import { DiskError } from "../../base/server-error.ts";
@@ -14,12 +14,12 @@ import type {
 } from "../../ports/disk.ts";
 import { ChangedFile } from "./changed-file.ts";
 
-/** What stands in place of what the disk has under a path. */
+/** An in-memory override of a path on the real disk. */
 type Change =
   | { readonly kind: "gone" }
   | { readonly kind: "folder" }
   | { readonly kind: "file"; readonly file: ChangedFile }
-  /** The disk has it under another path. */
+  /** The entry exists on the real disk at the path `from`. */
   | { readonly kind: "moved"; readonly from: string };
 
 export class UntouchedDisk implements Disk {
@@ -40,9 +40,9 @@ export class UntouchedDisk implements Disk {
     return this.#disk.shareFiles(kept, giveUp);
   }
 
-  // --- where things are
+  // --- lookup
 
-  /** Null: it is not there. */
+  /** Returns null if the path does not exist. */
   #find(path: string): Exclude<Change, { readonly kind: "gone" }> | null {
     const own = this.#changes.get(path);
     if (own !== undefined) {
@@ -226,7 +226,7 @@ export class UntouchedDisk implements Disk {
     }
   }
 
-  // --- what would make it last
+  // --- syncs and locks
 
   syncDirectory(path: string, onDone: OnSynced): void {
     this.#found("open", path);
@@ -241,7 +241,7 @@ export class UntouchedDisk implements Disk {
     this.#found("open", path);
   }
 
-  /** Another process that writes there must not be looked at. */
+  /** Takes the real lock if its file exists, so that a store that another process is writing is not examined. */
   lock(path: string): FileLock {
     if (this.#disk.exists(path)) {
       return this.#disk.lock(path);

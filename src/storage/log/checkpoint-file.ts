@@ -1,5 +1,5 @@
-// A shortcut for a log's recovery: what was known of the log up to a place in it, and whatever its owner knew by then. It
-// can be deleted: then everything is walked.
+// Reads and writes a log's checkpoint, which speeds up recovery. It holds the state of the log and of its owner up to a position.
+// The file is disposable: without it, recovery scans the whole log.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -13,15 +13,15 @@ import { readUint64, writeUint64 } from "./record.ts";
 const version = 1;
 const summaryNumbers = 8;
 const pairNumbers = 2;
-/** More is not believed: the numbers are followed by as many bytes. */
+/** A higher row count is treated as corruption, because that many rows would be read. */
 const maxCount = 1 << 26;
 
 export interface OwnerBytes {
-  /** The next bytes of what the owner wrote; null when there are not so many, or they are not right. */
+  /** Returns the owner's next `length` bytes, or null if they are missing or damaged. */
   take(length: number): Uint8Array | null;
 }
 
-/** Writes the file, unsynced, and gives it open. Throws DiskError. */
+/** Writes the checkpoint without syncing it, and returns the open file. Throws DiskError. */
 export function writeCheckpoint(
   deps: LogDeps,
   path: string,
@@ -43,8 +43,8 @@ export function writeCheckpoint(
 }
 
 /**
- * Gives what `use` makes of it, which reads its own bytes; null when there is no checkpoint, or it is not right.
- * Throws DiskError when the disk fails.
+ * Reads the checkpoint and returns the result of `use`, which reads the owner's part. Returns null if the file is missing or
+ * damaged. Throws DiskError.
  */
 export function readCheckpoint<T>(
   deps: LogDeps,

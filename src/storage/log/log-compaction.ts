@@ -1,5 +1,5 @@
-// Writes sparse segments anew, without what does not count any more, a little at a time and one after the other. The new
-// file takes the place of the old ones in one step; until then, and if it fails, nothing has changed.
+// Compacts sparse segments by copying their live records to a new file, in small steps and one rewrite at a time. The new file
+// replaces the old ones atomically, so an unfinished or failed compaction changes nothing.
 
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -11,14 +11,14 @@ import { isSparse } from "../segment/segment-size.ts";
 import type { LogDeps } from "./log-deps.ts";
 import { fieldOffset, readUint64, recordKind } from "./record.ts";
 
-/** Before sparse segments are looked for: more may become so together. */
+/** The delay before looking for sparse segments, during which their neighbours may become sparse too. */
 const delayMillis = 200;
-/** Between two steps others get their turn. */
+/** The pause between two steps, which lets other work run. */
 const pauseMillis = 1;
 const blocksPerStep = 16;
 /** This many bytes of restored records count as one block. */
 const restoredBytesPerBlock = 16 * 1024;
-/** Neighbours that become one. */
+/** The maximum number of adjacent segments that are merged into one. */
 const maxSegments = 16;
 const aside = ".tmp";
 
@@ -26,16 +26,16 @@ export interface CompactedLog {
   readonly list: SegmentList;
   readonly directory: string;
   readonly sealer: Sealer | null;
-  /** Below it no message counts. */
+  /** All messages below this sequence have been removed. */
   readonly firstSequence: number;
-  /** The changes taken, and those that are synced. */
+  /** The tickets of the last accepted change and the last synced change. */
   readonly written: number;
   readonly synced: number;
-  /** The first message from this sequence on that has not been removed. */
+  /** Returns the first message at or after `from` that has not been removed. */
   nextPresent(from: number): number;
-  /** A message that has not been removed is missing from its segment. */
+  /** Reports that a message that has not been removed is missing from its segment. */
   onMissing(sequence: number): void;
-  /** More is to be written to it: records, or its footer. */
+  /** True if records or a footer will still be written to the segment. */
   isUnfinished(segment: Segment): boolean;
   replace(olds: readonly Segment[], by: Segment): void;
 }
@@ -44,16 +44,16 @@ interface Work {
   readonly olds: readonly Segment[];
   readonly rewriter: SegmentRewriter;
   readonly file: DiskFile;
-  /** The segment and block to come. */
+  /** The next segment (an index into `olds`) and block to copy. */
   segment: number;
   entry: number;
   /** All messages below this sequence have been copied. */
   next: number;
   lastTimeMicros: number;
   lastRestNanos: number;
-  /** The change until which nothing may get lost any more; 0 while copying. */
+  /** The ticket that must be synced before the new file replaces the old ones; 0 while copying. */
   ticket: number;
-  /** The new file is durable. */
+  /** True once the new file is durable. */
   isSynced: boolean;
 }
 
@@ -63,9 +63,9 @@ export class LogCompaction {
   #timer: Disposable | null = null;
   #work: Work | null = null;
   #isOver = false;
-  /** Segments with messages that are to be overwritten and cannot be in part. */
+  /** Segments to rewrite even if they are not sparse: repaired ones, and sealed ones with messages to erase. */
   readonly #wanted: Set<Segment> = new Set();
-  /** Segments with damage in them stay as they are. */
+  /** Damaged segments, which are left unchanged. */
   readonly #refused: Set<Segment> = new Set();
 
   constructor(deps: LogDeps, log: CompactedLog) {
@@ -73,14 +73,14 @@ export class LogCompaction {
     this.#log = log;
   }
 
-  /** The segment lost a message, or was finished. */
+  /** Considers a segment for compaction after one of its messages was removed or it was finished. */
   note(segment: Segment): void {
     if (this.#timer === null && this.#isCandidate(segment)) {
       this.#schedule(delayMillis);
     }
   }
 
-  /** The segment has something in it that is to go for good, or was damaged and is mended. */
+  /** Requests a rewrite of a segment that holds data to erase, or that has been repaired. */
   want(segment: Segment): void {
     this.#refused.delete(segment);
     this.#wanted.add(segment);
@@ -95,7 +95,7 @@ export class LogCompaction {
     }
   }
 
-  /** A sync ended: what waited for it goes on. */
+  /** Called after each sync of the log. Completes a compaction that was waiting for it. */
   onSynced(): void {
     const work = this.#work;
     if (work?.isSynced === true && this.#log.synced >= work.ticket) {
@@ -123,7 +123,7 @@ export class LogCompaction {
     }
   }
 
-  /** A failure leaves everything as it was. */
+  /** Runs a step. On a disk error, the compaction is abandoned and the old segments stay. */
   #attempt(work: () => void): void {
     const failure = failureOf(work);
     if (failure !== null) {
@@ -139,7 +139,7 @@ export class LogCompaction {
       return;
     }
     if (!this.#areThere(work)) {
-      // A purge was faster: their files may be gone.
+      // A purge dropped some of the segments, so their files may have been deleted.
       this.#drop();
       this.#schedule(pauseMillis);
       return;
@@ -161,7 +161,10 @@ export class LogCompaction {
     return work.olds.every((segment) => segments.includes(segment));
   }
 
-  /** The first sparse segment, and those behind it that are sparse too and fit into one file with it. */
+  /**
+   * Starts compacting the first candidate segment, together with the candidates that directly follow it and fit into the same
+   * file.
+   */
   #begin(): Work | null {
     const { segments } = this.#log.list;
     const start = segments.findIndex((segment) => this.#isCandidate(segment));
@@ -216,7 +219,7 @@ export class LogCompaction {
     };
   }
 
-  /** False when all were copied. */
+  /** Copies the next block. Returns false when all blocks have been copied. */
   #copyBlock(work: Work): boolean {
     const segment = work.olds[work.segment];
     if (segment === undefined) {
@@ -334,7 +337,7 @@ export class LogCompaction {
     const next = this.#firstBehind(work.olds.at(-1));
     work.rewriter.skip(next, work.lastTimeMicros, work.lastRestNanos);
     work.rewriter.finish();
-    // What was left out was removed: that must be durable before it is gone.
+    // The removals of the omitted messages must be durable before their records disappear.
     work.ticket = Math.max(1, this.#log.written);
     work.file.sync((failure) => {
       if (this.#work !== work) {
@@ -356,7 +359,7 @@ export class LogCompaction {
     return at < 0 ? 0 : (segments[at + 1]?.firstSequence ?? 0);
   }
 
-  /** The new file is durable, and all removals that it stands for: it takes its place. */
+  /** Replaces the old segments with the new file, once that file and all the removals it reflects are durable. */
   #settle(work: Work): void {
     const { disk, files, directories } = this.#deps;
     const { directory } = this.#log;
@@ -414,7 +417,7 @@ export class LogCompaction {
     }
   }
 
-  /** The file put aside is found and taken away at the next start, if not before. */
+  /** Abandons the current compaction. Its temporary file is removed at the next startup, at the latest. */
   #drop(): void {
     const work = this.#work;
     this.#work = null;

@@ -1,4 +1,4 @@
-// What all logs and journals of a server share.
+// Lists the dependencies and limits that all logs and journals of a server share.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -33,12 +33,12 @@ export interface LogDeps {
   readonly rewriting: Rewriting;
   readonly segmentLimits: SegmentLimits;
   readonly checkpointBytes: number;
-  /** The journal of small files is written anew when it is longer. */
+  /** A new small-files journal is started when the current one exceeds this size. */
   readonly smallFilesBytes: number;
-  /** A batch of so much is written before the turn ends. */
+  /** A batch of this size is written before the turn ends. */
   readonly longBatchBytes: number;
-  /** A batch of so much is written before the turn ends, if no sync runs. */
+  /** A batch of this size is written before the turn ends if no sync is running. */
   readonly partSyncBytes: number;
-  /** A batch of so much gets its sync while the one before is being synced. */
+  /** A batch of this size starts its sync while the previous batch is still being synced. */
   readonly secondSyncBytes: number;
 }

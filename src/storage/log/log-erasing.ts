@@ -1,6 +1,6 @@
-// Overwrites the content of removed messages where it lies on disk, once their removal is durable and a durable mark tells
-// of them. Before that, a loss of power could take a message that was never removed; or leave it half overwritten where it
-// looks like a part of a batch that was never finished.
+// Overwrites removed messages on disk, once the removal is durable and a durable sync marker covers the message. Before that, a
+// power failure could destroy a message whose removal is lost, or leave a half-overwritten record that looks like part of a torn
+// batch.
 
 import type { SegmentList } from "../segment/segment-list.ts";
 import type { LogCompaction } from "./log-compaction.ts";
@@ -24,7 +24,9 @@ export class LogErasing {
     this.#compaction = compaction;
   }
 
-  /** The removal of the message is the change `ticket`. Throws DiskError. */
+  /**
+   * Erases a message now if it is not yet written, and otherwise queues it. `ticket` is that of its removal. Throws DiskError.
+   */
   want(sequence: number, ticket: number): void {
     const block = this.#list.blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
@@ -40,7 +42,7 @@ export class LogErasing {
     return this.#wanted.length > 0;
   }
 
-  /** Gives the files that were written to. Throws DiskError. */
+  /** Erases the queued messages with tickets up to `durable`, and returns the paths of the changed files. Throws DiskError. */
   run(durable: number): readonly string[] {
     if (this.#wanted.length === 0) {
       return [];
@@ -61,7 +63,7 @@ export class LogErasing {
     return [...paths];
   }
 
-  /** Gives the file. */
+  /** Erases one message. Returns the path of the changed file, or null if nothing was written. */
   #erase(sequence: number): string | null {
     const { reader } = this.#list;
     const segment = this.#list.segmentOf(sequence);
@@ -69,7 +71,7 @@ export class LogErasing {
       return null;
     }
     if (segment.isSealed) {
-      // A frame cannot be changed in part.
+      // A sealed frame cannot be changed in place, so the segment is rewritten.
       this.#compaction.want(segment);
       return null;
     }

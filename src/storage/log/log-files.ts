@@ -1,5 +1,5 @@
-// Finds the segment files of a log and reads how each begins. What was replaced by another file is taken away; what
-// cannot be told is left for whoever walks it.
+// Lists a log's segment files and reads their headers. Temporary files and segments superseded by compaction are deleted.
+// Segments with an unreadable header are left for recovery to examine.
 
 import { segmentNumber } from "../segment/segment.ts";
 import { decodeHeader, headerBytes, type SegmentHeader } from "../segment/segment-header.ts";
@@ -11,13 +11,13 @@ export interface FoundSegment {
   readonly lastNumber: number;
   readonly path: string;
   readonly size: number;
-  /** Null: it cannot be read. */
+  /** Null if the header is unreadable. */
   readonly header: SegmentHeader | null;
 }
 
 const unfinished = ".tmp";
 
-/** In order. Throws DiskError. */
+/** Returns the segments in order. Throws DiskError. */
 export function findSegments(deps: LogDeps, directory: string): FoundSegment[] {
   const { disk } = deps;
   if (!disk.isDirectory(directory)) {
@@ -29,7 +29,7 @@ export function findSegments(deps: LogDeps, directory: string): FoundSegment[] {
     const path = `${directory}/${name}`;
     const number = segmentNumber(name);
     if (number !== null && number <= behind) {
-      // A segment that was written anew stands for this one.
+      // A compacted segment supersedes this one.
       disk.remove(path);
     } else if (number !== null) {
       const segment = readHead(deps, path, number);
@@ -57,7 +57,7 @@ function readHead(deps: LogDeps, path: string, number: number): FoundSegment {
   };
 }
 
-/** What makes the log's checksums its own: as a header says it, or as the first record tells. */
+/** Finds the log's checksum salt in a segment header, or else derives it from a segment's first record. */
 export function findSalt(deps: LogDeps, found: readonly FoundSegment[]): bigint | null {
   for (const { header } of found) {
     if (header !== null) {
@@ -73,7 +73,7 @@ export function findSalt(deps: LogDeps, found: readonly FoundSegment[]): bigint 
   return null;
 }
 
-/** The first record of a segment is a mark, of which all is known but the salt. */
+/** Derives the salt from the checksum of the sync marker with which a segment normally starts. */
 function saltOfFirst(deps: LogDeps, path: string, size: number): bigint | null {
   const bytes = new Uint8Array(Math.min(size, headerBytes + recordOverhead));
   deps.files.read(path, bytes, 0, bytes.length, 0);

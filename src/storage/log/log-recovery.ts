@@ -1,5 +1,5 @@
-// Finds a log again as it lies on disk: which segments there are, where the last one really ends, which messages still
-// count, and what is damaged. It changes nothing but an end that was never acknowledged; what is damaged stays.
+// Recovers a log from disk: finds its segments, the real end of the last one, the live messages and any damage. It truncates only
+// an unacknowledged tail, and never deletes damaged data.
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import type { Sealer } from "../crypto/sealing.ts";
@@ -18,7 +18,7 @@ import { type RecordVisitor, walkRecords } from "./record-walk.ts";
 import { Removals } from "./removals.ts";
 import { TailInspector } from "./tail-inspector.ts";
 
-/** What was true of a segment when a checkpoint was made. */
+/** A segment's state at the time of a checkpoint. */
 export interface SegmentSummary {
   readonly number: number;
   readonly lastNumber: number;
@@ -30,14 +30,14 @@ export interface SegmentSummary {
   readonly liveBytes: number;
 }
 
-/** All before this place is known without walking it. */
+/** The state of a log up to offset `place` in `segment`. Recovery does not scan the records before that position. */
 export interface LogCheckpoint {
   readonly salt: bigint;
   readonly segment: number;
   readonly place: number;
   readonly nextSequence: number;
   readonly segments: readonly SegmentSummary[];
-  /** Of that segment, up to that place: its blocks, and what its tombstones say. */
+  /** The block table and tombstones of `segment`, up to `place`. */
   readonly table: SegmentTable;
   readonly removed: SequenceSet;
   readonly removedBelow: number;
@@ -48,29 +48,29 @@ export interface RecoveryOptions extends Pick<WalkRules, "kept" | "isReplicated"
   readonly directory: string;
   readonly sealer: Sealer | null;
   readonly checkpoint: LogCheckpoint | null;
-  /** The tag of messages that promise another behind them. */
+  /** The tag of a message that must be followed by another, as in an unfinished atomic batch. */
   readonly openTag: number;
-  /** Of a log that has no file yet. */
+  /** The first sequence, if the log has no files yet. */
   readonly firstSequence: number;
-  /** It is promised without syncs. */
+  /** True if writes are acknowledged without waiting for a sync. */
   readonly isRelaxed: boolean;
 }
 
 export class LogRecovery {
   readonly list: SegmentList;
-  /** Whether only what stands behind the checkpoint is walked. */
+  /** True if only the records after the checkpoint are scanned. */
   readonly isFromCheckpoint: boolean;
   readonly #options: RecoveryOptions;
   readonly #reader: SegmentReader;
   readonly #removals: Removals = new Removals();
   readonly #compacted: Set<Segment> = new Set();
-  /** The walked segments, and where in each the walk begins. */
+  /** The segments to scan, each with its starting offset. */
   readonly #walked: { readonly segment: Segment; readonly from: number }[] = [];
   readonly #firstSequence: number;
-  /** Bytes that should be there and are not, or not right. */
+  /** The number of bytes that are missing or damaged. */
   damagedBytes = 0;
   walkedBytes = 0;
-  /** What of the end may not be on disk; null when all is. */
+  /** The part of the log that may not be on disk; null if all of it is. */
   tail: RewrittenTail | null = null;
 
   /** Throws DiskError. */
@@ -96,18 +96,21 @@ export class LogRecovery {
     return this.#removals.below;
   }
 
-  /** A segment written anew has all that it should: what is not in it was removed. Damage to it is found by its walk. */
+  /**
+   * True if the sequence belongs to a compacted segment, where an absent message was removed. Damage there is detected by the
+   * scan.
+   */
   isCompacted(sequence: number): boolean {
     const segment = this.list.segmentOf(sequence);
     return segment !== null && this.#compacted.has(segment);
   }
 
-  /** Where the log says that it begins; what was asked for is only for a new one. */
+  /** The first sequence recorded in the log. The one in the options applies only to a new log. */
   get firstSequence(): number {
     return this.#firstSequence;
   }
 
-  /** Gives the next sequence. Throws DiskError. */
+  /** Passes the live messages to the visitor, and returns the next sequence. Throws DiskError. */
   replay(visitor: RecoveryVisitor): number {
     const { checkpoint } = this.#options;
     const start =
@@ -130,7 +133,7 @@ export class LogRecovery {
     return Math.max(walk.nextSequence, below);
   }
 
-  /** Whether the files are those that the checkpoint tells of, or what became of them. */
+  /** Whether the files are the segments that the checkpoint lists, or compacted versions of them. */
   #fits(checkpoint: LogCheckpoint, found: readonly FoundSegment[]): boolean {
     const { salt, segment, place } = checkpoint;
     const isSalt = salt === this.#reader.salt;
@@ -184,7 +187,7 @@ export class LogRecovery {
     return segment;
   }
 
-  /** Where the records of the segment may end at most. */
+  /** Sets an upper bound on the end of the segment's records, from its file size and the next segment's header. */
   #limit(segment: Segment, file: FoundSegment, next: FoundSegment | undefined): void {
     segment.end = file.size;
     const ends = next?.header?.previousEnd ?? 0;
@@ -202,7 +205,7 @@ export class LogRecovery {
     }
   }
 
-  /** Tombstones first: what they name is not given to anybody. */
+  /** Collects all tombstones before the replay, so that removed messages never reach the visitor. */
   #gather(): void {
     for (const { segment, from } of this.#walked) {
       const isLast = segment === this.list.last;
@@ -222,7 +225,7 @@ export class LogRecovery {
     }
   }
 
-  /** Of a segment without a footer: its blocks too. */
+  /** Scans a segment without a footer for its tombstones, and builds its block table. */
   #walkTombstones(segment: Segment, from: number): void {
     const own = new Removals();
     const { checkpoint } = this.#options;
@@ -256,7 +259,7 @@ export class LogRecovery {
     }
   }
 
-  /** The last segment is cut where an unfinished batch begins. */
+  /** Truncates the last segment at the start of any unfinished write. */
   #recoverTail(segment: Segment, from: number): void {
     const validate = new TailInspector(segment.number, this.#reader, this.#options, from);
     const { deps } = this.#options;
@@ -296,7 +299,7 @@ export class LogRecovery {
     return this.#firstIn(file) > 0;
   }
 
-  /** Of a segment whose header cannot be read: the sequence of the first message in it; 0 is none. */
+  /** Returns the first message sequence in a segment whose header is unreadable, or 0 if it has no messages. */
   #firstIn(file: FoundSegment): number {
     let first = 0;
     const segment = new Segment({ ...file, isSealed: false, firstSequence: 0 });
@@ -314,7 +317,7 @@ export class LogRecovery {
     return first;
   }
 
-  /** A file that was begun when the power went: not even its first sector was written. */
+  /** True for a file whose creation was interrupted by a power failure before its first sector was written. */
   #isUnfinished(file: FoundSegment): boolean {
     if (file.header !== null || file.size < headerBytes) {
       return file.header === null;
@@ -329,7 +332,7 @@ export class LogRecovery {
     return bytes.every((byte) => byte === 0);
   }
 
-  /** Never written, and messages behind it were: without the salt in it nobody could read them one day. */
+  /** Writes a header that never reached the disk although later messages did. Without its salt, they could become unreadable. */
   #giveHeader(segment: Segment): void {
     const { checksum, files } = this.#options.deps;
     const { number, lastNumber, isSealed, firstSequence } = segment;
@@ -351,21 +354,21 @@ export class LogRecovery {
     file.syncNow();
   }
 
-  /** Nothing in it was ever acknowledged. */
+  /** Deletes an unfinished file. Nothing in it was acknowledged. */
   #takeAway(file: FoundSegment): void {
     const { disk, files, log } = this.#options.deps;
     files.close(file.path);
     disk.remove(file.path);
     const what = `JetStream: removing ${file.path}, whose creation was never completed`;
     if (file.size === 0 && !this.#options.isRelaxed) {
-      // As a process leaves it that is killed between making the file and writing to it: nobody misses anything.
+      // An empty file is normal if the process was killed between creating and writing it. No data was lost.
       log.notice(what);
     } else {
       log.warn(what);
     }
   }
 
-  /** A file of which nothing can be read any more. */
+  /** Renames a segment file that has no readable data to `*.damaged`. */
   #setAside(file: FoundSegment): void {
     const { disk, files, log } = this.#options.deps;
     files.close(file.path);
@@ -385,7 +388,7 @@ function isThere(summary: SegmentSummary, found: readonly FoundSegment[]): boole
   );
 }
 
-/** What the checkpoint says of the segments that the file stands for. */
+/** Builds a segment from the checkpoint's summaries of the segments that the file covers. */
 function knownSegment(file: FoundSegment, known: readonly SegmentSummary[]): Segment {
   const { number, lastNumber, path, header, size } = file;
   const [first] = known;

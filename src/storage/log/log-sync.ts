@@ -1,34 +1,34 @@
-// The syncs of one log's files and folder, in the background: what ran before one began is durable when it ends. It knows
-// up to where the log is durable, and removes files once nobody can want them back.
+// Syncs one log's files and directory in the background. A completed sync covers everything written before it started. This
+// module tracks the durable position, and deletes files once the change that made them obsolete is durable.
 
 import { failureOf, messageOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 import type { RewrittenTail } from "../log-tail.ts";
 import type { LogDeps } from "./log-deps.ts";
 
-/** Syncs of a log that run at the same time. */
+/** The maximum number of concurrent syncs per log. */
 const maxSyncs = 2;
 
 export interface LogSyncOwner {
-  /** All up to this ticket is durable. */
+  /** Reports that all changes up to `ticket` are durable. */
   onSynced(ticket: number): void;
   onFailed(reason: string): void;
 }
 
-/** Of the log, up to where and to which change it will be durable when this ends. */
+/** A sync in progress, with the ticket and log position that will be durable when it completes. */
 interface RunningSync {
   readonly ticket: number;
   readonly segment: number;
   readonly place: number;
   readonly mark: number;
   readonly sinceMillis: number;
-  /** Files and folders that are yet to end. */
+  /** The number of file and directory syncs that are still outstanding. */
   left: number;
 }
 
 interface PendingDeletion {
   readonly path: string;
-  /** The change after which it is not needed. */
+  /** The ticket of the change that makes the file obsolete. */
   readonly ticket: number;
 }
 
@@ -38,23 +38,23 @@ export class LogSync {
   readonly #owner: LogSyncOwner;
   /** Files written to since their last sync. */
   #unsynced: string[] = [];
-  /** Of those that are being synced, the ones that may be gone. */
+  /** Files of running syncs that may have been deleted in the meantime. */
   readonly #forgotten: Set<string> = new Set();
-  /** Folders with names that are not synced. */
+  /** Directories with unsynced entries. */
   #directories: string[] = [];
-  /** The place in the log up to which all is durable. */
+  /** The log is durable up to this segment and offset. */
   segment = 0;
   place = 0;
-  /** It is further than any mark says. */
+  /** True if the durable position has advanced since the last sync marker was written. */
   hasMoved = true;
-  /** Up to this ticket all is durable, and a durable mark says so. */
+  /** All changes up to this ticket are durable and covered by a durable sync marker. */
   marked = 0;
   #synced = 0;
-  /** As `marked`, once what was written is durable. */
+  /** The value that `marked` takes once the data written so far is durable. */
   #writtenMark = 0;
   #writtenSegment = 0;
   #writtenPosition = 0;
-  /** In the order in which they began; who ends early waits for those before it. */
+  /** In start order. A sync that completes early takes effect only after the earlier ones. */
   readonly #running: RunningSync[] = [];
   #hasFailed = false;
   #pendingDeletions: PendingDeletion[] = [];
@@ -70,17 +70,17 @@ export class LogSync {
     return this.#running.length > 0;
   }
 
-  /** One more may begin. */
+  /** True if another sync may start. */
   get hasRoom(): boolean {
     return this.#running.length < maxSyncs;
   }
 
-  /** Something was written that no sync has begun to cover. */
+  /** True if there are writes that no started sync covers. */
   get isBehind(): boolean {
     return this.#unsynced.length > 0 || this.#directories.length > 0;
   }
 
-  /** All up to here is durable already, but for the tail. */
+  /** Sets the end of the log after recovery. Everything before it is durable, except for `tail`. */
   placed(segment: number, place: number, tail: RewrittenTail | null): void {
     this.segment = tail?.segment ?? segment;
     this.place = tail?.place ?? place;
@@ -90,11 +90,11 @@ export class LogSync {
     for (const path of paths) {
       this.#deps.rewriting.syncLater(path, (reason) => this.#owner.onFailed(reason));
     }
-    // The last one is synced with what comes next.
+    // The last file is synced with the next write to it.
     this.#unsynced.push(...paths.slice(0, -1));
   }
 
-  /** `isMarked`: with a mark that tells how far all is durable. */
+  /** Records a write. `isMarked` means that it included a sync marker. */
   wrote(path: string, segment: number, place: number, isMarked: boolean): void {
     if (this.#unsynced.at(-1) !== path) {
       this.#unsynced.push(path);
@@ -107,14 +107,14 @@ export class LogSync {
     }
   }
 
-  /** Something in the file was changed that nobody waits for: the next sync takes it along. */
+  /** Includes a file in the next sync, for a change that no caller waits for. */
   touched(path: string): void {
     if (!this.#unsynced.includes(path)) {
       this.#unsynced.unshift(path);
     }
   }
 
-  /** What became of the file is durable elsewhere: it may not be there any more. */
+  /** Stops syncing a file whose contents are durable elsewhere and that may be deleted. */
   forget(path: string): void {
     this.#unsynced = this.#unsynced.filter((other) => other !== path);
     if (this.isRunning) {
@@ -122,7 +122,7 @@ export class LogSync {
     }
   }
 
-  /** The folder of the log is there. */
+  /** Creates the log's directory if it is missing. */
   makeDirectory(): void {
     this.#directories.push(...this.#deps.directories.make(this.#directory));
   }
@@ -133,7 +133,7 @@ export class LogSync {
     }
   }
 
-  /** The file goes when the ticket is durable. */
+  /** Deletes the file once `ticket` is durable. */
   removeLater(path: string, ticket: number): void {
     this.#pendingDeletions.push({ path, ticket });
   }
@@ -168,7 +168,7 @@ export class LogSync {
     }
   }
 
-  /** Resolves when no sync runs. */
+  /** Resolves when no sync is running. */
   ended(): Promise<void> {
     return this.isRunning
       ? new Promise((resolve) => {
@@ -199,7 +199,7 @@ export class LogSync {
     });
   }
 
-  /** A sync that cannot even begin has failed. */
+  /** Starts one part of a sync. An error while starting counts as a failure of the sync. */
   #attempt(sync: RunningSync, begin: () => void): boolean {
     const failure = failureOf(begin);
     if (failure !== null) {
@@ -211,7 +211,7 @@ export class LogSync {
   #ended(sync: RunningSync, failure: string | null): void {
     sync.left--;
     if (failure !== null && !this.#hasFailed) {
-      // What others wrote before may be lost with it, whatever they are told.
+      // Earlier writes may be lost too, even if their own syncs report success.
       this.#hasFailed = true;
       this.#owner.onFailed(failure);
     }
@@ -260,7 +260,7 @@ export class LogSync {
       try {
         disk.remove(pendingDeletions.path);
       } catch (failure) {
-        // It holds nothing that counts: the next start finds it again and says so.
+        // The file holds no live data, and the next startup finds it again.
         log.warn(`JetStream: ${messageOf(failure)}`);
       }
     }

@@ -1,5 +1,5 @@
-// Goes over the records of segments in order and gives each message that still counts to whoever rebuilds what is known
-// of them; and tells of those that must have stood where nothing can be read.
+// Scans segments in order during recovery. It passes each live message to a visitor that rebuilds the index, and reports the
+// messages that must have been in unreadable ranges.
 
 import type { SequenceSet } from "../../base/sequence-set.ts";
 import type { Segment } from "../segment/segment.ts";
@@ -14,25 +14,27 @@ import {
 import type { RecordVisitor } from "./record-walk.ts";
 
 export interface RecoveryVisitor {
-  /** A whole record of a message, right and not removed; in order of sequence. */
+  /** Receives the verified record of a live message. Messages arrive in sequence order. */
   message(bytes: Uint8Array, view: DataView, at: number): void;
-  /** The next message has at least this sequence. The time is that of the last message until then; 0 is not known. */
+  /**
+   * Reports that the next message has a sequence of at least `next`. The time is that of the previous message, or 0 if unknown.
+   */
   skipped(next: number, timeMicros: number, restNanos: number): void;
-  /** Messages that were stored and cannot be read. */
+  /** Reports messages that were stored but are unreadable. */
   lost(first: number, last: number): void;
 }
 
 export interface WalkRules {
-  /** What the log's tombstones say. */
+  /** The removals recorded by the log's tombstones. */
   readonly removed: SequenceSet;
   readonly removedBelow: number;
-  /** Messages that count even if a tombstone covers them. */
+  /** Messages that are live even if a tombstone covers them. */
   readonly kept: SequenceSet;
   /** Other replicas can tell lost from removed, so every sequence that damage may have hit is reported as lost. */
   readonly isReplicated: boolean;
 }
 
-/** More sequences are not believed to be missing before a message: its number must be wrong. */
+/** A damaged record's sequence is not trusted if it implies a gap this large. */
 const plausibleGap = 1_000_000;
 
 export class LogWalk implements RecordVisitor {
@@ -43,9 +45,9 @@ export class LogWalk implements RecordVisitor {
   readonly #isReplicated: boolean;
   readonly #visitor: RecoveryVisitor;
   #segment: Segment | null = null;
-  /** What the next message should be. */
+  /** The expected sequence of the next message. */
   #next: number;
-  /** A stretch that cannot be read, not accounted for yet: its bytes, and what its first record seems to be. */
+  /** An unreadable range that is not yet accounted for: its size, and the apparent sequence and kind of its first record. */
   #pendingBytes = 0;
   #pendingSequence = 0;
   #mayBeChange = false;
@@ -71,10 +73,10 @@ export class LogWalk implements RecordVisitor {
     return this.#next;
   }
 
-  /** What comes now stands in this segment. */
+  /** Starts scanning a segment from its beginning. */
   enter(segment: Segment): void {
     if (segment.firstSequence > this.#next) {
-      // Whole segments are missing, or their ends.
+      // Whole segments, or the ends of segments, are missing.
       this.#account(segment.firstSequence - 1);
     } else {
       this.#accountUnknown(segment.firstSequence);
@@ -82,14 +84,14 @@ export class LogWalk implements RecordVisitor {
     this.#segment = segment;
   }
 
-  /** What comes now stands in this segment, behind what is known of it. */
+  /** Starts scanning a segment from the checkpoint's position. */
   resume(segment: Segment): void {
     this.#segment = segment;
   }
 
-  /** The log ends here. */
+  /** Finishes the scan at the end of the log. */
   end(): void {
-    // If nothing else tells of the numbers that were given, tombstones do.
+    // After damage at the end of the log, only tombstones show which sequences were assigned.
     let given = 0;
     if (this.#pendingBytes > 0) {
       this.#removed.eachRun((_first, last) => {
@@ -108,7 +110,7 @@ export class LogWalk implements RecordVisitor {
       this.#inner(inner, innerView, place);
     });
     if (!isOpen) {
-      // A frame tells the last sequence in it.
+      // A frame's header holds its last sequence.
       this.#pendingBytes += view.getUint32(at, true);
       this.#account(readUint64(view, at + fieldOffset.timeMicros));
     }
@@ -139,7 +141,7 @@ export class LogWalk implements RecordVisitor {
     } else if (kind === recordKind.message || kind === recordKind.erased) {
       this.#message(bytes, view, at, sequence);
     } else if (kind === recordKind.footer && this.#pendingBytes > 0 && sequence >= this.#next) {
-      // The segment was finished: this was the last message in it, unless that could not be read even then.
+      // The footer holds the segment's last sequence, unless that message was already unreadable when the segment was finished.
       this.#account(sequence);
     }
   }
@@ -169,13 +171,13 @@ export class LogWalk implements RecordVisitor {
     }
   }
 
-  /** A record that stands for messages that are not there any more tells of their time all the same. */
+  /** Reports the time from a record that is not a live message, so that the stream's last timestamp survives. */
   #skip(next: number, view: DataView, at: number): void {
     const timeMicros = readUint64(view, at + fieldOffset.timeMicros);
     this.#visitor.skipped(next, timeMicros, view.getUint16(at + fieldOffset.restNanos, true));
   }
 
-  /** A message behind what cannot be read tells how many there must have been. */
+  /** Uses the first message after an unreadable range to determine which sequences the range held. */
   #accountBefore(sequence: number, leftOut: number): void {
     if (this.#pendingBytes === 0) {
       return;
@@ -187,13 +189,14 @@ export class LogWalk implements RecordVisitor {
     }
   }
 
-  /** Nobody tells how many messages cannot be read: as many as the first of them says, if it can be believed. */
+  /** Accounts for an unreadable range whose last sequence is unknown, using its first record's sequence if that is plausible. */
   #accountUnknown(behind: number): void {
     if (this.#pendingBytes === 0) {
       return;
     }
     if (this.#isReplicated) {
-      // At the end of the log a wrong guess would use up a sequence. The Raft log or a snapshot brings what is really missing there.
+      // At the end of the log a wrong guess would use up a sequence. The Raft log or a snapshot restores anything that is missing
+      // there.
       const isNextMessage = this.#isPendingMessage && this.#pendingSequence === this.#next;
       const last = isNextMessage ? this.#next : this.#next - 1;
       this.#account(behind < Number.MAX_SAFE_INTEGER ? behind - 1 : last);
@@ -206,10 +209,13 @@ export class LogWalk implements RecordVisitor {
     this.#account(this.#mayBeChange ? this.#next - 1 : last);
   }
 
-  /** All up to `last` are missing; what was removed is not missed, and not the bytes that held nothing else. */
+  /**
+   * Reports the missing sequences up to `last` as lost. Removed messages are not lost, and a range with only those is not counted
+   * as damage.
+   */
   #account(last: number): void {
     const sequence = this.#pendingSequence;
-    // Numbers before the first one that cannot be read were left out, if that one can be believed.
+    // If the first unreadable record's sequence is plausible, the sequences before it were skipped rather than lost.
     const isBelieved = this.#pendingBytes > 0 && sequence <= last && !this.#isReplicated;
     const first = isBelieved ? sequence : this.#next;
     const from = Math.max(this.#next, this.#removedBelow, first);

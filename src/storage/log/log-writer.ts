@@ -1,5 +1,5 @@
-// What a log has yet to write: blocks filled record by record, sealed and put into one write at the end of the turn. It
-// knows where in its segment they will stand; when they are written, and what a sync means, the log decides.
+// Buffers a log's unwritten records in blocks, and seals them into a single write at the end of the turn. It tracks their offsets
+// in the segment; `SegmentedLog` decides when they are written and synced.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import { Block } from "../block/block.ts";
@@ -28,21 +28,21 @@ interface PendingBlock {
   readonly entry: number;
 }
 
-/** Up to where the log was durable before a batch. */
+/** The position up to which the log was durable before a batch. */
 export interface DurablePosition {
   readonly segment: number;
   readonly place: number;
-  /** What follows is promised without a sync. */
+  /** True if the records that follow are acknowledged without a sync. */
   readonly isRelaxed: boolean;
 }
 
-/** Where the log goes on. */
+/** The state from which writing continues. */
 export interface LogEnd {
   readonly nextSequence: number;
-  /** Of the last message, whether it still counts or not. */
+  /** The time of the last message, even if it was removed. */
   readonly lastTimeMicros: number;
   readonly lastRestNanos: number;
-  /** What was written before and is yet to be synced. */
+  /** Data that was rewritten during recovery and still has to be synced. */
   readonly tail: RewrittenTail | null;
 }
 
@@ -52,18 +52,18 @@ export class LogWriter {
   readonly #reader: SegmentReader;
   readonly #sealer: Sealer | null;
   #segment: Segment;
-  /** The block that is being filled; null when the next record begins one. */
+  /** The block being filled, or null if the next record starts a new one. */
   #tail: Block | null = null;
   #tailEntry = 0;
-  /** Blocks with bytes to write, the tail last. */
+  /** The blocks with unwritten bytes. The tail is the last of them. */
   #pending: PendingBlock[] = [];
   #markBlock: Block | null = null;
   #markPlace = 0;
-  /** Of messages that are yet to be written. */
+  /** The size of the unwritten message records. */
   #pendingBytes = 0;
-  /** At least this is the sequence of the next message. */
+  /** The lowest sequence that the next message can have. */
   nextSequence: number;
-  /** Of the last message. */
+  /** The time of the last message. */
   lastTimeMicros: number;
   lastRestNanos: number;
 
@@ -92,26 +92,28 @@ export class LogWriter {
     return this.#pending.length > 0;
   }
 
-  /** What follows goes into another segment. Nothing may be pending. */
+  /** Switches to another segment. There must be no pending records. */
   moveTo(segment: Segment): void {
     this.letGo();
     this.#tail = null;
     this.#segment = segment;
   }
 
-  /** The next record begins a batch: room for its mark is left before it. */
+  /** Reserves space for the sync marker at the start of a batch. */
   leaveMark(): void {
     const place = this.#place(recordOverhead);
     const block = this.#tail;
     this.#markPlace = place;
     this.#markBlock = block;
     if (block !== null) {
-      // What it says comes with the write; until then who walks the block must find its end.
+      // Write a placeholder, so that readers can parse the block. `takeParts` fills in the position.
       writeChange(block.bytes, block.view, place, recordOverhead, recordKind.mark, 0, 0);
     }
   }
 
-  /** Gives the length of the record. `previous` is the last message of the same subject, 0 is none, -1 is not known. */
+  /**
+   * Adds a message and returns its record length. `previous` is the previous sequence on its subject: 0 if none, -1 if unknown.
+   */
   message(content: RecordContent, previous: number): number {
     const length = messageLength(content);
     const back = backTo(previous, content.sequence);
@@ -121,7 +123,7 @@ export class LogWriter {
       const leftOut = Math.min(content.sequence - this.nextSequence, maxSkippedSequences);
       writeMessage(block.bytes, block.view, place, length, content, leftOut, back, this.#copy);
       if (block.isLarge) {
-        // While the processor still has it at hand.
+        // Compute the checksum while the data is still in the CPU cache.
         this.#sum(block);
       }
     }
@@ -133,7 +135,7 @@ export class LogWriter {
     return length;
   }
 
-  /** Whether a message of this length, the last one, made a long batch of what is pending. */
+  /** Whether the last message, of this length, took the pending batch over `longBatchBytes`. */
   madeLong(length: number): boolean {
     const { longBatchBytes } = this.#deps;
     return this.#pendingBytes >= longBatchBytes && this.#pendingBytes - length < longBatchBytes;
@@ -147,7 +149,7 @@ export class LogWriter {
     }
   }
 
-  /** No message comes with a lower sequence than `next`. */
+  /** Records that the next message has a sequence of at least `next`. */
   skip(next: number): void {
     this.nextSequence = Math.max(this.nextSequence, next);
     const place = this.#place(recordOverhead);
@@ -160,7 +162,7 @@ export class LogWriter {
     }
   }
 
-  /** Seals what is pending and gives it as parts, to be written from `start` on. The mark says what was durable. */
+  /** Seals the pending records and returns the buffers to write at offset `start`. `durable` is stored in the sync marker. */
   takeParts(start: number, durable: DurablePosition): Uint8Array[] {
     if (this.#markBlock !== null) {
       const { bytes, view } = this.#markBlock;
@@ -182,7 +184,7 @@ export class LogWriter {
     return parts;
   }
 
-  /** The parts were written: their blocks may leave memory when others need the room. */
+  /** Called after the parts have been written. Their blocks can now be evicted from the cache. */
   tookParts(end: number): void {
     const segment = this.#segment;
     for (const { block, entry } of this.#pending) {
@@ -198,12 +200,12 @@ export class LogWriter {
       segment.table.end = end;
     }
     if (this.#sealer !== null) {
-      // A frame is whole: what follows goes into another.
+      // A sealed frame cannot be extended, so the next record starts a new block.
       this.#tail = null;
     }
   }
 
-  /** Nothing is being written: the block that was being filled is a block like others. */
+  /** Hands the tail block to the cache if it has no unwritten bytes. */
   letGo(): void {
     if (this.#tail !== null && !this.#tail.isPinned) {
       this.#release(this.#tail, this.#tailEntry);
@@ -240,7 +242,7 @@ export class LogWriter {
   }
 
   #begin(length: number): number {
-    // A block that was filled says that many messages come: the next one is made large at once.
+    // A full previous block suggests a high message rate, so the next one is allocated at full size.
     const isBusy = this.#tail !== null;
     const { buffers } = this.#deps.cache;
     this.letGo();
@@ -253,7 +255,7 @@ export class LogWriter {
     return block.reserve(length);
   }
 
-  /** A large block holds one record and gets no other. */
+  /** Computes the checksum of a large block. It holds a single record, so no more are added afterwards. */
   #sum(block: Block): void {
     const { bytes, view, written, used } = block;
     this.#deps.checksum.seal(bytes, view, written, used, this.#reader.salt);
@@ -271,7 +273,7 @@ export class LogWriter {
     return this.#sealer === null ? part : this.#frameOf(this.#sealer.seal(part), block);
   }
 
-  /** A record around sealed ones: it tells the lowest sequence they may have, and the last they do. */
+  /** Wraps sealed records in a frame record whose header holds their sequence range. */
   #frameOf(sealed: Uint8Array, block: Block): Uint8Array {
     const length = recordOverhead + sealed.length;
     const frame = new Uint8Array(length);
@@ -284,7 +286,7 @@ export class LogWriter {
   }
 }
 
-/** As the record tells it. */
+/** Computes the record's `back` field. */
 function backTo(previous: number, sequence: number): number {
   if (previous <= 0) {
     return previous;
@@ -293,7 +295,7 @@ function backTo(previous: number, sequence: number): number {
   return back < backLimit ? back : backUnknown;
 }
 
-/** First and last sequence of the messages in a block; without any, last is below first. */
+/** Returns the first and last message sequence in a block. If it has no messages, last is below first. */
 function rangeOf(block: Block, lowest: number): readonly [number, number] {
   const at = block.findFrom(lowest);
   const end = block.findUpTo(Number.MAX_SAFE_INTEGER - 1);

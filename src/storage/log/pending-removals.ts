@@ -1,12 +1,12 @@
-// Removals of a log that are yet to be written: single messages as runs, and the first one that is left. It knows their
-// records, not when they are written.
+// Collects a log's unwritten removals, as ranges of sequences and a new first sequence, and turns them into tombstone records.
+// The log decides when they are written.
 
 import type { Segment } from "../segment/segment.ts";
 import type { LogWriter } from "./log-writer.ts";
 import { recordKind } from "./record.ts";
 
 export class PendingRemovals {
-  /** First and last of each, in turn. */
+  /** Alternating first and last sequences of the ranges. */
   #runs: number[] = [];
   #below = 0;
 
@@ -28,7 +28,7 @@ export class PendingRemovals {
     this.#below = Math.max(this.#below, first);
   }
 
-  /** Their records go to the end of the segment, which then knows of them. */
+  /** Appends the tombstones to the writer and records them in the segment's state. */
   write(writer: LogWriter, segment: Segment): void {
     const runs = this.#runs;
     for (let at = 0; at < runs.length; at += 2) {

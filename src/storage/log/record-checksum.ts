@@ -1,5 +1,5 @@
-// The checksums of runs of records, however long: what the checksum can reach at once is done in one call, a longer record
-// by itself.
+// Computes and verifies the checksums of runs of records. Records that fit into the checksum module's window are processed in one
+// call; a longer record is processed separately.
 
 import type { Checksum } from "../../wasm/checksum.ts";
 import { checksumBytes, recordOverhead } from "./record.ts";
@@ -32,8 +32,8 @@ export class RecordChecksum {
   }
 
   /**
-   * Where the first record of bytes[start, end) begins that is not whole or not right; `end` when all are. None is
-   * shorter than `least`.
+   * Returns the offset of the first incomplete or invalid record in bytes[start, end), or `end` if all are valid. `min` is the
+   * minimum record length.
    */
   check(
     bytes: Uint8Array,
@@ -50,13 +50,14 @@ export class RecordChecksum {
       if (good === at && !this.isSound(bytes, view, at, end, salt, min)) {
         return at;
       }
-      // A record cut by the window's end is tried again at the beginning of one; a longer one was checked by itself.
+      // A record that crosses the end of the window is retried at the start of the next one. A longer one was verified separately
+      // above.
       at = good === at ? at + view.getUint32(at, true) : good;
     }
     return end;
   }
 
-  /** Whether one whole record with a right checksum begins at `at`. */
+  /** Whether a complete record with a valid checksum starts at `at`. */
   isSound(
     bytes: Uint8Array,
     view: DataView,
@@ -81,7 +82,7 @@ export class RecordChecksum {
   }
 }
 
-/** The end of the last record from `start` on that is within reach. */
+/** Returns the end of the last record that lies within `reach` bytes of `start`. */
 function pieceEnd(view: DataView, start: number, end: number, reach: number): number {
   const max = start + reach;
   if (end <= max) {

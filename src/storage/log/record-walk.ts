@@ -1,17 +1,17 @@
-// Walks over bytes that should be records: tells of each that is right, and of each stretch that is not, behind which it
-// looks for the next right one. Bytes are never trusted for being where a record is expected: the checksum says.
+// Scans bytes for records, reporting each valid record and each invalid range. After an invalid range it searches for the next
+// valid record. Only the checksum, never the position, makes a record valid.
 
 import { isPlausible } from "./record.ts";
 import type { RecordChecksum } from "./record-checksum.ts";
 
 export interface RecordVisitor {
-  /** A right record begins at `at`. */
+  /** Reports a valid record at `at`. */
   record(bytes: Uint8Array, view: DataView, at: number): void;
-  /** bytes[from, to) hold no right record; `to` is where the next one begins, or the end. */
+  /** Reports that bytes[from, to) hold no valid record. `to` is the start of the next valid record, or the end of the data. */
   damaged(bytes: Uint8Array, view: DataView, from: number, to: number): void;
 }
 
-/** Bytes of zeros only, up to the end, are not damage: nothing was written there. Gives where they begin. */
+/** Visits the records in a range. Trailing zeros are unwritten space, not damage; returns the offset at which they start. */
 export function walkRecords(
   bytes: Uint8Array,
   view: DataView,
@@ -37,7 +37,7 @@ export function walkRecords(
   return at;
 }
 
-/** Where the next right record begins; `end` when there is none. */
+/** Returns the offset of the next valid record, or `end` if there is none. */
 function findRecord(
   bytes: Uint8Array,
   view: DataView,
@@ -54,7 +54,7 @@ function findRecord(
   return end;
 }
 
-/** The last bytes of a checksum may be zeros: what is walked may end behind this. */
+/** Returns the offset after the last non-zero byte. The last record can extend beyond it, since a checksum may end in zeros. */
 function behindLastByte(bytes: Uint8Array, start: number, end: number): number {
   let last = end;
   while (last > start && bytes[last - 1] === 0) {

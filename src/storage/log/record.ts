@@ -1,4 +1,4 @@
-// The bytes of one record of a log. It knows no segment and no file; what sequences mean is its writer's business.
+// Defines the binary format of a log record, independently of segments and files.
 //
 //    0        4    5    6         8          16           24              32             36            38        40
 //    +--------+----+----+---------+----------+------------+---------------+--------------+-------------+---------+------+
@@ -7,33 +7,35 @@
 //    +--------+----+----+---------+----------+------------+---------------+--------------+-------------+---------+------+
 //   44
 //    +---------+--------+------+----------+
-//    | subject | header | body | checksum |   `length` counts all of it. The checksum (u64) is the XXH64 of all before
-//    +---------+--------+------+----------+   it, exclusive-or the salt of the log. Everything is little-endian.
+//    | subject | header | body | checksum |   `length` covers the whole record. The checksum (u64) is the XXH64 of the
+//    +---------+--------+------+----------+   preceding bytes, XORed with the log's salt. All integers are little-endian.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 
 export const recordKind = {
   message: 1,
-  /** The messages from `sequence` to `timeMicros` are gone. */
+  /** A tombstone: the messages from `sequence` to the sequence in `timeMicros` were removed. */
   removed: 2,
-  /** All messages below `sequence` are gone. */
+  /** A tombstone: all messages below `sequence` were removed. */
   removedBelow: 3,
-  /** The next message gets at least `sequence`; the last one before was stored at `timeMicros`, 0 when there was none. */
+  /**
+   * The next message has a sequence of at least `sequence`. The previous one was stored at `timeMicros`, or 0 if there was none.
+   */
   skipped: 4,
   /**
-   * All before the place (segment `sequence`, offset `timeMicros`) was durable when this was written; `tags` says
-   * whether what follows was promised without a sync.
+   * A sync marker: when it was written, the log was durable up to segment `sequence`, offset `timeMicros`. `tags` says whether
+   * the records that follow were acknowledged without a sync.
    */
   mark: 5,
-  /** The body is a sealed run of records, the first message of which is not below `sequence`. */
+  /** The body is a compressed or encrypted run of records, whose first message is not below `sequence`. */
   sealed: 6,
-  /** A message that is gone and whose headers and body were overwritten. */
+  /** A removed message whose headers and body were overwritten. */
   erased: 7,
-  /** What a finished segment holds: see segment-footer.ts. */
+  /** The summary of a finished segment; see segment-footer.ts. */
   footer: 8,
 } as const;
 
-/** The tags of a mark. */
+/** The tag of a sync marker whose following records are acknowledged without a sync. */
 export const relaxedMark = 1;
 
 const firstKind = 1;
@@ -50,33 +52,33 @@ export const fieldOffset = {
   headerLength: 32,
   subjectLength: 36,
   leftOut: 38,
-  /** How far before it the last message of the same subject was stored; 0 is none. */
+  /** The distance in sequences to the previous message with the same subject; 0 if there is none. */
   back: 40,
   content: 44,
 } as const;
 
 export const checksumBytes = 8;
-/** All of a record but its content. */
+/** The size of a record without its subject, headers and body. */
 export const recordOverhead: number = fieldOffset.content + checksumBytes;
-/** As many sequences left out, or more. */
+/** The maximum of the `leftOut` field. It means this many skipped sequences or more. */
 export const maxSkippedSequences = 0xffff;
-/** Farther back than its field can tell, or not known: all bits of it. */
+/** The `back` value (all bits set) for a distance that is unknown or too large. */
 export const backUnknown = -1;
-/** So far back can no longer be told. */
+/** Distances from this value on do not fit the `back` field. */
 export const backLimit = 0xffff_ffff;
-/** More does not fit its field. */
+/** The longest subject that the `subjectLength` field can describe. */
 export const maxSubjectLength = 0xffff;
-/** No record is longer: a length above it is a damaged one. */
+/** The maximum record length. A larger value indicates damage. */
 export const maxRecordLength = 0x7fff_ffff;
 
 const span32 = 0x1_0000_0000;
 
-/** What a message brings. Mutable and reused by its writer: nothing of it is kept. */
+/** A message to be written. The caller reuses the object and its buffers, so no reference to them is kept. */
 export interface RecordContent {
   readonly sequence: number;
   readonly timeMicros: number;
   readonly restNanos: number;
-  /** Byte text. */
+  /** A byte string, with one byte per character. */
   readonly subject: string;
   readonly headerBytes: Uint8Array;
   readonly headerStart: number;
@@ -92,13 +94,16 @@ export function messageLength(content: RecordContent): number {
   return recordOverhead + content.subject.length + content.headerLength + content.bodyLength;
 }
 
-/** A whole number from 0 to 2^53 - 1 in eight bytes. */
+/** Writes an integer from 0 to 2^53 - 1 as eight bytes. */
 export function writeUint64(view: DataView, at: number, value: number): void {
   view.setUint32(at, value >>> 0, true);
   view.setUint32(at + 4, value < span32 ? 0 : (value / span32) >>> 0, true);
 }
 
-/** The same of a time. The runtime compiles both well only apart: others are mostly small, and times never are. */
+/**
+ * Like `writeUint64`, for timestamps. They are always large and other values mostly small, so the JIT optimizes separate
+ * functions better.
+ */
 function writeMicros(view: DataView, at: number, micros: number): void {
   view.setUint32(at, micros >>> 0, true);
   view.setUint32(at + 4, (micros / span32) >>> 0, true);
@@ -107,21 +112,22 @@ function writeMicros(view: DataView, at: number, micros: number): void {
 export function readUint64(view: DataView, at: number): number {
   const high = view.getInt32(at + 4, true);
   const low = view.getInt32(at, true);
-  // A sum, and what has no sign, would be taken for a fraction, and all that it is counted into.
+  // Return small values directly. After an addition or unsigned shift the JIT treats them, and totals derived from them, as
+  // doubles.
   return high === 0 && low >= 0 ? low : (high >>> 0) * span32 + (low >>> 0);
 }
 
-/** The same of a time: see writeMicros. */
+/** Like `readUint64`, for timestamps; see `writeMicros`. */
 export function readMicros(view: DataView, at: number): number {
   return view.getUint32(at + 4, true) * span32 + view.getUint32(at, true);
 }
 
-/** Below this, a loop is cheaper than a call. */
+/** Up to this length, a loop is cheaper than a call to the copy function. */
 const shortCopy = 16;
 
 /**
- * All but the checksum, at `at`. `leftOut` counts the sequences before this one that hold no message, `back` how far
- * before it the last one of its subject stands.
+ * Writes a message record at `at`, except for its checksum. `leftOut` is the number of sequences directly before it that hold no
+ * message, and `back` is the distance to the previous message with the same subject.
  */
 export function writeMessage(
   bytes: Uint8Array,
@@ -165,7 +171,7 @@ export function writeMessage(
   }
 }
 
-/** A record without subject and header: a change, a mark, a frame. All but body and checksum. */
+/** Writes the fixed fields of a record without subject and headers, such as a tombstone, sync marker or frame. */
 export function writeChange(
   bytes: Uint8Array,
   view: DataView,
@@ -186,7 +192,7 @@ export function writeChange(
   view.setUint32(at + fieldOffset.back, 0, true);
 }
 
-/** Whether the lengths in it can be true: what is asked before its checksum. `left` counts the bytes from `at` on. */
+/** A cheap check of a record's kind and lengths, made before its checksum. `left` is the number of bytes available from `at`. */
 export function isPlausible(view: DataView, at: number, left: number): boolean {
   if (left < recordOverhead) {
     return false;
@@ -206,8 +212,8 @@ export function isPlausible(view: DataView, at: number, left: number): boolean {
 }
 
 /**
- * Headers and body of a message are overwritten; its place, sequence, subject and lengths stay, by which it was counted.
- * The checksum is to be made anew.
+ * Zeroes a message's headers and body. Its position, sequence, subject and lengths stay, because the accounting depends on them.
+ * The caller must recompute the checksum.
  */
 export function eraseMessage(bytes: Uint8Array, view: DataView, at: number): void {
   const subjectLength = view.getUint16(at + fieldOffset.subjectLength, true);

@@ -1,4 +1,4 @@
-// What tombstones say together: single messages and runs of them, and all below a sequence.
+// Accumulates tombstones into a set of removed sequences and a sequence below which all messages are removed.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { decodeFooter } from "../segment/segment-footer.ts";
@@ -8,7 +8,7 @@ export class Removals {
   readonly removed: SequenceSet = new SequenceSet();
   below = 0;
 
-  /** A record; what is no tombstone is passed over. */
+  /** Adds the removals in a record. Records without tombstones are ignored. */
   note(bytes: Uint8Array, view: DataView, at: number): void {
     const kind = bytes[at + fieldOffset.kind];
     const sequence = readUint64(view, at + fieldOffset.sequence);
@@ -17,7 +17,7 @@ export class Removals {
     } else if (kind === recordKind.removedBelow) {
       this.below = Math.max(this.below, sequence);
     } else if (kind === recordKind.footer) {
-      // It repeats tombstones of its segment that may not be readable any more.
+      // A footer repeats its segment's tombstones, which may have become unreadable.
       const end = at + view.getUint32(at + fieldOffset.length, true);
       const footer = decodeFooter(bytes.subarray(at, end), at);
       this.addAll(footer?.removed ?? null, footer?.removedBelow ?? 0);

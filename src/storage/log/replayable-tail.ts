@@ -1,5 +1,5 @@
-// The end of a log whose owner is told everything again that it lacks. Behind the place that is surely durable, such a log ends
-// where the first bytes are missing: what stands behind them would be taken for all that there was.
+// Truncates the unsynced tail of a log whose missing messages can be replayed from the Raft log. After the durable position, such
+// a log must end at the first gap; otherwise the later records would suggest that nothing is missing.
 
 import type { Sealer } from "../crypto/sealing.ts";
 import { type LogPosition, markAt } from "../log-tail.ts";
@@ -13,13 +13,13 @@ import { walkRecords } from "./record-walk.ts";
 const wholeLog: LogPosition = { segment: 0, place: 0 };
 
 interface WalkedSegment {
-  /** The last one in it that tells what is durable. */
+  /** The position in the segment's last sync marker. */
   readonly mark: LogPosition | null;
-  /** Where bytes are damaged, in order. */
+  /** The offsets of the damaged ranges, in order. */
   readonly damaged: readonly number[];
 }
 
-/** Gives where it was cut; null when it was not. Throws DiskError. */
+/** Returns the position at which the log was truncated, or null if it was not. Throws DiskError. */
 export function truncateReplayableTail(
   deps: LogDeps,
   directory: string,
@@ -52,7 +52,7 @@ export function truncateReplayableTail(
   return null;
 }
 
-/** It is older than what is known to be durable. */
+/** True if the file lies entirely before the durable position. */
 function isBehind(file: FoundSegment | undefined, durable: LogPosition | null): boolean {
   return file === undefined || (durable !== null && file.lastNumber < durable.segment);
 }
@@ -68,7 +68,7 @@ function walk(
   }
   const { header, size } = file;
   if (header.isCompacted) {
-    // It was synced before it got its name, and the positions in marks refer to the file that it replaced.
+    // A compacted file was synced before it was renamed, and the positions in sync markers refer to the file that it replaced.
     return { mark: null, damaged: [] };
   }
   const segment = new Segment({ ...file, isSealed: header.isSealed, firstSequence: 0 });
@@ -76,7 +76,7 @@ function walk(
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const damaged: number[] = [];
   let mark: LogPosition | null = null;
-  // What stands behind the records is a shortcut, and never synced.
+  // Exclude the footer, which is disposable and never synced.
   const known = next?.header?.previousEnd ?? 0;
   const range = { start: headerBytes, end: known > 0 ? Math.min(known, size) : size };
   const end = walkRecords(bytes, view, range, reader.salt, deps.checksum, {
@@ -95,7 +95,9 @@ function walk(
   return { mark, damaged };
 }
 
-/** The last ones first, and for good, before others get their names: a start in between finds the same end again. */
+/**
+ * Deletes the later segments first, durably and before their names are reused, so that a restart in between finds the same end.
+ */
 function cut(deps: LogDeps, directory: string, files: readonly FoundSegment[], end: number): void {
   const { disk } = deps;
   const [first, ...others] = files;

@@ -1,5 +1,5 @@
-// Many segments as one log of messages and changes: append, read, commit, drop. It knows sequences and records; which
-// messages still count its owner tells it, what they mean it does not ask.
+// Presents a series of segments as one log of messages and tombstones, with operations to append, commit and drop. The owner
+// tells the log which messages are live; the log does not interpret them.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf, type ServerError } from "../../base/server-error.ts";
@@ -21,23 +21,23 @@ import { PendingRemovals } from "./pending-removals.ts";
 import type { RecordContent } from "./record.ts";
 import { WriteAhead } from "./write-ahead.ts";
 
-/** What the objects take, roughly. */
+/** The approximate memory use of a log's objects. */
 const logBytes = 1500;
 
 export interface LogOwner {
-  /** The first message from this sequence on that has not been removed; Infinity when there is none. */
+  /** Returns the first message at or after `from` that has not been removed, or Infinity if there is none. */
   nextPresent(from: number): number;
-  /** A message that has not been removed is missing from its segment. */
+  /** Reports that a message that has not been removed is missing from its segment. */
   onMissing(sequence: number): void;
-  /** A batch is about to be written. Throws DiskError. */
+  /** Called before a batch is written. Throws DiskError. */
   beforeWrite(): void;
-  /** `synced` has moved. */
+  /** Called when `synced` has advanced. */
   onSynced(): void;
-  /** Everything changed until now has been written; the log is as the owner sees it. */
+  /** Called when all changes so far have been written, so that the log matches the owner's state. */
   onWritten(): void;
-  /** Changes up to `durable` survive a loss of power; or, of a relaxed log, were written. */
+  /** Called when `durable` has advanced: those changes are synced or, in a relaxed log, written. */
   onDurable(): void;
-  /** Nothing more will be durable. Called once. */
+  /** Reports that no further change will become durable. Called at most once. */
   onFailed(reason: string): void;
 }
 
@@ -45,9 +45,9 @@ export interface SegmentedLogContext extends LogEnd {
   readonly deps: LogDeps;
   readonly directory: string;
   readonly sealer: Sealer | null;
-  /** Durable means written; a sync follows. */
+  /** In a relaxed log, a change counts as durable once it is written, and is synced later. */
   readonly isRelaxed: boolean;
-  /** The last segment goes on; none is a new log. */
+  /** The existing segments; writing continues in the last one. The list is empty for a new log. */
   readonly list: SegmentList;
   readonly firstSequence: number;
 }
@@ -65,28 +65,28 @@ export class SegmentedLog implements Committed, CompactedLog {
   readonly #erasing: LogErasing;
   readonly #compaction: LogCompaction;
   #active: Segment;
-  /** The file of the active segment is yet to be made. */
+  /** True until the active segment's file is created. */
   #isActiveNew: boolean;
-  /** The segment that was finished when the active one was begun, and has no footer yet. */
+  /** The previous active segment, until its footer is written. */
   #finished: Segment | null = null;
   #begunAtMillis: number;
   #hasBatch = false;
-  /** The active segment is damaged: the next batch begins a new one. */
+  /** True if the active segment is damaged, so that the next batch must start a new one. */
   #mustRoll = false;
   #isMarked = false;
   readonly #removals: PendingRemovals = new PendingRemovals();
-  /** The first message that counts: what a new segment says of the log. */
+  /** The first live sequence, which is stored in the header of each new segment. */
   firstSequence: number;
-  /** Bytes of records that count. */
+  /** The total size of the live records. */
   liveBytes = 0;
-  /** Tickets of changes: taken, promised to stay, and really synced. */
+  /** The tickets of the last change that was accepted, reported as durable, and actually synced. */
   written = 0;
   durable = 0;
   synced = 0;
-  /** Of those taken, given to the system. */
+  /** The ticket of the last change that was written to the file. */
   #flushed = 0;
   failure: string | null = null;
-  /** Changes are taken, and written when this ends: its owner then tells the group commit. */
+  /** While true, changes are accepted but not written. The owner notifies the group commit when it clears this. */
   isHeld = false;
 
   constructor(context: SegmentedLogContext, owner: LogOwner) {
@@ -104,7 +104,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     deps.assets.opened();
     const { last } = list;
     this.liveBytes = list.liveBytes;
-    // Frames and plain records do not stand in one file.
+    // Sealed frames and plain records are never mixed in one file.
     if (
       last === undefined ||
       last.isSealed !== (sealer !== null) ||
@@ -157,17 +157,17 @@ export class SegmentedLog implements Committed, CompactedLog {
     return segment !== this.#active || !this.#isActiveNew;
   }
 
-  /** It has a file. */
+  /** True if the log has at least one file. */
   get isBegun(): boolean {
     return !this.#isActiveNew || this.list.segments.length > 1;
   }
 
-  /** Beside what the cache counts. */
+  /** The log's memory use, excluding cached blocks and tables. */
   get memoryBytes(): number {
     return this.list.memoryBytes + logBytes;
   }
 
-  /** What is known of the log up to its end. Nothing may be waiting to be written. */
+  /** Returns the log's state up to its end, or null if there are unwritten changes. */
   checkpoint(): LogCheckpoint | null {
     const active = this.#active;
     if (this.#isActiveNew || this.#hasBatch || active.table === null) {
@@ -187,7 +187,9 @@ export class SegmentedLog implements Committed, CompactedLog {
 
   // --- writing
 
-  /** `previous` is the last message of the same subject, 0 is none, -1 is not known. A change has one ticket. */
+  /**
+   * `previous` is the previous sequence on the subject: 0 if none, -1 if unknown. `isSameChange` reuses the last change's ticket.
+   */
   append(content: RecordContent, previous: number, isSameChange = false): void {
     if (!isSameChange) {
       this.#change();
@@ -202,14 +204,14 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** The message is gone; `length` is that of its record. Its tombstone is written with the turn. */
+  /** Removes a message whose record has `length` bytes. The tombstone is written with this turn's batch. */
   remove(sequence: number, length: number): void {
     this.#change();
     this.uncount(sequence, length);
     this.#removals.add(sequence);
   }
 
-  /** As remove, for messages at the head: no tombstone, `removeBelow` says it. */
+  /** Like `remove`, but writes no tombstone. Used for the oldest messages, which `removeBelow` covers. */
   uncount(sequence: number, length: number): void {
     this.liveBytes -= length;
     const segment = this.list.segmentOf(sequence);
@@ -220,25 +222,25 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** All messages below are gone, whether or not they were removed one by one. */
+  /** Records that all messages below `first` are removed, whether or not they were removed individually. */
   removeBelow(first: number): void {
     this.#change();
     this.#removals.addBelow(first);
     this.firstSequence = Math.max(this.firstSequence, first);
   }
 
-  /** The messages of the whole log stop counting. */
+  /** Resets the live counts of all segments to zero. */
   uncountAll(): void {
     this.liveBytes = 0;
     this.list.uncountAll();
   }
 
-  /** A removed message is to be overwritten where it lies, once its removal is durable. Throws DiskError. */
+  /** Overwrites a removed message on disk once its removal is durable. Throws DiskError. */
   erase(sequence: number): void {
     this.#erasing.want(sequence, this.written);
   }
 
-  /** The same for a message that was removed earlier, if its record is still stored. Throws DiskError. */
+  /** Like `erase`, for a message that was removed earlier, if its record is still stored. Throws DiskError. */
   eraseRemoved(sequence: number): void {
     if ((this.list.blockOf(sequence)?.find(sequence) ?? -1) >= 0) {
       this.#change();
@@ -290,7 +292,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** No more changes are taken, and none gets durable. */
+  /** Fails the log: it accepts no more changes, and none becomes durable. */
   fail(reason: string): void {
     if (this.failure === null) {
       this.failure = reason;
@@ -299,9 +301,9 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** Everything written is durable, or never will be. */
+  /** Resolves when all changes are durable or the log has failed. */
   async settle(): Promise<void> {
-    // What it tells its owner comes outside of the owner's call.
+    // Yield first, so that no callback runs inside the owner's call.
     await Promise.resolve();
     while (
       this.failure === null &&
@@ -322,7 +324,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** Files are closed; nothing is called afterwards. */
+  /** Closes the files. No callback runs afterwards. */
   release(): void {
     this.#deps.group.forget(this);
     this.#deps.assets.closed(this.failure === null);
@@ -335,7 +337,7 @@ export class SegmentedLog implements Committed, CompactedLog {
 
   // --- dropping
 
-  /** Segments at the head without a message that counts leave; their files go when that is durable. */
+  /** Drops the leading segments without live messages. Their files are deleted once the removals are durable. */
   dropHead(): void {
     for (const segment of this.list.takeEmptyHead()) {
       this.#forget(segment);
@@ -343,7 +345,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** Segments were written anew as one. */
+  /** Replaces segments with their compacted version. */
   replace(olds: readonly Segment[], by: Segment): void {
     this.list.replace(olds, by);
     for (const old of olds) {
@@ -352,10 +354,11 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  // --- inside
+  // --- internals
 
-  // Beside another one: a start looks for a torn end in the last segment, which must be there; and what is to be overwritten
-  // must lie before the mark of the batch that removed it.
+  // A sync may overlap another only if the active segment's file exists, because recovery looks for a torn tail in the last
+  // segment; and only if no erase is pending, because a message to erase must precede the sync marker of the batch that removed
+  // it.
   get #mayWrite(): boolean {
     const mayOverlap = !this.#isActiveNew && !this.#erasing.isWaiting && this.#sync.hasRoom;
     const isLong = this.#writer.pendingBytes >= this.#deps.secondSyncBytes;
@@ -370,7 +373,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** Before the first record of a batch: a new segment if it is time, room for the mark, and a place in the turn. */
+  /** Starts a batch: rolls the segment if it is full, reserves the sync marker, and registers with the group commit. */
   #beginBatch(): void {
     this.#hasBatch = true;
     if (this.#isFull()) {
@@ -381,7 +384,7 @@ export class SegmentedLog implements Committed, CompactedLog {
       this.#writer.leaveMark();
     }
     if (this.#isActiveNew) {
-      // The segments before may go: this one tells by itself how far the log had come.
+      // Earlier segments may be deleted, so each segment records the next sequence and the last timestamp itself.
       this.#writer.skip(this.#writer.nextSequence);
     }
     this.#deps.group.mark(this);
@@ -488,7 +491,7 @@ export class SegmentedLog implements Committed, CompactedLog {
     if (!this.#hasBatch) {
       this.#writer.letGo();
     }
-    // What waited for this is written first: the disk has work while others are told.
+    // Write the waiting batch first, so that the disk works while the owner is notified.
     const failure = this.#isRelaxed ? null : this.#flushNow();
     this.synced = ticket;
     this.#owner.onSynced();
@@ -502,13 +505,15 @@ export class SegmentedLog implements Committed, CompactedLog {
       return;
     }
     this.#erase();
-    // What was written while the sync ran, and found it running when its own was due.
+    // Reschedule data that was written during this sync and missed its own sync because this one was running.
     if (this.#isRelaxed && this.#sync.isBehind) {
       this.#deps.group.syncLater(this);
     }
   }
 
-  /** A mark before a removal that is durable tells of the message; of a relaxed log one may yet have to come. */
+  /**
+   * Erases messages that a durable sync marker covers. The marker before the removal does; a relaxed log may need a later one.
+   */
   #erase(): void {
     const durable = this.#isRelaxed ? this.#sync.marked : this.synced;
     this.#failWith(
@@ -523,13 +528,13 @@ export class SegmentedLog implements Committed, CompactedLog {
     }
   }
 
-  /** Writes the batch if it may. */
+  /** Writes the pending batch if that is allowed now. */
   #flushNow(): ServerError | null {
     const isDue = this.#hasBatch && this.failure === null && this.#mayWrite;
     return isDue ? failureOf(() => this.#write()) : null;
   }
 
-  /** A failure of the disk is the end of the log. */
+  /** Any disk error fails the log permanently. */
   #failWith(failure: ServerError | null): void {
     if (failure !== null) {
       this.fail(failure.message);

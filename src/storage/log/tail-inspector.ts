@@ -1,5 +1,5 @@
-// Where the log really ends. A batch that was being written when the power went may lie there in parts, in any order; it
-// was never acknowledged and is cut. Damage done to bytes that were safely written is something else, and is never cut.
+// Finds the real end of a log. After a power failure, any parts of the batch in flight may be on disk; that batch was never
+// acknowledged and is truncated. Damage to data that was completely written is different, and is never truncated.
 
 import { type LogPosition, markAt } from "../log-tail.ts";
 import type { SegmentReader } from "../segment/segment-reader.ts";
@@ -8,7 +8,7 @@ import type { RecordVisitor } from "./record-walk.ts";
 import { type ByteRange, isTorn } from "./torn.ts";
 
 interface DamagedStretch extends ByteRange {
-  /** Where the messages begin that promised another one, which is not there; -1 when there are none. */
+  /** The start of the unfinished atomic batch that precedes this range, or -1 if there is none. */
   readonly openStart: number;
 }
 
@@ -16,21 +16,21 @@ export class TailInspector implements RecordVisitor {
   readonly #segment: number;
   readonly #reader: SegmentReader;
   readonly #openTag: number;
-  /** Where in the file the walked bytes begin. */
+  /** The file offset of the scanned bytes. */
   readonly #origin: number;
   readonly #damaged: DamagedStretch[] = [];
-  /** What the last mark says; null when there is none. */
+  /** The position in the last sync marker, or null if there is none. */
   mark: LogPosition | null = null;
-  /** Before it, all was durable. */
+  /** Everything before this offset was durable. */
   #durablePosition: number;
-  /** As the last mark says it; until there is one, as the log is promised now. */
+  /** The mode in the last sync marker, or the log's current mode until one is found. */
   #isRelaxed: boolean;
   #openStart = -1;
-  /** Where messages begin that promised another one, and from where on nothing can be read; -1 when there are none. */
+  /** The start of an atomic batch that is interrupted by damage, and the start of that damage; -1 if there is none. */
   #brokenStart = -1;
   #brokenAt = -1;
 
-  /** A message with `openTag` promises another behind it: without that, it and its like at the end do not count. */
+  /** A message with `openTag` must be followed by another. A run of such messages at the end of the log is discarded. */
   constructor(
     segment: number,
     reader: SegmentReader,
@@ -63,7 +63,7 @@ export class TailInspector implements RecordVisitor {
     this.#openStart = -1;
   }
 
-  /** From where on the file is to be cut; -1 when it is good to its end. `bytes` are those that were walked. */
+  /** Returns the file offset at which to truncate, or -1 to keep the whole file. `bytes` are the scanned bytes. */
   cut(bytes: Uint8Array): number {
     const torn = this.#isRelaxed
       ? undefined
@@ -82,7 +82,10 @@ export class TailInspector implements RecordVisitor {
     return torn === undefined ? -1 : this.#origin + torn.from;
   }
 
-  /** Where only what was written is promised, messages that promised another one may be there without it. */
+  /**
+   * True if damage after the durable position interrupts an atomic batch. A relaxed log can keep such a batch's start without its
+   * end.
+   */
   get #isBroken(): boolean {
     const isOld = this.#brokenAt + this.#origin < this.#durablePosition;
     return this.#brokenStart >= 0 && this.#isRelaxed && !isOld;
@@ -101,7 +104,7 @@ export class TailInspector implements RecordVisitor {
       if (!isOpen) {
         this.#openStart = -1;
       } else if (this.#openStart < 0) {
-        // Without it the log would end in what is broken.
+        // Start at the interrupted batch; otherwise truncation would leave it at the end of the log.
         this.#openStart = this.#isBroken ? this.#brokenStart : outer;
       }
       this.#brokenStart = -1;

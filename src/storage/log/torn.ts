@@ -1,5 +1,5 @@
-// Whether bytes that should be a record were never written whole, or were written and damaged later. A disk writes whole
-// sectors or nothing of them, and what it did not write of a new file reads as zeros or lies behind its end.
+// Distinguishes a torn record, which was never completely written, from one that was damaged later. A disk writes a sector
+// completely or not at all, and an unwritten sector of a new file reads as zeros or is beyond the end of the file.
 
 const sectorBytes = 512;
 
@@ -9,8 +9,8 @@ export interface ByteRange {
 }
 
 /**
- * Some part of the record that should begin at `from` is missing. `origin` is where in the file the bytes begin, `least`
- * the length of the shortest record. `isWhole`: the stretch is a right record that only claims another length.
+ * Whether part of the record at `stretch.from` was never written. `origin` is the file offset of `bytes`, and `min` is the
+ * minimum record length. `isWhole` tells whether the range is a valid record apart from its length field.
  */
 export function isTorn(
   bytes: Uint8Array,
@@ -24,7 +24,7 @@ export function isTorn(
   const length = from + 4 <= bytes.length ? view.getUint32(from, true) : 0;
   const end = from + length;
   if (length < min || end > bytes.length) {
-    // Zeros at the end count as not written, also those that belong to the record.
+    // Trailing zeros count as unwritten, even those that belong to the record.
     const isLast = areZeros(bytes, to, bytes.length);
     return isMissing(bytes, origin, from, to) || (isLast && !isWhole());
   }

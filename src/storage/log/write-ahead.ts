@@ -1,12 +1,12 @@
-// Room written ahead of a log that is synced for every few messages: a sync of bytes that only replace zeros does not have
-// to sync the file's length too, which takes half as long. It knows how much is worth it, not what is written.
+// Preallocates space by writing zeros after the records of a log that is synced every few messages. A sync that only overwrites
+// zeros does not have to update the file's length, and takes about half as long.
 
 import { DiskError } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
 
-/** A larger batch waits for its own bytes longer than for the file's length. */
+/** For a larger batch, syncing the data takes longer than updating the file's length, so nothing is preallocated. */
 const maxBatchBytes = 32 * 1024;
-/** So many small batches, each soon after the one before, before anything is done. */
+/** Preallocation starts after this many small batches, each within `soonMillis` of the previous one. */
 const minBatches = 8;
 const soonMillis = 250;
 const firstStep = 16 * 1024;
@@ -15,13 +15,13 @@ const lastStep = 256 * 1024;
 const zeros: Uint8Array = new Uint8Array(lastStep);
 
 export class WriteAhead {
-  /** Where the file ends; 0 is behind its records. */
+  /** The end of the preallocated zeros, or 0 if there are none. */
   #fileEnd = 0;
   #batches = 0;
   #lastMillis = 0;
   #step = firstStep;
 
-  /** Writes the parts of a batch from `place` on, and zeros behind them if that pays. Throws DiskError. */
+  /** Writes a batch at offset `place`, followed by zeros if that is worthwhile. Throws DiskError. */
   write(file: DiskFile, parts: readonly Uint8Array[], place: number, nowMillis: number): void {
     const length = parts.reduce((sum, part) => sum + part.length, 0);
     const end = place + length;
@@ -36,13 +36,13 @@ export class WriteAhead {
         if (!(failure instanceof DiskError)) {
           throw failure;
         }
-        // There may be room for the records alone.
+        // The disk may still have space for the records alone.
       }
     }
     file.writeAll(parts, place);
   }
 
-  /** Takes the zeros behind the records away. Throws DiskError. */
+  /** Truncates the preallocated zeros. Throws DiskError. */
   cut(file: DiskFile, end: number): void {
     if (this.#fileEnd > end) {
       file.truncate(end);
@@ -51,7 +51,7 @@ export class WriteAhead {
     this.#step = firstStep;
   }
 
-  /** How many zeros are worth it behind a batch that ends there. */
+  /** Returns the number of zeros to write after a batch that ends at `end`. */
   #plan(nowMillis: number, end: number, batchBytes: number): number {
     const isSoon = nowMillis - this.#lastMillis < soonMillis;
     this.#lastMillis = nowMillis;

@@ -60,7 +60,7 @@ export class SegmentCheck {
       bytes = this.#read(file, place, length);
     }
     const good = this.#deps.checksum.check(bytes, viewOf(bytes), 0, bytes.length, salt);
-    // A record that the end of the piece cuts is checked with the next piece. Zeros were written ahead, and are not records.
+    // A record that crosses the end of the piece is checked with the next piece. Zeros are preallocated space, not records.
     return good > 0 || bytes.every((byte) => byte === 0) ? place + good : "damaged";
   }
 

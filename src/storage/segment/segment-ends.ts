@@ -1,4 +1,4 @@
-// What stands before the records of a segment when it is begun, and behind them when it is finished.
+// Builds the header of a new segment and writes the footer of a finished one.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { LogDeps } from "../log/log-deps.ts";
@@ -10,9 +10,9 @@ import type { SegmentReader } from "./segment-reader.ts";
 
 export interface Beginning {
   readonly salt: bigint;
-  /** The first message of the log that counts. */
+  /** The log's first live sequence. */
   readonly firstSequence: number;
-  /** Where the records of the segment before end; 0 when there is none. */
+  /** The offset at which the previous segment's records end; 0 if there is no previous segment. */
   readonly previousEnd: number;
   readonly checksum: RecordChecksum;
 }
@@ -34,7 +34,7 @@ export function beginning(segment: Segment, log: Beginning): Uint8Array {
   );
 }
 
-/** A shortcut, so nobody waits for its sync. Throws DiskError. */
+/** Writes the footer of a finished segment. It is only an optimization, so it is not synced. Throws DiskError. */
 export function writeEnding(
   { checksum, files }: LogDeps,
   reader: SegmentReader,
@@ -46,7 +46,7 @@ export function writeEnding(
     return;
   }
   const { removedBelow } = finished;
-  // Also when the last ones cannot be read.
+  // Derived from the next sequence, so that it is correct even if the last messages are unreadable.
   const lastSequence = nextSequence - 1;
   const removed = finished.removed ?? new SequenceSet();
   const footer = encodeFooter(

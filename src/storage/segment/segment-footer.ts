@@ -1,10 +1,10 @@
-// How a finished segment ends: where its blocks begin and what its tombstones say, so that nobody has to read it whole to
-// find a message or to recover. It is a shortcut: without it the records are walked.
+// Encodes and decodes the footer of a finished segment. It lists the segment's blocks and tombstones, so that lookups and
+// recovery need not read the whole file. It is only an optimization: without it, the records are scanned.
 //
-//    a record of kind `footer`: sequence = last message in it, timeMicros = the highest `removedBelow` in it, and as body
+//    A record of kind `footer`: sequence = the segment's last sequence, timeMicros = its highest `removedBelow`, and this body:
 //    +----------+------------------------------------+----------------+-----------------+---------------+
 //    | blocks   | per block: first sequence (u64),   | tombstone runs | per run: first  | length of the |
-//    |  (u32)   | place in the file (u64)            |     (u32)      | last (u64 each) | record (u32)  |
+//    |  (u32)   | file offset (u64)                  |     (u32)      | last (u64 each) | record (u32)  |
 //    +----------+------------------------------------+----------------+-----------------+---------------+
 
 import { SequenceSet } from "../../base/sequence-set.ts";
@@ -24,11 +24,11 @@ export interface SegmentFooter {
   readonly table: SegmentTable;
   readonly removed: SequenceSet;
   readonly removedBelow: number;
-  /** 0: no message. */
+  /** 0 if the segment has no messages. */
   readonly lastSequence: number;
 }
 
-/** Behind the record comes nothing; before its checksum stands its length. */
+/** The footer ends the file, and its last fields are its length and checksum, so it can be located from the end. */
 export const footerTailBytes: number = 4 + checksumBytes;
 const pairBytes = 16;
 
@@ -66,7 +66,7 @@ export function encodeFooter(
   return bytes;
 }
 
-/** `bytes` is a whole record with a right checksum; `end` is where the records before it end. Null when it is another. */
+/** Decodes a verified record. `end` is the offset at which the preceding records end. Returns null if it is not a footer. */
 export function decodeFooter(bytes: Uint8Array, end: number): SegmentFooter | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   if (bytes[fieldOffset.kind] !== recordKind.footer) {

@@ -1,10 +1,10 @@
-// How a segment file begins: twice the same 64 bytes, so that one damaged byte loses nothing. It tells which part of the
-// log the file is and what was true when it was begun.
+// Encodes and decodes the header of a segment file, which identifies the segment and records the log's state when it was started.
+// The 64 bytes are stored twice, so that damage to one copy loses nothing.
 //
 //    0       8      9     12           16     24       32           40              48             56         64 .. 128
 //    +-------+------+-----+------------+------+--------+------------+---------------+--------------+----------+------+
-//    | magic | vers | fla | previous   | salt | number | lastNumber | firstSequence | nextSequence | checksum | once |
-//    |  u64  |  u8  | u8  | End u32    | u64  |  u64   |    u64     |      u64      |     u64      |   u64    | more |
+//    | magic | vers |flags| previous   | salt | number | lastNumber | firstSequence | nextSequence | checksum | copy |
+//    |  u64  |  u8  | u8  | End u32    | u64  |  u64   |    u64     |      u64      |     u64      |   u64    |      |
 //    +-------+------+-----+------------+------+--------+------------+---------------+--------------+----------+------+
 
 import { readUint64, writeUint64 } from "../log/record.ts";
@@ -20,20 +20,20 @@ const sealedFlag = 1;
 const compactedFlag = 2;
 
 export interface SegmentHeader {
-  /** Its records lie in sealed frames. */
+  /** True if the records are stored in compressed or encrypted frames. */
   readonly isSealed: boolean;
-  /** Written anew from other segments, and synced whole before it got its name. */
+  /** True if compaction wrote this segment. Such a file was completely synced before it was renamed. */
   readonly isCompacted: boolean;
-  /** Makes the checksums of this log its own. */
+  /** A random value that makes the record checksums unique to this log. */
   readonly salt: bigint;
   readonly number: number;
-  /** It stands for all segments up to this one: they are gone, or were about to be. */
+  /** This file supersedes all segments from `number` to `lastNumber`, which have been or must be deleted. */
   readonly lastNumber: number;
-  /** Of the log when the segment was begun: the first message that was not removed. */
+  /** The log's first live sequence when the segment was started. */
   readonly firstSequence: number;
-  /** No message in it has a lower one. */
+  /** No message in this segment has a lower sequence. */
   readonly nextSequence: number;
-  /** Where the records of the segment before ended; what stands behind that is its footer. */
+  /** The offset at which the previous segment's records end and its footer starts. */
   readonly previousEnd: number;
 }
 
@@ -55,7 +55,7 @@ export function encodeHeader(header: SegmentHeader, checksum: RecordChecksum): U
   return bytes;
 }
 
-/** Null when neither copy is right. */
+/** Returns null if neither copy is valid. */
 export function decodeHeader(bytes: Uint8Array, checksum: RecordChecksum): SegmentHeader | null {
   for (
     let start = 0;

@@ -1,18 +1,18 @@
-// The segments of one log in order, and which block of which of them holds a message. Who reads in order finds the next
-// one without looking anything up.
+// Holds a log's segments in order and finds the block that contains a message. The last block found is remembered, so sequential
+// reads need no lookup.
 
 import { Block } from "../block/block.ts";
 import type { Segment } from "./segment.ts";
 import type { SegmentReader } from "./segment-reader.ts";
 
-/** What the objects of a segment take, roughly. */
+/** The approximate memory use of a segment's objects. */
 const segmentBytes = 300;
 const none: readonly Segment[] = [];
 
 export class SegmentList {
   readonly segments: Segment[];
   readonly reader: SegmentReader;
-  /** The block read last, and the sequences that no other block can have. */
+  /** The block that was read last, and the sequence range that it covers. */
   #hint: Block | null = null;
   #hintFirst = 0;
   #hintEnd = 0;
@@ -26,7 +26,7 @@ export class SegmentList {
     return this.segments.at(-1);
   }
 
-  /** Bytes of records that count. */
+  /** The total size of the live records. */
   get liveBytes(): number {
     return this.segments.reduce((sum, segment) => sum + segment.liveBytes, 0);
   }
@@ -35,7 +35,7 @@ export class SegmentList {
     return this.segments.length * segmentBytes;
   }
 
-  /** No message counts any more. */
+  /** Resets the live counts of all segments to zero. */
   uncountAll(): void {
     for (const segment of this.segments) {
       segment.live = 0;
@@ -43,7 +43,7 @@ export class SegmentList {
     }
   }
 
-  /** The block that holds the message if any does; null when none can. Throws DiskError. */
+  /** Returns the only block that can contain the sequence, or null if there is none. Throws DiskError. */
   blockOf(sequence: number): Block | null {
     const hint = this.#hint;
     if (hint !== null && sequence >= this.#hintFirst && sequence < this.#hintEnd && !hint.isGone) {
@@ -65,7 +65,7 @@ export class SegmentList {
     }
     const block = this.reader.block(segment, entry);
     const isLast = entry + 1 === table.count;
-    // What is being filled gets more messages, and may give way to another block.
+    // Do not remember the block being filled: its range grows, and another block may follow it.
     this.#hint = (isLast && segment === this.last) || segment.restored !== null ? null : block;
     this.#hintFirst = table.firstOf(entry);
     this.#hintEnd = isLast ? segment.lastSequence + 1 : table.firstOf(entry + 1);
@@ -113,7 +113,7 @@ export class SegmentList {
     this.#hint = null;
   }
 
-  /** Takes out the first ones, as long as they have no message that counts; the last one stays. */
+  /** Removes and returns the leading segments without live messages. The last segment always stays. */
   takeEmptyHead(): readonly Segment[] {
     const { segments } = this;
     let count = 0;
@@ -127,7 +127,7 @@ export class SegmentList {
     return segments.splice(0, count);
   }
 
-  /** One takes the place of some that follow each other. */
+  /** Replaces consecutive segments with one. */
   replace(olds: readonly Segment[], by: Segment): void {
     const [first] = olds;
     const at = first === undefined ? -1 : this.segments.indexOf(first);
@@ -137,7 +137,7 @@ export class SegmentList {
     this.#hint = null;
   }
 
-  /** Blocks were changed, or read before they were complete. */
+  /** Clears the remembered block, after blocks have changed or were read while incomplete. */
   forgetHint(): void {
     this.#hint = null;
   }

@@ -1,5 +1,5 @@
-// Brings blocks of a log's segments into memory: from the cache, or from disk, checked record by record. What is not
-// right is left out and told of; nothing of it is ever given to anybody.
+// Loads the blocks of a log's segments from the cache or from disk, verifying every record. Invalid records are omitted and
+// logged, and are never returned.
 
 import { Block, blockBytes } from "../block/block.ts";
 import type { BlockBuffers } from "../block/block-buffers.ts";
@@ -24,9 +24,9 @@ import { TableBuilder } from "./table-builder.ts";
 export type RecordVisit = (bytes: Uint8Array, view: DataView, at: number) => void;
 
 const noBytes: Uint8Array<ArrayBuffer> = new Uint8Array(0);
-/** How many numbers are tried on a record that seems to have a wrong one. */
+/** The number of sequences that are tried on a record whose sequence field may be damaged. */
 const triedSequences = 256;
-/** Holds the footer of most segments. */
+/** The number of bytes read from the end of a file to find its footer. Most footers fit. */
 const footerGuess = 16 * 1024;
 
 export class SegmentReader {
@@ -52,7 +52,7 @@ export class SegmentReader {
     return block;
   }
 
-  /** As `block`, for who needs it only once. */
+  /** Like `block`, but does not add the block to the cache. */
   uncached(segment: Segment, entry: number): Block {
     return segment.blocks.get(entry) ?? this.#load(segment, entry, null);
   }
@@ -62,7 +62,7 @@ export class SegmentReader {
     return this.#load(segment, entry, null);
   }
 
-  /** The block may be taken from memory again when others need the room. */
+  /** Adds a block to the cache, which may evict it later. */
   keep(segment: Segment, entry: number, block: Block): void {
     if (block.isCached) {
       return;
@@ -84,7 +84,7 @@ export class SegmentReader {
       return table;
     }
     const found = this.footer(segment)?.table ?? this.walkedTable(segment);
-    // It may cut the segment into other blocks than the table before it did.
+    // The new table may have different block boundaries from the previous one.
     this.forgetBlocks(segment);
     this.keepTable(segment, found);
     return found;
@@ -106,12 +106,12 @@ export class SegmentReader {
     this.#deps.cache.add(table);
   }
 
-  /** All that stands in the file from `start` to `end`, or to where it ends. */
+  /** Reads the file from `start` to `end`, or to the end of the file if that comes first. */
   bytes(segment: Segment, start: number, end: number): Uint8Array {
     return this.#bytesOf(segment, start, end);
   }
 
-  /** Null when the segment has none, or it is not right. */
+  /** Returns null if the segment's footer is missing or damaged. */
   footer(segment: Segment): SegmentFooter | null {
     const size = this.#deps.files.file(segment.path).size();
     const start = Math.max(headerBytes, size - footerGuess);
@@ -135,7 +135,7 @@ export class SegmentReader {
     return isSound ? decodeFooter(tail, size - length) : null;
   }
 
-  /** Visits a record, or those inside it when it is a sealed frame. False: the frame cannot be opened. */
+  /** Visits a record or, for a sealed frame, the records inside it. Returns false if the frame cannot be opened. */
   each(bytes: Uint8Array, view: DataView, at: number, visit: RecordVisit): boolean {
     if (bytes[at + fieldOffset.kind] !== recordKind.sealed) {
       visit(bytes, view, at);
@@ -152,7 +152,7 @@ export class SegmentReader {
     return true;
   }
 
-  /** Whether bytes[from, to) are a right record that only claims another length. */
+  /** Whether bytes[from, to) are a valid record apart from the length field. */
   isSoundButLength(bytes: Uint8Array, from: number, to: number): boolean {
     const record = bytes.slice(from, to);
     if (record.length < recordOverhead) {
@@ -163,7 +163,7 @@ export class SegmentReader {
     return this.#deps.checksum.isSound(record, view, 0, record.length, this.salt);
   }
 
-  /** The sequence with which bytes[from, to) begin with a right record, from `first` on, and not far; 0 is none. */
+  /** Searches from `first` for a sequence that gives the record at `from` a valid checksum. Returns 0 if none is found. */
   sequenceThatFits(bytes: Uint8Array, from: number, to: number, first: number): number {
     const record = bytes.slice(from, to);
     if (record.length < recordOverhead) {
@@ -180,12 +180,12 @@ export class SegmentReader {
     return 0;
   }
 
-  /** The right records inside a sealed frame; null when it cannot be opened, or not all of them are right. */
+  /** Returns the records inside a sealed frame, or null if it cannot be opened or any of them is invalid. */
   #opened(bytes: Uint8Array, view: DataView, at: number): Uint8Array<ArrayBuffer> | null {
     const end = at + view.getUint32(at, true) - checksumBytes;
     const content = bytes.subarray(at + fieldOffset.content, end);
     try {
-      // A stream that is not compressed any more still has what was.
+      // A stream whose compression was turned off has no sealer, but may still have compressed frames.
       const opened = (this.#sealer?.open(content) ?? openUnencrypted(content)).slice();
       const inner = new DataView(opened.buffer);
       const { checksum } = this.#deps;
@@ -212,7 +212,7 @@ export class SegmentReader {
     const { checksum, files } = this.#deps;
     const start = table.placeOf(entry);
     const length = Math.max(0, table.endOf(entry) - start);
-    // A small stream's only block is kept as long as it is.
+    // Allocate small blocks at their exact size, so that a small stream does not occupy a full pooled buffer.
     const isTaken = buffers !== null && length >= blockBytes / 2;
     const buffer = isTaken ? buffers.take(length) : new Uint8Array(length);
     const count = files.read(segment.path, buffer, 0, length, start);
@@ -242,7 +242,7 @@ export class SegmentReader {
     return block;
   }
 
-  /** Of a segment without a footer. Throws DiskError. */
+  /** Builds the block table of a segment without a footer by scanning it. Throws DiskError. */
   walkedTable(segment: Segment): SegmentTable {
     const bytes = this.#bytesOf(segment, headerBytes, segment.end);
     const builder = new TableBuilder(new SegmentTable(), segment.firstSequence, headerBytes);
@@ -254,7 +254,7 @@ export class SegmentReader {
   }
 }
 
-/** Puts the right records of a damaged or sealed block together. */
+/** Concatenates the valid records of a damaged or sealed block. */
 class Gathered implements RecordVisitor {
   readonly #reader: SegmentReader;
   readonly #parts: Uint8Array[] = [];

@@ -1,5 +1,5 @@
-// Writes a segment file anew, record by record, in blocks or sealed frames, and tells where they lie. Which records it is
-// given, others decide.
+// Writes a compacted segment file record by record, in blocks or sealed frames, and builds its block table. The caller selects
+// the records.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -23,7 +23,7 @@ export class SegmentRewriter {
   readonly removed: SequenceSet = new SequenceSet();
   removedBelow = 0;
   lastSequence = 0;
-  /** Where its records end. */
+  /** The offset at which the records written so far end. */
   end: number = headerBytes;
   readonly #deps: LogDeps;
   readonly #sealer: Sealer | null;
@@ -34,10 +34,10 @@ export class SegmentRewriter {
   #view: DataView;
   #used = 0;
   #next: number;
-  /** Of the block: no message in it is lower, and the last one. */
+  /** A lower bound on the message sequences in the current block. */
   #first: number;
 
-  /** The file is new. Throws DiskError. */
+  /** `file` must be empty. Throws DiskError. */
   constructor(deps: LogDeps, sealer: Sealer | null, file: DiskFile, header: SegmentHeader) {
     this.#deps = deps;
     this.#sealer = sealer;
@@ -51,7 +51,7 @@ export class SegmentRewriter {
     file.write(encodeHeader(header, deps.checksum), 0, headerBytes, 0);
   }
 
-  /** A right record of a message, copied. */
+  /** Copies a verified message record. */
   message(bytes: Uint8Array, view: DataView, at: number): void {
     const length = view.getUint32(at, true);
     const place = this.#reserve(length);
@@ -63,7 +63,7 @@ export class SegmentRewriter {
     this.lastSequence = sequence;
   }
 
-  /** A run of messages in segments before this one that are gone. */
+  /** Writes a tombstone for a range of messages in earlier segments. */
   removal(first: number, last: number): void {
     this.#change(recordKind.removed, first, last);
     this.removed.addRange(first, last);
@@ -74,14 +74,14 @@ export class SegmentRewriter {
     this.removedBelow = first;
   }
 
-  /** Nothing that comes has a lower sequence; the last message until then was stored at that time. */
+  /** Records that the next message has a sequence of at least `next`, and the time of the previous message. */
   skip(next: number, timeMicros: number, restNanos: number): void {
     const place = this.#change(recordKind.skipped, next, timeMicros);
     this.#view.setUint16(place + fieldOffset.restNanos, restNanos, true);
     this.#next = Math.max(this.#next, next);
   }
 
-  /** Writes what is left, and the footer. Throws DiskError. */
+  /** Writes the remaining records and the footer. Throws DiskError. */
   finish(): void {
     this.#flush();
     this.table.end = this.end;

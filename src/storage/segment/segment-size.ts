@@ -1,14 +1,14 @@
-// How large a segment gets before the next one is begun: large where much is kept, so that there are few files; small
-// where little is, so that what does not count any more goes soon. And when one is so empty that it is written anew.
+// Decides when a segment is full and when it is sparse enough to compact. Large streams get large segments, to limit the number
+// of files; small streams get small ones, so that the space of removed messages is released soon.
 
 import type { Segment } from "./segment.ts";
 
 export interface SegmentLimits {
-  /** A segment is never finished before it has this size. */
+  /** A segment is never full below this size. */
   readonly minBytes: number;
-  /** And always when it has this. */
+  /** A segment is always full at this size. */
   readonly maxBytes: number;
-  /** In between it must have been begun so long ago. */
+  /** Between those sizes, a segment must be at least this old to be full. */
   readonly minMillis: number;
 }
 
@@ -18,11 +18,11 @@ export const segmentLimits: SegmentLimits = {
   minMillis: 1000,
 };
 
-/** In between, a segment is finished when it is this share of what counts. */
+/** Between the size limits, a segment is full when it reaches 1/`share` of the log's live bytes. */
 const share = 4;
-/** A segment is sparse when less than one of so many bytes counts. */
+/** A segment is sparse when less than 1/`sparseShare` of its bytes are live. */
 const sparseShare = 2;
-/** Smaller ones are not worth it. */
+/** Smaller segments are not worth compacting. */
 const minSparseBytes = 4096;
 
 export function isSegmentFull(

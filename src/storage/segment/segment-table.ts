@@ -1,5 +1,5 @@
-// Where the blocks of one segment begin, and from which sequence on each has messages. Tables of finished segments are
-// looked up when they are needed and kept like blocks are.
+// Holds the file offset and first sequence of each block of a segment. The tables of finished segments are loaded on demand and
+// cached like blocks.
 
 import type { Cached } from "../block/block-cache.ts";
 
@@ -7,7 +7,7 @@ const entryBytes = 16;
 const tableOverhead = 120;
 
 export class SegmentTable implements Cached {
-  /** Behind the last block. */
+  /** The offset at which the last block ends. */
   end = 0;
   wasUsed = true;
   cacheSlot = -1;
@@ -32,7 +32,7 @@ export class SegmentTable implements Cached {
     this.onEvict?.();
   }
 
-  /** Gives the number of the entry. `place` is -1 while it is not known. */
+  /** Adds a block and returns its entry number. `place` is its file offset, or -1 while that is unknown. */
   add(first: number, place: number): number {
     this.#firsts.push(first);
     return this.#places.push(place) - 1;
@@ -50,13 +50,13 @@ export class SegmentTable implements Cached {
     return this.#places[entry] ?? -1;
   }
 
-  /** A block that is not written yet has no place: the one before it ends with the file. */
+  /** Returns the end offset of a block. If the next block is not yet written, that is the end of the table. */
   endOf(entry: number): number {
     const next = this.#places[entry + 1] ?? -1;
     return next < 0 ? this.end : next;
   }
 
-  /** The block that has the sequence if any has; -1 when all begin behind it. */
+  /** Returns the only entry whose block can contain the sequence, or -1 if all blocks start after it. */
   find(sequence: number): number {
     const firsts = this.#firsts;
     let low = 0;

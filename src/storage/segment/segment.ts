@@ -1,5 +1,4 @@
-// What is known in memory of one file of a log: which sequences it may have, how much of it still counts, and which of
-// its blocks are at hand. It reads and writes nothing.
+// Holds the in-memory state of one segment file: its sequence range, live counts and cached blocks. It performs no I/O.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import type { Block } from "../block/block.ts";
@@ -16,32 +15,32 @@ export interface SegmentOrigin {
 
 export class Segment {
   readonly number: number;
-  /** It stands for all up to this one. */
+  /** After compaction, this segment covers the segment numbers from `number` to `lastNumber`. */
   readonly lastNumber: number;
   readonly path: string;
   readonly isSealed: boolean;
-  /** No message in it has a lower sequence. Lowered when a message is restored whose own segment is gone. */
+  /** No message in this segment has a lower sequence. It is lowered when a message is restored whose own segment was deleted. */
   firstSequence: number;
-  /** Of the last message in it; 0 is none. */
+  /** The sequence of the segment's last message; 0 if it has none. */
   lastSequence = 0;
-  /** Where its records end. */
+  /** The offset at which the records end. */
   end: number = headerBytes;
-  /** Messages in it that were not removed, and the bytes of their records. */
+  /** The number of live messages, and the total size of their records. */
   live = 0;
   liveBytes = 0;
-  /** Null: not looked up, or taken away. */
+  /** Null if the table has not been loaded or was evicted. */
   table: SegmentTable | null = null;
   readonly blocks: Map<number, Block> = new Map();
-  /** What the tombstones in it say; null is not known (of a finished segment). */
+  /** The removals in this segment's tombstones. For a finished segment, null means unknown. */
   removed: SequenceSet | null = null;
   removedBelow = 0;
   /** Records that the file lacks and that were restored, by sequence. They are held here until the segment is rewritten. */
   restored: Map<number, Uint8Array<ArrayBuffer>> | null = null;
-  /** Damage in its file has been found and reported. */
+  /** True once damage in the file has been found and reported. */
   isDamaged = false;
-  /** The scrubber has looked for all messages that the damage took. It skips the segment until the next start. */
+  /** True once the scrubber has identified all messages lost to the damage. It then skips the segment until the next startup. */
   isExamined = false;
-  /** No missing message is expected back any more, so the segment may be rewritten despite its damage. */
+  /** True if no more missing messages are expected to be restored, so that the segment may be rewritten despite its damage. */
   isRepaired = false;
 
   constructor(origin: SegmentOrigin) {
@@ -65,7 +64,7 @@ export function segmentName(number: number): string {
   return `${String(number).padStart(nameDigits, "0")}${suffix}`;
 }
 
-/** Null for a file that is no segment. */
+/** Returns null for a file name that is not that of a segment. */
 export function segmentNumber(name: string): number | null {
   const match = /^(\d{10})\.log$/.exec(name);
   return match?.[1] === undefined ? null : Number(match[1]);

@@ -1,4 +1,4 @@
-// Cuts the records of a segment into blocks as they are walked, where no footer tells them.
+// Builds the block table of a segment without a footer while its records are scanned.
 
 import { blockBytes } from "../block/block.ts";
 import { fieldOffset, readUint64, recordKind } from "../log/record.ts";
@@ -7,9 +7,9 @@ import type { SegmentTable } from "./segment-table.ts";
 
 export class TableBuilder implements RecordVisitor {
   readonly table: SegmentTable;
-  /** No message that comes has a lower sequence. */
+  /** The lowest sequence that the next message can have. */
   #next: number;
-  /** Where in the file the walked bytes begin. */
+  /** The file offset of the scanned bytes. */
   readonly #origin: number;
   #blockStart = -1;
 
@@ -29,7 +29,7 @@ export class TableBuilder implements RecordVisitor {
     if (kind === recordKind.message || kind === recordKind.erased) {
       this.#next = Math.max(this.#next, readUint64(view, at + fieldOffset.sequence) + 1);
     } else if (kind === recordKind.sealed) {
-      // A frame tells the last sequence in it as its operand.
+      // A frame stores its last sequence in the `timeMicros` field.
       this.#next = Math.max(this.#next, readUint64(view, at + fieldOffset.timeMicros) + 1);
     }
   }
