@@ -22,57 +22,57 @@ export const layers: readonly Layer[] = [
   {
     name: "base",
     mayImport: [],
-    holds: "what every module uses: brands, units, errors, small pure containers",
+    holds: "branded types, units, errors and small containers",
   },
   {
     name: "ports",
     mayImport: ["base"],
-    holds: "what the server asks of the outside world, as types only",
+    holds: "interfaces to the outside world, as types only",
   },
   {
     name: "wasm",
     mayImport: ["base"],
-    holds: "the TypeScript face of the WASM modules; owns their memory, names their offsets",
+    holds: "the TypeScript interface to the WASM modules and their memory",
   },
   {
     name: "raft",
     mayImport: ["base"],
-    holds: "the consensus algorithm as a pure state machine",
+    holds: "the Raft algorithm as a pure state machine",
   },
   {
     name: "subjects",
     mayImport: ["base", "wasm"],
-    holds: "subject names, wildcards, transforms",
+    holds: "subject validation, wildcards and transforms",
   },
   {
     name: "protocol",
     mayImport: ["base", "wasm"],
-    holds: "the cold half of the protocol: CONNECT, INFO, errors, headers",
+    holds: "the protocol outside the hot path: CONNECT, INFO, errors, headers",
   },
   {
     name: "storage",
     mayImport: ["base", "ports", "wasm"],
-    holds: "append-only checksummed segment files",
+    holds: "append-only, checksummed segment files",
   },
   {
     name: "replication",
     mayImport: ["base", "ports", "raft", "storage"],
-    holds: "runs raft groups against disk and peers",
+    holds: "runs Raft groups against the journal and the peers",
   },
   {
     name: "config",
     mayImport: ["base", "ports", "subjects"],
-    holds: "config text to one typed Options value, and the difference between two of them",
+    holds: "parses the configuration into Options and compares two of them",
   },
   {
     name: "accounts",
     mayImport: ["base", "ports", "subjects", "config"],
-    holds: "tenants: permissions, limits, mappings, imports and exports",
+    holds: "permissions, limits, mappings, imports and exports",
   },
   {
     name: "auth",
     mayImport: ["base", "ports", "subjects", "protocol", "config", "accounts"],
-    holds: "turns a CONNECT into an Identity or a refusal",
+    holds: "turns credentials into an Identity or a rejection",
   },
   {
     name: "broker",
@@ -82,17 +82,17 @@ export const layers: readonly Layer[] = [
   {
     name: "tls",
     mayImport: ["base", "ports", "protocol", "config", "broker"],
-    holds: "certificates and TLS settings for listeners and outgoing connections",
+    holds: "certificates and TLS settings",
   },
   {
     name: "system",
     mayImport: ["base", "ports", "subjects", "protocol", "config", "accounts", "broker"],
-    holds: "the $SYS account: events, requests, server statistics",
+    holds: "the system account: events, requests and statistics",
   },
   {
     name: "websocket",
     mayImport: ["base", "ports", "protocol", "config", "broker", "tls"],
-    holds: "makes a websocket look like any other socket",
+    holds: "presents a WebSocket as an ordinary socket",
   },
   {
     name: "links",
@@ -108,7 +108,7 @@ export const layers: readonly Layer[] = [
       "broker",
       "tls",
     ],
-    holds: "server to server: routes, gateways, leafnodes",
+    holds: "routes, gateways and leaf nodes",
   },
   {
     name: "jetstream",
@@ -122,7 +122,7 @@ export const layers: readonly Layer[] = [
       "accounts",
       "broker",
     ],
-    holds: "streams, consumers, their stores, their API and their clustering",
+    holds: "streams, consumers, their API and their clustering",
     packages: ["@msgpack/msgpack"],
   },
   {
@@ -143,7 +143,7 @@ export const layers: readonly Layer[] = [
   {
     name: "mqtt",
     mayImport: ["base", "ports", "subjects", "protocol", "accounts", "auth", "broker", "jetstream"],
-    holds: "MQTT 3.1.1 sessions over the broker, kept in streams",
+    holds: "reserved; MQTT is not implemented",
   },
   {
     name: "monitor",
@@ -162,13 +162,12 @@ export const layers: readonly Layer[] = [
       "jetstream",
       "mqtt",
     ],
-    holds: "read-only HTTP pages over each module's status",
+    holds: "read-only HTTP monitoring endpoints and metrics",
   },
   {
     name: "dashboard",
     mayImport: ["base", "ports", "protocol", "system", "jetstream", "monitor"],
-    holds:
-      "what browsers get on the monitoring port: the dashboard, and sessions of those who log in",
+    holds: "serves the dashboard and its login sessions",
   },
   {
     name: "server",
@@ -195,7 +194,7 @@ export const layers: readonly Layer[] = [
       "monitor",
       "dashboard",
     ],
-    holds: "builds the modules, joins them, starts, reloads, drains and stops them",
+    holds: "creates and connects the modules; start, reload and shutdown",
   },
   {
     name: "doctor",
@@ -205,23 +204,23 @@ export const layers: readonly Layer[] = [
   {
     name: "host",
     mayImport: ["base", "ports"],
-    holds: "the ports on Bun; the only module that touches Bun or node: modules",
+    holds: "the ports on Bun; the only module that uses runtime APIs",
     packages: outside,
   },
   {
     name: "cli",
     mayImport: ["base", "ports", "protocol", "config", "server", "doctor", "host"],
-    holds: "arguments, signals, exit codes",
+    holds: "arguments, signals and exit codes",
   },
   {
     name: "index.ts",
     mayImport: ["base", "config", "server", "host"],
-    holds: "the embedding API, the only barrel",
+    holds: "the embedding API",
   },
   {
     name: "node",
     mayImport: ["index.ts"],
-    holds: "the package for those who have only Node.js: the command, and midge/node",
+    holds: "the command and midge/node, for users who have only Node.js",
     packages: ["node:*"],
   },
 ];

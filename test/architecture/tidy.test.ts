@@ -135,7 +135,7 @@ describe("tidiness", () => {
 
   test("documents name files that exist", () => {
     const documents = [
-      ...["README.md", "SECURITY.md", "STYLE.md", "ARCHITECTURE.md"]
+      ...["README.md", "SECURITY.md", "STYLE.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
         .filter((name) => existsSync(join(root, name)))
         .map((name) => ({ path: name, text: readFileSync(join(root, name), "utf8") })),
       ...filesBelow("docs", ".md"),
