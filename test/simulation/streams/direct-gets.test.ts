@@ -25,6 +25,8 @@ test("clients read their own writes, and reads continue when the leader is kille
     const info = JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", success));
     const leader = cluster.at(info.cluster.leader);
     const [one = 0, other = 0] = [0, 1, 2].filter((at) => at !== leader);
+    // Only the server that took a write is bound to show it at once. The other follower learns of the commit with the next heartbeat.
+    await cluster.pause(200);
     cluster.kill(leader);
     for (const at of [one, other]) {
       const last = '{"last_by_subj":"s.a"}';
