@@ -1,18 +1,18 @@
-// Takes a folder away with all that is in it, off the main thread: on a busy disk each name may take the system
-// milliseconds. Large files go one by one, with pauses, since the system gives their room back at the cost of others.
+// Removes a directory tree off the main thread, because on a busy disk each unlink can take milliseconds. Large files are removed
+// one at a time with pauses, because freeing their space slows down other disk I/O.
 
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 
 const largeBytes = 1024 * 1024;
-/** So much may go in each millisecond. */
+/** The rate limit for removing large files, in bytes per millisecond. */
 const bytesAMilli = 1024 * 1024;
 
-/** Rejects with what the system says. A folder that is not there is gone already. */
+/** Rejects with the system error. A missing directory is not an error. */
 export async function removeInBackground(directory: string): Promise<void> {
   const entries = await readdir(directory, { recursive: true }).catch(() => []);
   for (const entry of entries) {
-    // One by one: there may be very many.
+    // Entries are processed sequentially, because there may be very many.
     const path = join(directory, entry);
     const found = await stat(path).catch(() => null);
     if (found?.isFile() && found.size >= largeBytes) {

@@ -1,4 +1,4 @@
-// Boxes of NaCl by a library: Bun has the exchange of keys, but not the cipher.
+// Implements NaCl boxes with a library, because Bun has the X25519 key exchange but not the XSalsa20 cipher.
 
 import nacl from "tweetnacl";
 import type { Boxes } from "../ports/crypto.ts";

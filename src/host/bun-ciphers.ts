@@ -1,4 +1,4 @@
-// Authenticated ciphers: AES with what Bun brings, ChaCha20-Poly1305, which Bun lacks, from a library.
+// Implements authenticated encryption: AES-GCM with Bun's crypto, and ChaCha20-Poly1305, which Bun lacks, with a library.
 
 import { createCipheriv, createDecipheriv, createHmac } from "node:crypto";
 import { chacha20poly1305 } from "@noble/ciphers/chacha.js";
@@ -33,7 +33,7 @@ export class BunCiphers implements Ciphers {
         ? chacha20poly1305(key, nonce).decrypt(sealed)
         : openAes(key, nonce, sealed);
     } catch {
-      // Both say only that the tag is wrong.
+      // Both ciphers throw when the authentication tag does not match.
       return null;
     }
   }

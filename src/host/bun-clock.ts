@@ -1,4 +1,4 @@
-// Wall and monotonic time, and the timers of Bun's event loop.
+// Implements the clock and timer ports on Bun's event loop.
 
 import type { Clock } from "../ports/clock.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -6,7 +6,7 @@ import { DueAction } from "./due-actions.ts";
 import { exitingOnError } from "./fatal-errors.ts";
 import { timerTurns } from "./loop-turns.ts";
 
-/** So far the sum of both clocks may be ahead by rounding. */
+/** The rounding error by which the combined time may run ahead of the wall clock. */
 const roundingMillis = 0.1;
 
 export class BunClock implements Clock {
@@ -22,7 +22,7 @@ export class BunClock implements Clock {
     const monotonic = performance.now();
     const wall = Date.now();
     let millis = this.#originMillis + monotonic;
-    // Who asks the wall clock first and this one then must not find an earlier time. Farther apart, the clock was set.
+    // The result must not be earlier than a preceding wallMillis(). If it is too far ahead, the system clock was changed.
     if (millis < wall || millis >= wall + 1 + roundingMillis) {
       this.#originMillis = wall - monotonic;
       millis = wall;
@@ -47,7 +47,7 @@ class Interval implements Disposable {
   }
 }
 
-/** Longer waits overflow the loop's 32-bit milliseconds and would fire at once. */
+/** Longer delays overflow the event loop's 32-bit millisecond counter and would fire immediately. */
 const longestMillis = 2 ** 31 - 1;
 
 export class BunTimers implements Timers {

@@ -1,4 +1,4 @@
-// Compression by Bun, and by our own module for what Bun does not know.
+// Implements the compression port: gzip with Bun, and S2, which Bun lacks, with Midge's own WASM module.
 
 import type { Compression } from "../ports/compression.ts";
 import { compressionModule } from "./bun-wasm.ts";

@@ -1,4 +1,4 @@
-// Password hashes, ed25519 and digests with what Bun brings.
+// Implements bcrypt verification, Ed25519 and digests with Bun's built-in cryptography.
 
 import {
   createHash,
@@ -12,7 +12,7 @@ import {
 import { availableParallelism } from "node:os";
 import type { Crypto } from "../ports/crypto.ts";
 
-/** What stands before the raw 32 bytes in the DER form of an ed25519 key (RFC 8410). */
+/** The bytes that precede the raw 32-byte key in the DER encoding of an Ed25519 key (RFC 8410). */
 const privateKeyPrefix: Buffer = Buffer.from("302e020100300506032b657004220420", "hex");
 const publicKeyPrefix: Buffer = Buffer.from("302a300506032b6570032100", "hex");
 
@@ -24,7 +24,9 @@ function privateKey(seed: Uint8Array): KeyObject {
   return createPrivateKey({ key, format: "der", type: "pkcs8" });
 }
 
-/** Checks run on the threads that also write to disk, one to a core: one of them stays free of checks. */
+/**
+ * bcrypt checks run on the thread pool that also does disk I/O, which has one thread per core. Leave one thread free if possible.
+ */
 const maxConcurrentChecks: number = Math.max(1, availableParallelism() - 1);
 
 type VerifyPassword = (password: Uint8Array, hash: string) => Promise<boolean>;
@@ -36,14 +38,14 @@ export class BunCrypto implements Crypto {
   #checks = 0;
   readonly #waiting: (() => void)[] = [];
 
-  /** Who needs the answer always after the same steps has passwords verified otherwise than on a thread. */
+  /** Callers that need deterministic scheduling can pass a `verifyPassword` that does not use a thread. */
   constructor(verifyPassword: VerifyPassword = onThread) {
     this.#verifyPassword = verifyPassword;
   }
 
   async verifyBcrypt(password: Uint8Array, hash: string, signal?: AbortSignal): Promise<boolean> {
     const rest = bcryptPattern.exec(hash)?.[1];
-    // Bun refuses an empty password, and no stored hash is meant for one.
+    // Bun rejects an empty password, and no stored hash is meant to match one.
     if (rest === undefined || password.length === 0) {
       return false;
     }
@@ -52,7 +54,8 @@ export class BunCrypto implements Crypto {
       if (signal?.aborted) {
         return false;
       }
-      // Longer ones Bun would digest first, as no other bcrypt does; the prefixes all name the same function here.
+      // Truncate, because Bun, unlike other bcrypt implementations, would pre-hash a longer password. All version prefixes are
+      // treated as $2b$.
       const cut = password.slice(0, bcryptLongest);
       return await this.#verifyPassword(cut, `$2b$${rest}`);
     } catch {
@@ -63,7 +66,7 @@ export class BunCrypto implements Crypto {
     }
   }
 
-  /** Waits until a thread may be taken. */
+  /** Waits until fewer than `maxConcurrentChecks` checks are running. */
   async #begin(): Promise<void> {
     while (this.#checks >= maxConcurrentChecks) {
       await new Promise<void>((resolve) => this.#waiting.push(resolve));

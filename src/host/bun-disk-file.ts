@@ -1,5 +1,5 @@
-// A file read and written at places by the synchronous calls of node:fs; only syncs run in the pool, since they take as
-// long as the disk wants.
+// Implements positional file I/O with the synchronous calls of node:fs. Only syncs run in the thread pool, because their duration
+// depends on the disk.
 
 import {
   closeSync,
@@ -18,14 +18,16 @@ import { exitingOnError } from "./fatal-errors.ts";
 import type { OpenLimit } from "./open-limit.ts";
 
 const flags: Readonly<Record<FileAccess, string>> = { read: "r", update: "r+", create: "w+" };
-/** Messages are nobody's business but the owner's. */
+/** Message data is readable only by the file's owner. */
 const fileMode = 0o600;
 
 export class BunDiskFile implements DiskFile {
   readonly path: string;
   readonly #limit: OpenLimit;
   readonly #descriptor: number;
-  /** For syncs: two at once need one each, since the system tells each descriptor of a failure once. */
+  /**
+   * Descriptors available for syncs. Concurrent syncs need one each, because the system reports a failure once per descriptor.
+   */
   readonly #idle: number[];
   readonly #waiting: OnSynced[] = [];
   #open = true;
@@ -125,7 +127,7 @@ export class BunDiskFile implements DiskFile {
     }
   }
 
-  /** Null: the system gives no more, or the path is another file's by now. */
+  /** Opens another descriptor for the file. Returns null if that fails or the path now refers to a different file. */
   #another(): number | null {
     try {
       const descriptor = openSync(this.path, flags.update);
@@ -141,7 +143,7 @@ export class BunDiskFile implements DiskFile {
     }
   }
 
-  /** A short write took `taken` bytes; a full disk says so when it is asked for the rest. */
+  /** Completes a short write that wrote `taken` bytes. If the disk is full, writing the rest reports the error. */
   #writeRest(parts: readonly Uint8Array[], position: number, taken: number): void {
     let before = 0;
     for (const part of parts) {

@@ -1,4 +1,4 @@
-// Files and directories by the synchronous calls of node:fs.
+// Implements the disk port with node:fs, mostly with its synchronous calls.
 
 import {
   closeSync,
@@ -39,7 +39,7 @@ import { FileRemoval } from "./file-removal.ts";
 import { OpenLimit } from "./open-limit.ts";
 import { SharedSyncs } from "./shared-syncs.ts";
 
-/** Files of the log are for the owner and its group. */
+/** Log files are readable by the owner and the group. */
 const appendMode = 0o640;
 
 class BunAppendFile implements AppendFile {
@@ -79,7 +79,7 @@ class BunAppendFile implements AppendFile {
 }
 
 export class BunDisk implements Disk {
-  /** On macOS fsync promises less, and what Bun makes of it was never tried there. */
+  /** On macOS fsync does not flush the drive's cache, and Bun's behaviour there is untested. */
   readonly syncsReachDisk: boolean = process.platform !== "darwin";
   readonly #limit: OpenLimit = new OpenLimit();
   readonly #directorySyncs: SharedSyncs = new SharedSyncs();
@@ -151,7 +151,7 @@ export class BunDisk implements Disk {
 
   syncDirectory(path: string, onDone: OnSynced): void {
     const descriptor = this.#open(path, () => openSync(path, "r"));
-    // Not the path: the folder may have been moved, and another one made in its place.
+    // Identify the directory by inode, not by path: it may have been moved and another created at the same path.
     const { dev, ino } = attempt("stat", path, () => fstatSync(descriptor));
     const begin = (onSynced: OnSynced): void =>
       fsync(descriptor, (cause) => {
@@ -213,7 +213,7 @@ export class BunDisk implements Disk {
   }
 }
 
-/** Also where the file system knows no sync of a folder: there is nothing that could be waited for. */
+/** Returns true on success, and also if the file system cannot sync directories, since there is then nothing to wait for. */
 function isSyncDone(cause: unknown): boolean {
   const code = cause instanceof Error && "code" in cause ? cause.code : null;
   const isUnknown = code === "EINVAL" || code === "ENOTSUP" || code === "EOPNOTSUPP";

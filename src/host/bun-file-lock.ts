@@ -1,4 +1,4 @@
-// A lock on a file by flock, which the system gives up by itself when the process ends, however it ends.
+// Locks a file with flock. The operating system releases the lock when the process exits, even after a crash.
 
 import { dlopen, FFIType, type Pointer, read } from "bun:ffi";
 import { closeSync, openSync } from "node:fs";
@@ -6,7 +6,7 @@ import { constants } from "node:os";
 import type { FileLock } from "../ports/disk.ts";
 import { attempt, diskFailure } from "./disk-failure.ts";
 
-/** Gives 0, or the number of the failure. */
+/** Returns 0 on success, or the errno value. */
 export type Flock = (descriptor: number, operation: number) => number;
 
 /** LOCK_EX | LOCK_NB, the same on Linux and macOS. */
@@ -14,7 +14,7 @@ const exclusiveNonBlocking = 6;
 const fileMode = 0o600;
 
 const { errno } = constants;
-/** What a file system answers that knows no locks, or whose server for them is not there. */
+/** The errors returned by a file system that does not support locks or whose lock server is unavailable. */
 const unknown: ReadonlySet<number> = new Set([
   errno.ENOSYS,
   errno.ENOTSUP,
@@ -42,7 +42,7 @@ function findFlock(): Flock | null {
     });
     const flock = symbols["flock"] as unknown as Flock;
     const placeOfError = symbols[errorPlace] as unknown as () => Pointer;
-    // Asked for once before, so that nothing else is called between the failure and its number.
+    // Look up errno's address in advance, so that no other call can overwrite errno between the failure and the read.
     const place = placeOfError();
     return (descriptor, operation) => (flock(descriptor, operation) === 0 ? 0 : read.i32(place, 0));
   } catch {

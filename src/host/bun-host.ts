@@ -1,4 +1,4 @@
-// All ports on Bun, in one bundle.
+// Bundles the Bun implementations of all ports into a `Host`.
 
 import type { Compression } from "../ports/compression.ts";
 import type { Host } from "../ports/host.ts";
@@ -40,14 +40,14 @@ export class BunHost implements Host {
   readonly process: BunProcess;
   readonly log: ConsoleLog;
 
-  /** `nameFromSource` is what the program is called while Bun runs it from source. */
+  /** `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled executable. */
   constructor(nameFromSource?: string) {
     this.process = new BunProcess(nameFromSource);
     const { pid, executableName: program, hostName: machine } = this.process;
     this.log = new ConsoleLog({ clock: this.clock, disk: this.disk, pid, program, machine });
   }
 
-  /** All that a module can address. */
+  /** The whole 32-bit address space of a WASM module. */
   readonly fabricBytes: number = 2 ** 32;
 
   get fabricModule(): WebAssembly.Module {

@@ -1,4 +1,4 @@
-// HTTP requests by Bun's fetch. A body is read no farther than it may be long.
+// Implements the HTTP client port with Bun's fetch. It stops reading a response body at the size limit.
 
 import { X509Certificate } from "node:crypto";
 import type { PeerCertificate } from "node:tls";
@@ -28,7 +28,7 @@ export class BunHttpClient implements HttpClient {
       const response = await fetch(url, { signal, tls: fetchTls(tls ?? defaultTls) });
       return { status: response.status, body: await textWithin(response, maxBytes) };
     } catch (cause) {
-      // What fetch itself says may repeat the address with its password.
+      // Do not use fetch's own message, which may include the URL and its password.
       const reason = signal.aborted ? "the request timed out" : reasonOf(cause);
       throw new Error(reason, { cause });
     }

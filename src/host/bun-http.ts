@@ -1,5 +1,5 @@
-// HTTP by Bun.serve. Requests are answered in the turn they arrive in, unless the answer is a promise; a long answer goes on
-// in later ones.
+// Implements the HTTP server port with Bun.serve. A request is handled in the turn in which it arrives, unless the handler
+// returns a promise. A long response is produced over several turns.
 
 import { concatBytes } from "../base/bytes.ts";
 import type {
@@ -20,7 +20,7 @@ import { targetOf } from "./request-target.ts";
 
 type Answer = (request: HttpRequest) => HttpReply;
 
-/** A path whose escapes are broken is taken as it stands. */
+/** A path with invalid percent escapes is returned unchanged. */
 function decodedPath(path: string): string {
   try {
     return decodeURIComponent(path);
@@ -51,7 +51,7 @@ function sent({ status, contentType, headers, body }: HttpResponse): Response {
   return new Response(content, { status, headers: { "content-type": contentType, ...headers } });
 }
 
-/** Null, too, when who asked leaves before all has come. */
+/** Returns null if the body exceeds `maxBytes` or the client disconnects before sending all of it. */
 async function bytesWithin(request: Request, maxBytes: number): Promise<Uint8Array | null> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -89,12 +89,12 @@ function serveOn(
     port,
     ...(tls === null ? {} : { tls: webTls(tls) }),
     development: false,
-    // Without development Bun shares ports by default, and a second server would steal half of the requests.
+    // Outside development mode Bun enables port reuse by default, and a second server would take half of the requests.
     reusePort: false,
     fetch: (request, server) =>
       responseTo(request, plainAddress(server.requestIP(request)?.address), answer),
     error: (error) => {
-      // A fault of ours: it must stop the process, but outside of Bun's own handling of requests.
+      // An exception here is a bug and must stop the process, so rethrow it outside Bun's request handling.
       setImmediate(throwAsLast, error);
       return new Response("internal error", { status: 500 });
     },
@@ -114,7 +114,7 @@ class BunHttpListener implements HttpListener {
     this.port = this.#server.port ?? port;
   }
 
-  /** Bun keeps the certificates it began with: another server takes the port over, and the old one ends with its requests. */
+  /** Bun cannot replace a server's certificates, so a new server takes over the port while the old one finishes its requests. */
   renewTls(settings: TlsSettings): void {
     void this.#server.stop();
     this.#server = listenOn(this.host, this.port, (hostname) =>

@@ -1,4 +1,5 @@
-// Gives pages back with madvise, where the system has it; elsewhere memory is kept, which is only larger, not wrong.
+// Implements the memory port with madvise and Bun's garbage collector. Without madvise, pages are not released, which only
+// increases memory use.
 
 import { dlopen, FFIType, ptr } from "bun:ffi";
 import type { Memory } from "../ports/memory.ts";
@@ -12,9 +13,9 @@ const hugePage = 14;
 const populate = 23;
 
 /**
- * WebKit takes a new WASM memory for a sign that memory is short when there are half as many as may have addresses in plenty
- * (maxNumWasmFastMemories, eight), and then has all garbage collected beside the program. Nothing else that a program can
- * call does that. A server has one such memory at least; with these the next one is the fourth.
+ * WebKit starts a concurrent garbage collection when a new WASM memory brings their number to half of maxNumWasmFastMemories
+ * (eight). A program has no other way to trigger one. A server has at least one WASM memory, so with these two kept alive the
+ * next allocation is the fourth.
  */
 const keptMemories = 2;
 
@@ -42,7 +43,7 @@ function smallMemory(): WebAssembly.Memory {
 }
 
 export class BunMemory implements Memory {
-  /** Looked up when it is first needed: most servers never are. */
+  /** Resolved on first use, because most servers never need it. */
   #advise: Advise | null | undefined;
   readonly #kept: WebAssembly.Memory[] = [];
 
@@ -65,7 +66,7 @@ export class BunMemory implements Memory {
       }
       smallMemory();
     } catch {
-      // The process has no addresses left for one, perhaps because of garbage.
+      // The process has no address space left for another WASM memory, possibly because of uncollected garbage.
       this.collect();
     }
   }
@@ -78,7 +79,7 @@ export class BunMemory implements Memory {
     this.#adviseOn(bytes, offset, length, populate);
   }
 
-  /** On the pages that lie wholly in the range. */
+  /** Applies the advice to the pages that are entirely within the range. */
   #adviseOn(bytes: Uint8Array, offset: number, length: number, advice: number): void {
     this.#advise ??= findAdvise();
     if (this.#advise === null || this.#advise === undefined) {

@@ -1,4 +1,5 @@
-// TCP by Bun.listen. One small object stands for a connection; the handlers that Bun calls are shared by all.
+// Implements the network port with Bun.listen and Bun.connect. Each connection is one small object, and the connections of a
+// listener share the handlers that Bun calls.
 
 import { networkInterfaces } from "node:os";
 import type { NetworkError } from "../base/server-error.ts";
@@ -39,7 +40,7 @@ class BunListener implements Listener {
   }
 }
 
-/** An outgoing connection until it is up, has failed, or nobody wants it any more. */
+/** An outgoing connection attempt, until it succeeds, fails or is cancelled. */
 class Attempt implements Disposable {
   readonly #timer: ReturnType<typeof setTimeout>;
   readonly #fail: (error: NetworkError) => void;
@@ -52,7 +53,7 @@ class Attempt implements Disposable {
     const giveUp = (): void => this.#failWith(dialTimeout(host, port));
     this.#timer = setTimeout(exitingOnError, timeoutMillis, giveUp);
     const socket = sharedHandlers((opened) => this.#open(opened, open));
-    // A port that is none is thrown at once; so it is told like all that fails.
+    // Bun throws synchronously for an invalid port. The promise turns that into an asynchronous failure like any other.
     const connected = new Promise((resolve) => {
       resolve(Bun.connect<BunSocket>({ hostname: host, port, socket } as never));
     });
@@ -66,7 +67,7 @@ class Attempt implements Disposable {
     clearTimeout(this.#timer);
   }
 
-  /** Bun cannot stop connecting: who is not waited for any more is closed when it comes. */
+  /** Bun cannot cancel a connect, so a connection that completes after the attempt has ended is closed here. */
   #open(socket: Socket, open: Accept): SocketHandlers {
     if (this.#isOver) {
       socket.terminate();

@@ -1,19 +1,19 @@
-// What Bun knows of the process: memory, processor time, names.
+// Implements the process information port on Bun: memory use, CPU time and names.
 
 import { availableParallelism, hostname, totalmem } from "node:os";
 import { basename } from "node:path";
 import { microsPerSecond } from "../base/time-units.ts";
 import type { ProcessInfo } from "../ports/process.ts";
 
-/** Over a shorter time the work of answering who asks would count as load. */
+/** Over a shorter interval, the work of serving the monitoring request itself would distort the CPU percentage. */
 const minSampleMillis = 500;
 
-/** A compiled program's main file stands in a file system that only it sees. */
+/** The main file of a compiled executable is in Bun's virtual file system. */
 function isCompiled(): boolean {
   return /^(?:\/\$bunfs\/|[A-Za-z]:[\\/]~BUN)/.test(Bun.main);
 }
 
-/** The name by which the compiled program was called, be it a file's or a link's, or of the script that Bun runs. */
+/** Returns the name by which the compiled executable was invoked (possibly a link), or the name of the script that Bun runs. */
 function nameOfExecutable(nameFromSource: string | undefined): string {
   if (isCompiled()) {
     return basename(process.argv0);
@@ -32,18 +32,18 @@ export class BunProcess implements ProcessInfo {
   #cpuPercent = 0;
   #residentBytes = 0;
 
-  /** `nameFromSource` is what the program is called while Bun runs it from source. */
+  /** `nameFromSource` is the program name to use when Bun runs the sources rather than the compiled executable. */
   constructor(nameFromSource?: string) {
     this.executableName = nameOfExecutable(nameFromSource);
     this.#usedMicros = usedMicros();
   }
 
-  /** As last known where the system does not tell: it needs a file descriptor for that, and may have none left. */
+  /** Falls back to the last known value, because reading it needs a file descriptor and there may be none left. */
   residentBytes(): number {
     try {
       this.#residentBytes = process.memoryUsage.rss();
     } catch {
-      // What was known still serves.
+      // Keep the last known value.
     }
     return this.#residentBytes;
   }
@@ -64,7 +64,7 @@ export class BunProcess implements ProcessInfo {
     return usedMicros() / microsPerSecond;
   }
 
-  /** Other running processes of that name; null when they cannot be found out. */
+  /** Returns the IDs of other running processes with this name, or null if they cannot be listed. */
   othersNamed(name: string): readonly number[] | null {
     try {
       const found = Bun.spawnSync(["pgrep", name], { stdin: "ignore", stderr: "ignore" });
@@ -80,7 +80,7 @@ export class BunProcess implements ProcessInfo {
   }
 }
 
-/** Without a limit the system names one beyond any machine. */
+/** If the process has no memory limit, the system may report one that is larger than the machine's memory. */
 function memoryBytes(): number {
   const held = process.constrainedMemory();
   return held > 0 && held < totalmem() ? held : totalmem();

@@ -1,4 +1,4 @@
-// Randomness from the system's generator, taken in blocks: one integer costs no system call.
+// Implements the random port with the system's secure generator. Values are fetched in blocks to avoid a system call per integer.
 
 import type { Random } from "../ports/random.ts";
 
@@ -17,7 +17,7 @@ export class BunRandom implements Random {
   }
 
   below(bound: number): number {
-    // Draws at the uneven end of the range are thrown away, or small results would come more often.
+    // Rejection sampling: discard values from the incomplete top of the range, which would bias the result toward small numbers.
     const even = 2 ** 32 - (2 ** 32 % bound);
     let drawn = this.#draw();
     while (drawn >= even) {
@@ -32,7 +32,7 @@ export class BunRandom implements Random {
       this.#next = 0;
     }
     const drawn = this.#block[this.#next] ?? 0;
-    // What was given out is not kept.
+    // Erase each value once it has been used.
     this.#block[this.#next] = 0;
     this.#next += 1;
     return drawn;

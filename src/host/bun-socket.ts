@@ -1,4 +1,4 @@
-// One TCP connection of Bun's with the face of our port. The handlers that Bun calls are shared by all of a listener.
+// Adapts a Bun TCP connection to the `Socket` port. The connections of a listener share the handlers that Bun calls.
 
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
@@ -7,15 +7,15 @@ import { exitingOnError, throwAsLast } from "./fatal-errors.ts";
 import { loopTurns } from "./loop-turns.ts";
 import { plainAddress } from "./network-failure.ts";
 
-/** Behind so many small chunks a socket counts as one that usually gives little. */
+/** After this many small chunks, a socket counts as "steady" (usually low-volume). See fair-reading.ts. */
 const steadyChunks = 8;
 
 export type Accept = (socket: Socket) => SocketHandlers;
 
-/** Nothing is read from a socket before its handlers are known; this keeps the field's type simple. */
+/** Placeholder until a socket's real handlers are set, so that the field need not be nullable. No data is delivered to it. */
 export const unanswered: SocketHandlers = { data() {}, drain() {}, close() {} };
 
-/** In the place of a socket that goes on as another. */
+/** Replaces a socket that has been upgraded to TLS as the target of Bun's events. */
 const released: Pick<BunSocket, "read" | "drain" | "close" | "peerEnded"> = {
   read() {},
   drain() {},
@@ -28,23 +28,23 @@ export class BunSocket implements Socket {
   readonly #socket: Bun.Socket<BunSocket>;
   #handlers: SocketHandlers = unanswered;
   #closed = false;
-  /** By us. */
+  /** True if this side ended the connection. */
   #isEnded = false;
   #hasPeerEnded = false;
-  /** The handlers know that it is closed. */
+  /** True once the handlers have been notified of the close. */
   #isOver = false;
   #remoteAddress: string | null = null;
   #remotePort = 0;
-  /** Null: it never gave much at once. */
+  /** Null until the socket delivers a large chunk. */
   #reading: FairReading | null = null;
-  /** Since it gave much. */
+  /** The number of small chunks since the last large one, capped at `steadyChunks`. */
   #quickChunks = 0;
 
   constructor(socket: Bun.Socket<BunSocket>) {
     this.#socket = socket;
   }
 
-  // Bun forgets the address on closing, and who closed is still asked for it afterwards.
+  // Cached, because Bun clears the address on close and callers still need it afterwards.
   get remoteAddress(): string {
     this.#remoteAddress ??= plainAddress(this.#socket.remoteAddress);
     return this.#remoteAddress;
@@ -67,7 +67,7 @@ export class BunSocket implements Socket {
 
   write(bytes: Uint8Array, offset: number, length: number): number {
     if (this.#closed) {
-      // While the last that the peer said is handed over, what it is told is lost on the way.
+      // While the peer's last data is still being delivered, writes appear to succeed and are discarded.
       return this.#isOver ? -1 : length;
     }
     return this.#socket.write(bytes, offset, length);
@@ -122,7 +122,7 @@ export class BunSocket implements Socket {
     this.#handlers = handlers;
   }
 
-  /** The connection goes on as another socket: this one takes and tells nothing more. */
+  /** Detaches the underlying connection for a TLS upgrade. This object then accepts no writes and emits no events. */
   release(): Bun.Socket<BunSocket> {
     // Bun forgets the peer's address on the upgrade, and the log line of a failed handshake needs it.
     this.#remoteAddress = this.remoteAddress;
@@ -130,12 +130,12 @@ export class BunSocket implements Socket {
     this.#closed = true;
     this.#isOver = true;
     this.#handlers = unanswered;
-    // Bun still shows what comes: nobody shall wait for it, or count it.
+    // Bun still reports incoming data on the old socket. It must not be queued or counted.
     this.#socket.data = released as never;
     return this.#socket;
   }
 
-  /** As answer, when the turn has time for it: thousands may come together. What it says before that waits. */
+  /** Like `answer`, but deferred if the turn's budget is spent, as thousands may connect at once. Early data is buffered. */
   answerInTime(accept: Accept): void {
     const { work } = loopTurns;
     if (!work.isSpent) {
@@ -154,10 +154,10 @@ export class BunSocket implements Socket {
     });
   }
 
-  /** Lets the listener's owner answer the new connection, which may close it before it has answered. */
+  /** Passes the new connection to `accept`, which may close the socket before returning its handlers. */
   answer(accept: Accept, early: readonly Uint8Array[] = []): void {
     const handlers = accept(this);
-    // It may have been redirected already.
+    // `accept` may already have called `redirect`.
     this.#handlers = this.#handlers === unanswered ? handlers : this.#handlers;
     if (early.length > 0) {
       this.resumeReading();
@@ -170,7 +170,7 @@ export class BunSocket implements Socket {
     }
   }
 
-  /** What Bun read. */
+  /** Handles a chunk that Bun has read. Large chunks go through `FairReading`. */
   read(chunk: Uint8Array): void {
     if (chunk.length < quickChunkBytes && this.#reading?.isBehind !== true) {
       this.#quickChunks = Math.min(this.#quickChunks + 1, steadyChunks);
@@ -192,10 +192,10 @@ export class BunSocket implements Socket {
     }
   }
 
-  /** The peer says nothing more. Closing is work for the system, too, and thousands may leave in the same turn. */
+  /** Handles the peer's FIN. The close is queued because it takes time, and thousands of peers may disconnect in one turn. */
   peerEnded(): void {
     this.#hasPeerEnded = true;
-    // What it asked last is answered at the end of this turn.
+    // Closing later also lets the replies to the peer's last requests go out at the end of this turn.
     loopTurns.work.add(() => {
       if (!this.#closed) {
         this.#socket.end();
@@ -208,14 +208,14 @@ export class BunSocket implements Socket {
       return;
     }
     this.#closed = true;
-    // What was written to it since then had nobody to read it.
+    // An error after the peer's FIN only means that later writes had no reader, so it is not reported.
     const error = this.#hasPeerEnded ? undefined : failure;
     if (this.#reading?.isBehind === true) {
       this.#reading.whenEmpty(() => this.#notifyClosed(error));
     } else if (this.#isEnded) {
       this.#notifyClosed(error);
     } else {
-      // Thousands may leave in the same turn, each with much to clear up.
+      // Thousands of peers may disconnect in the same turn, and each can need a lot of cleanup.
       loopTurns.work.doInTime(() => this.#notifyClosed(error));
     }
   }
@@ -236,7 +236,7 @@ export function codeOf(error: Error): string {
   return "code" in error ? String(error.code) : "EIO";
 }
 
-/** There is no `error` among them: what our own handlers throw must stop the process, not be swallowed here. */
+/** There is deliberately no `error` handler: an exception from the server's handlers must stop the process, not be swallowed. */
 export function sharedHandlers(accept: Accept): Bun.SocketHandler<BunSocket> {
   return {
     binaryType: "uint8array",

@@ -26,7 +26,7 @@ const serverSecretLabel = "SERVER_TRAFFIC_SECRET_0 ";
 /** The `readyState` of a socket that is open in both directions. */
 const established = 1;
 
-/** Bun hands what is thrown here to its `error` handler, where it would pass for a fault of the connection. */
+/** Rethrows exceptions outside Bun's callback. Bun would pass them to the `error` handler as if the connection had failed. */
 function runGuarded(action: () => void): void {
   try {
     action();
@@ -35,7 +35,7 @@ function runGuarded(action: () => void): void {
   }
 }
 
-/** One connection from the beginning of its handshake. */
+/** Tracks one connection from the start of its TLS handshake. */
 class Securing implements Disposable {
   readonly #handshake: Handshake;
   readonly #open: Open;
@@ -44,12 +44,12 @@ class Securing implements Disposable {
   #tls: TlsSocket | null = null;
   /** The TCP connection under `#tls`. */
   #raw: Bun.Socket<unknown> | null = null;
-  /** For an alert; kept only until the handshake has ended. */
+  /** Needed to encrypt an alert. Kept only until the handshake has ended. */
   #serverSecret: Uint8Array | null = null;
-  /** Since both sides agreed. */
+  /** Set once the handshake has succeeded. */
   #opened: BunSocket | null = null;
   #isOver = false;
-  /** What the other side, or the system, had against it. */
+  /** The first error reported by the peer or the system. */
   #error: Error | undefined;
 
   constructor(handshake: Handshake, open: Open, fail: Fail) {

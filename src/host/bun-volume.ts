@@ -1,4 +1,4 @@
-// Syncs a whole volume: by syncfs where the system has it, else by the command that syncs everything.
+// Syncs a whole volume with syncfs, or with the `sync` command where syncfs is unavailable.
 
 import { dlopen, FFIType } from "bun:ffi";
 import { closeSync, openSync } from "node:fs";

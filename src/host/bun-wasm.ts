@@ -10,7 +10,7 @@ let fabric: WebAssembly.Module | null = null;
 let checksum: WebAssembly.Module | null = null;
 let compression: WebAssembly.Module | null = null;
 
-/** In a bundle the path is one from the bundle's folder. */
+/** In a bundle, `path` is relative to the bundle's directory. */
 function compiled(path: string): WebAssembly.Module {
   return new WebAssembly.Module(readFileSync(resolve(import.meta.dir, path)));
 }

@@ -1,5 +1,5 @@
-// Websockets over the connections of BunNetwork: reads the request of each, has it judged, and opens a wire or says why
-// not.
+// Implements the WebSocket port on top of BunNetwork. It reads each connection's upgrade request, passes it to a validator, and
+// then opens a WebSocket or sends an HTTP error.
 
 import { createHash } from "node:crypto";
 import { constants, inflateRawSync } from "node:zlib";
@@ -28,7 +28,7 @@ type Accepted = Extract<UpgradeResponse, { kind: "accepted" }>;
 
 const extension = "permessage-deflate";
 const agreed = `${extension}; server_no_context_takeover; client_no_context_takeover`;
-/** What a sender leaves out behind each compressed message: the end of an empty block. */
+/** The tail of an empty deflate block, which senders strip from each compressed message (RFC 7692). */
 const emptyBlock: Uint8Array = new Uint8Array([0, 0, 0xff, 0xff]);
 const reasons: Readonly<Record<number, string>> = {
   400: "Bad Request",
@@ -45,7 +45,7 @@ function packingUpTo(longestBytes: () => number): Packing {
     longestBytes,
     deflate: (bytes) => {
       const packed = Bun.deflateSync(bytes as Uint8Array<ArrayBuffer>, { level: 1 });
-      // Its last block says that it is the last, behind which the standard wants one more byte.
+      // The output ends with a final block, after which RFC 7692 requires one more zero byte.
       const whole = new Uint8Array(packed.length + 1);
       whole.set(packed);
       return whole;
@@ -66,7 +66,7 @@ function packingUpTo(longestBytes: () => number): Packing {
 
 const tooLarge = "ERR_BUFFER_TOO_LARGE";
 
-/** Without the parameter that would have us compress in a smaller window than Bun does. */
+/** Ignores offers with server_max_window_bits, which could require a smaller window than Bun uses. */
 function offersCompression(head: UpgradeHead): boolean {
   const offers = (head.headers.get("sec-websocket-extensions") ?? "").split(",");
   return offers.some((offer) => {
@@ -77,13 +77,13 @@ function offersCompression(head: UpgradeHead): boolean {
 
 function responseOf(first: string, headers: Readonly<Record<string, string>>, body = ""): Buffer {
   const lines = Object.entries(headers).map(
-    // A line of its own would be another header.
+    // A line break in a value would inject another header.
     ([name, value]) => `${name}: ${value.replace(/[\r\n]+/g, " ")}\r\n`,
   );
   return Buffer.from(`HTTP/1.1 ${first}\r\n${lines.join("")}\r\n${body}`);
 }
 
-/** One connection: a request, then either a wire or a refusal. */
+/** Handles one connection: it reads the upgrade request, then either carries a WebSocket or sends an error. */
 class PendingUpgrade implements SocketHandlers {
   readonly #listener: BunWebsocketListener;
   readonly #socket: Socket;
@@ -124,7 +124,7 @@ class PendingUpgrade implements SocketHandlers {
     this.wire?.closed(error);
   }
 
-  /** Because the server stops. */
+  /** Closes the connection because the server is stopping. */
   end(): void {
     if (this.wire === null) {
       this.#socket.terminate();
@@ -159,7 +159,7 @@ class PendingUpgrade implements SocketHandlers {
     }
   }
 
-  /** The peer may still be sending: its answer would be lost if the connection ended at once. */
+  /** Half-closes the connection, because a full close while the peer is still sending could discard the response. */
   #refuse({ status, headers, body }: Refused): void {
     this.#isRefused = true;
     const all = { ...headers, "content-length": String(body.length), connection: "close" };
@@ -225,7 +225,7 @@ class BunWebsocketListener implements WebsocketListener {
     this.port = this.#listener.port;
   }
 
-  /** Connections that were open before may still make requests. */
+  /** Connections accepted before `stop` can still send requests, which get a 503 response. */
   validate(request: UpgradeRequest): UpgradeResponse {
     return this.#isStopped ? unavailable : this.#validate(request);
   }

@@ -1,4 +1,4 @@
-// Log lines as NATS servers write them, to stderr or a file: `[pid] 2026/11/22 21:45:52.349810 [INF] text`.
+// Writes the log to stderr, a file or syslog, as JSON or in nats-server's format: `[pid] 2026/11/22 21:45:52.349810 [INF] text`.
 
 import { writeSync } from "node:fs";
 import { goTime } from "../base/go-time.ts";
@@ -39,7 +39,7 @@ const levelNames: Readonly<Record<Level, string>> = {
   TRC: "trace",
 };
 
-/** How lines about a connection begin. */
+/** Matches the prefix of a log line about a connection. */
 const aboutConnection = /^(\S+:\d+) - ([a-z]id:\d+)\b/;
 const standardError = 2;
 
@@ -47,10 +47,10 @@ export interface ConsoleLogDeps {
   readonly clock: Clock;
   readonly disk: Disk;
   readonly pid: number;
-  /** How the system's log calls this program and its machine. */
+  /** The program name and host name used in syslog messages. */
   readonly program?: string;
   readonly machine?: string;
-  /** Where lines go without a file; stderr unless a test listens. */
+  /** Receives the lines when no file is configured. Defaults to stderr; tests override it. */
   readonly write?: (text: string) => void;
   readonly isColored?: boolean;
 }
@@ -59,7 +59,7 @@ function twoDigits(value: number): string {
   return value < 10 ? `0${value}` : String(value);
 }
 
-/** A reader that went away or does not read must not stop the server: such a line is lost. */
+/** Drops the line on error, because a closed or stalled reader must not stop the server. */
 function writeToStandardError(text: string): void {
   try {
     writeSync(standardError, text);
@@ -89,9 +89,9 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
   };
   #file: LogFile | null = null;
   #syslog: Syslog | null = null;
-  /** Where that is; "" is the own machine's, null is none. */
+  /** The current syslog address: "" for the local syslog, null for none. */
   #syslogAddress: string | null = null;
-  /** Most lines of a busy log share their second with the one before. */
+  /** Caches the formatted second, which consecutive lines of a busy log usually share. */
   #second = -1;
   #secondText = "";
 
@@ -129,7 +129,7 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
     }
   }
 
-  /** A file goes before it, as in the reference. */
+  /** A log file takes precedence over syslog, as in nats-server. */
   #openSyslog({ file, remoteSyslog, syslog }: LogSettings): void {
     const wanted = file === null ? (remoteSyslog ?? (syslog ? "" : null)) : null;
     if (wanted !== this.#syslogAddress) {
@@ -214,7 +214,7 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
     return `${this.#prefix}${time}[${label}] ${text}\n`;
   }
 
-  /** Its names stay as they are: programs read them. */
+  /** The field names must not change, because external programs parse them. */
   #json(level: Level, text: string): string {
     const [, address, connection] = aboutConnection.exec(text) ?? [];
     return JSON.stringify({
@@ -240,7 +240,7 @@ export class ConsoleLog implements AdjustableLog, RotationNotes {
   #formatSecond(second: number): string {
     const millis = second * 1000;
     const offsetMinutes = this.#settings.logTimeUtc ? 0 : localOffsetMinutes(millis);
-    // The UTC fields of a date moved by the zone's offset are the local ones.
+    // Shifting the date by the zone's offset makes its UTC fields show local time.
     const shifted = new Date(millis + offsetMinutes * 60_000);
     const day = [shifted.getUTCMonth() + 1, shifted.getUTCDate()].map(twoDigits);
     const time = [shifted.getUTCHours(), shifted.getUTCMinutes(), shifted.getUTCSeconds()];

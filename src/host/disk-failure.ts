@@ -1,8 +1,8 @@
-// What the system says when a file operation fails, as the error that the rest of the server knows.
+// Converts the system errors of file operations into DiskError.
 
 import { DiskError } from "../base/server-error.ts";
 
-/** The system's words for a failure, as other servers print them. */
+/** The message for each error code, worded as nats-server prints it. */
 const words: Readonly<Record<string, string>> = {
   ENOENT: "no such file or directory",
   EACCES: "permission denied",

@@ -1,9 +1,9 @@
-// What is due by timers: thousands of them may end in the same moment, such as the heartbeats of as many consumers. They
-// share the time of a turn, and the others wait for the next ones, in their order.
+// Runs timer callbacks within a turn's time budget. Thousands of timers, such as consumer heartbeats, may fire at once; those
+// that exceed the budget run in later turns, in order.
 
 import type { TurnWork } from "../base/turn-work.ts";
 
-/** One that is due, or will be. Disposing it also keeps it from being done when it waits for a turn. */
+/** A timer callback. Disposing cancels it, even if the timer has fired and the callback is queued for a later turn. */
 export class DueAction implements Disposable {
   readonly #work: TurnWork;
   readonly #action: () => void;
@@ -15,7 +15,7 @@ export class DueAction implements Disposable {
     this.#action = action;
   }
 
-  /** What calls be() when it is time. */
+  /** Sets the timer that calls `be` when the action is due. */
   set timer(timer: ReturnType<typeof setTimeout>) {
     this.#timer = timer;
   }

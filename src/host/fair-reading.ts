@@ -1,45 +1,48 @@
-// Bun reads from one socket up to twelve times before it asks the next, half a megabyte each time. Sockets that give so much
-// share a budget of each turn: when it is spent, nothing more is read from them, or handed over, before the next.
+// Keeps busy sockets from monopolizing the event loop. Bun reads one socket up to twelve times, 512 KiB each, before it moves to
+// the next. Busy sockets therefore share a time budget per turn; once it is spent, they are not read and their data is not
+// delivered until the next turn.
 
 import { type LoopTurns, readingTurns, steadyTurns } from "./loop-turns.ts";
 
 /**
- * A shorter chunk is handed over whole while the turn has time: only who sends without a pause fills more. Until that proves to
- * be quick, and where it takes long, only less is.
+ * The largest threshold below which a chunk is delivered whole while the turn has time; only a continuous sender exceeds it. A
+ * socket's threshold starts lower and adapts to how long its chunks take to process.
  */
 export const smallChunkBytes: number = 256 * 1024;
-/** So little is handed over at once, whatever else there is to do: it is quick, and not worth a look at the clock. */
+/** Smaller chunks are delivered immediately regardless of the budget, because they are too cheap to justify reading the clock. */
 export const quickChunkBytes: number = 4 * 1024;
-/** What gathers at a socket that usually gives little, while a turn is long. */
+/** The data that can accumulate on a low-volume socket during a long turn. Smaller chunks do not end its "steady" status. */
 export const steadyChunkBytes: number = 128 * 1024;
 const firstPieceBytes = 16 * 1024;
-/** As much as Bun reads at once. */
+/** The most that Bun reads at once. */
 const maxPieceBytes = 512 * 1024;
 const minPieceBytes = 8 * 1024;
-/** Pieces that took less to digest grow, and shrink when they took more: some bytes make much work for others. */
+/**
+ * The piece size grows if processing takes less than `quickMillis` and shrinks above `slowMillis`, as the cost per byte varies.
+ */
 const quickMillis = 4;
 const slowMillis = 8;
 
-/** As the socket has them. */
+/** The socket operations that `FairReading` needs. */
 export interface ReadSocket {
   data(chunk: Uint8Array): void;
-  /** Nothing more is to be read, until it is. */
+  /** Stops reading until `resumeReading` is called. */
   pauseReading(): void;
   resumeReading(): void;
 }
 
 export class FairReading {
-  /** Of these two, in which it takes its turn now. */
+  /** The budget in use: `#usualTurns` or `#steadyTurns`. */
   #turns: LoopTurns;
   readonly #usualTurns: LoopTurns;
   readonly #steadyTurns: LoopTurns;
   readonly #socket: ReadSocket;
   readonly #waiting: Uint8Array[] = [];
-  /** Of the first that waits, when a part of it was handed over: nobody else has it. */
+  /** The buffer of the first queued chunk, once part of it has been delivered. Nothing else refers to it, so it can be freed. */
   #split: ArrayBufferLike | null = null;
   readonly #step: () => boolean;
   #pieceBytes = firstPieceBytes;
-  /** What is shorter is handed over whole. */
+  /** Chunks shorter than this are delivered whole. */
   #wholeBytes = firstPieceBytes;
   #isPaused = false;
   #isQueued = false;
@@ -57,14 +60,14 @@ export class FairReading {
     this.#step = (): boolean => this.#goOn();
   }
 
-  /** Whether something read was not handed over yet. */
+  /** True if some data has been read but not yet delivered. */
   get isBehind(): boolean {
     return this.#waiting.length > 0;
   }
 
   /**
-   * `isSteady`: the socket usually gives little. Those have a budget of their own, since behind a thousand that pour in much
-   * they would wait for seconds.
+   * Delivers or queues a chunk. `isSteady` marks a socket that is usually low-volume. Such sockets have a separate budget,
+   * because they would otherwise wait for seconds after a thousand busy ones.
    */
   take(chunk: Uint8Array, isSteady = false): void {
     if (!this.#isQueued) {
@@ -77,7 +80,7 @@ export class FairReading {
     }
     this.#waiting.push(chunk);
     if (this.#isQueued) {
-      // It may have been resumed while it stood in line with nothing.
+      // The socket may have been resumed while it was queued with no pending data.
       this.#socket.pauseReading();
       return;
     }
@@ -90,12 +93,12 @@ export class FairReading {
     }
   }
 
-  /** The receiver wants nothing for now. */
+  /** Stops delivery at the receiver's request. */
   pause(): void {
     this.#isPaused = true;
   }
 
-  /** Gives whether more may be read. */
+  /** Resumes delivery. Returns whether the socket may be read again. */
   resume(): boolean {
     this.#isPaused = false;
     if (this.isBehind) {
@@ -104,12 +107,12 @@ export class FairReading {
     return !this.isBehind;
   }
 
-  /** One call when all was handed over. */
+  /** Calls `action` once, when all queued data has been delivered. */
   whenEmpty(action: () => void): void {
     this.#onEmpty = action;
   }
 
-  /** Nobody wants the rest. */
+  /** Discards the queued data. */
   drop(): void {
     this.#waiting.length = 0;
     this.#split = null;
@@ -125,7 +128,7 @@ export class FairReading {
     }
   }
 
-  /** One piece. Gives whether there are more, and they are wanted. */
+  /** Delivers one piece. Returns true if data remains and delivery is not paused. */
   #goOn(): boolean {
     const [chunk] = this.#waiting;
     if (chunk !== undefined && !this.#isPaused) {
@@ -147,7 +150,7 @@ export class FairReading {
   #transferLeadership(chunk: Uint8Array): void {
     const isLast = chunk.length <= this.#pieceBytes;
     const isWhole = isLast && this.#split === null;
-    // The receiver gives the memory of what it took back, which it can only of what has its own.
+    // Copy rather than take a view: the receiver frees the memory of each piece, which requires the piece to own its buffer.
     const piece = isWhole ? chunk : chunk.slice(0, this.#pieceBytes);
     if (isLast) {
       this.#waiting.shift();
@@ -162,7 +165,7 @@ export class FairReading {
     this.#pieceBytes = this.#digest(piece, this.#pieceBytes, maxPieceBytes);
   }
 
-  /** So many bytes were thought to be right for one go; gives how many are, by the time that these took. */
+  /** Delivers a chunk, and returns the size limit `bytes` adjusted for the time that processing took. */
   #digest(chunk: Uint8Array, bytes: number, max: number): number {
     const { clock } = this.#turns;
     const start = clock.monotonicMillis();

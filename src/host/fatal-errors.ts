@@ -1,7 +1,7 @@
-// What our code throws where the runtime called it. It must end the process, since the state that broke would go on being
-// used; but while a program's top-level await waits, Bun only prints it.
+// Ends the process when a callback invoked by the runtime throws. The server's state may be corrupt at that point, but Bun only
+// prints the exception while a top-level await is pending.
 
-/** Hands the fault to whoever listens for uncaught ones, else to the runtime, and ends the process behind its report. */
+/** Rethrows the error. If there is no uncaughtException listener, also exits the process after the runtime has reported it. */
 export function throwAsLast(error: unknown): never {
   if (process.listenerCount("uncaughtException") === 0 && !isTestRun()) {
     process.nextTick(() => process.exit(1));
@@ -9,12 +9,12 @@ export function throwAsLast(error: unknown): never {
   throw error;
 }
 
-/** A test run reports what is thrown as the failure of a test, and goes on with the others. */
+/** The test runner reports an exception as a failed test and must continue with the other tests. */
 function isTestRun(): boolean {
   return process.env["NODE_ENV"] === "test";
 }
 
-/** For callbacks that the runtime gets. */
+/** Runs `action` and treats an exception as fatal. Use it for callbacks passed to the runtime. */
 export function exitingOnError(action: () => void): void {
   try {
     action();

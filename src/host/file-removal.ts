@@ -1,15 +1,15 @@
-// Takes files away: the name at once, the room behind it in the background, since a large file takes the system tens of
-// milliseconds. One at a time, so that whoever waits for a sync finds a thread. It removes no folders.
+// Removes files by unlinking them immediately and freeing their space in the background, because freeing a large file takes tens
+// of milliseconds. Files are freed one at a time, so that a pool thread remains available for syncs.
 
 import { close, closeSync, openSync, rmSync, statSync } from "node:fs";
 
 type Close = (descriptor: number, onClosed: () => void) => void;
 
-/** A smaller file is gone as quickly as it is handed over. */
+/** Smaller files are freed synchronously, which is as fast as passing them to a thread. */
 const largeBytes = 1024 * 1024;
-/** Removed files whose room is still taken; each has a descriptor. More are waited for. */
+/** The limit on unlinked files waiting to be freed, each of which holds a descriptor. Beyond it, removal is synchronous. */
 const maxWaiting = 1024;
-/** Of all that the process may have open. */
+/** The largest share of the process's descriptor limit that waiting files may use. */
 const largestShare = 1 / 16;
 
 export class FileRemoval {
@@ -18,13 +18,13 @@ export class FileRemoval {
   readonly #waiting: number[] = [];
   #isFreeing = false;
 
-  /** `maxOpenFiles`: files and sockets that the process may have open. */
+  /** `maxOpenFiles` is the process's file descriptor limit. */
   constructor(maxOpenFiles: number, closeInBackground: Close = close) {
     this.#max = Math.min(maxWaiting, Math.floor(maxOpenFiles * largestShare));
     this.#close = closeInBackground;
   }
 
-  /** Throws what the system throws. */
+  /** Throws the system error if the file cannot be removed. */
   remove(path: string): void {
     const descriptor = this.#waiting.length < this.#max ? openLarge(path) : null;
     try {
@@ -41,7 +41,7 @@ export class FileRemoval {
     }
   }
 
-  /** Whoever closes a removed file last gives its room back. */
+  /** Closes the next descriptor in the background. Closing the last descriptor of an unlinked file frees its space. */
   #free(): void {
     const descriptor = this.#isFreeing ? undefined : this.#waiting.shift();
     if (descriptor !== undefined) {
@@ -54,7 +54,7 @@ export class FileRemoval {
   }
 }
 
-/** Null: it is small, or cannot be held open. */
+/** Returns a descriptor for a large file, or null if the file is small or cannot be opened. */
 function openLarge(path: string): number | null {
   try {
     const found = statSync(path, { throwIfNoEntry: false });

@@ -1,13 +1,13 @@
-// A text that is made while it is sent: some pieces in each turn, and no more than the reader takes.
+// Streams an HTTP response body that is generated lazily, a few pieces per turn and no faster than the client reads.
 
 import { loopTurns } from "./loop-turns.ts";
 
-/** Characters that leave together. */
+/** The number of characters collected before they are sent as one chunk. */
 const partLength = 64 * 1024;
 
 const { work } = loopTurns;
 
-/** Text that comes to no more than one part is given whole. */
+/** Returns a plain string if the text fits in one part and the current turn, and a stream otherwise. */
 export function bodyOf(text: string | Iterable<string>): string | ReadableStream<Uint8Array> {
   if (typeof text === "string") {
     return text;
@@ -29,7 +29,7 @@ class Part {
     return this.text.length >= partLength;
   }
 
-  /** False: there was no other piece. */
+  /** Appends the next piece. Returns false if there are no more. */
   take(pieces: Iterator<string>): boolean {
     const piece = pieces.next();
     if (piece.done !== true) {
@@ -43,7 +43,7 @@ function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Ar
   const encoder = new TextEncoder();
   let part = first;
   let isRead = true;
-  /** Gives whether the part at hand needs another turn. */
+  /** Fills and sends the current part. Returns true if it needs another turn. */
   const goOn = (controller: ReadableStreamDefaultController<Uint8Array>): boolean => {
     let isOver = !isRead;
     while (!part.isFull && !isOver && !work.isSpent) {
@@ -72,7 +72,7 @@ function streamOf(pieces: Iterator<string>, first: Part): ReadableStream<Uint8Ar
           return needsMore;
         });
       }),
-    // Who asked is gone.
+    // The client has disconnected.
     cancel: (): void => {
       isRead = false;
       pieces.return?.();

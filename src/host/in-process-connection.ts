@@ -1,10 +1,10 @@
-// The embedder's end of a pipe, as web streams: what the program writes the server reads, and the other way round.
+// Exposes the client end of an in-process connection to an embedding program as a pair of web streams.
 
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { Timers } from "../ports/timers.ts";
 import { openPipe } from "./in-process-network.ts";
 
-/** Raw protocol bytes, as over a socket, that never leave the process. */
+/** A connection that carries raw NATS protocol bytes, like a socket, without leaving the process. */
 export interface InProcessConnection extends AsyncDisposable {
   readonly readable: ReadableStream<Uint8Array>;
   readonly writable: WritableStream<Uint8Array>;
@@ -28,7 +28,7 @@ class StreamEnd implements SocketHandlers {
         },
         pull: () => socket.resume(),
         cancel: () => {
-          // The stream is closed already, and takes nothing more.
+          // The stream is already closed and accepts no more chunks.
           this.#controller = null;
           socket.end();
         },
@@ -80,10 +80,10 @@ class StreamEnd implements SocketHandlers {
   }
 }
 
-/** Until the streams are there: nothing is called back so early. */
+/** Placeholder until the streams exist. No handler is called before then. */
 const ignoringHandlers: SocketHandlers = { data() {}, drain() {}, close() {} };
 
-/** Connects to whoever accepts sockets, inside this process. */
+/** Opens an in-process connection and passes its server end to `accept`. */
 export function connectInProcess(
   timers: Timers,
   accept: (socket: Socket) => SocketHandlers,

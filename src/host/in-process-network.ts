@@ -1,5 +1,5 @@
-// Pipes inside this program that keep the contract of sockets: partial writes, back-pressure, one close.
-// No byte leaves the process and nothing is called back before the call that caused it has returned, closing excepted.
+// Implements in-process pipes that behave like sockets, with partial writes, back-pressure and a single close event. Except for
+// `close`, no handler runs before the call that triggered it has returned.
 
 import { NetworkError } from "../base/server-error.ts";
 import type {
@@ -15,7 +15,7 @@ import type { Timers } from "../ports/timers.ts";
 
 type Accept = (socket: Socket) => SocketHandlers;
 
-/** How much one direction holds before writes come up short. */
+/** The bytes that each direction buffers before writes become partial. */
 export const pipeCapacity: number = 256 * 1024;
 
 const loopback = "127.0.0.1";
@@ -31,14 +31,14 @@ class PipeEnd implements Socket {
   readonly #capacity: number;
   #handlers: SocketHandlers = unanswered;
   #other: PipeEnd | null = null;
-  /** What the other end wrote and this one was not given yet. */
+  /** Data written by the other end that has not been delivered yet. */
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
   #isPaused = false;
   #isScheduled = false;
-  /** A write came up short: the other end's next room is to be told here. */
+  /** Set after a partial write, so that `drain` is called when the other end has space. */
   #wantsDrain = false;
-  /** No byte goes out any more, or none will come in. */
+  /** `#isShutDown` means that this end sends no more data; `#isFinished` means that the other end does not. */
   #isShutDown = false;
   #isFinished = false;
   #isClosed = false;
@@ -128,7 +128,7 @@ class PipeEnd implements Socket {
     this.#handlers = handlers;
   }
 
-  /** The other end writes no more: once all it wrote was given, this end closes too. */
+  /** Records that the other end has stopped writing. This end closes once all buffered data has been delivered. */
   finish(failure: Error | undefined): void {
     if (!this.#isFinished) {
       this.#isFinished = true;
@@ -192,7 +192,7 @@ class PipeEnd implements Socket {
 
 let nextPort = 1;
 
-/** Joins two new ends, and gives the client's. */
+/** Creates a connected pair of pipe ends and returns the client's end. */
 export function openPipe(
   timers: Timers,
   { accept, dial, address = loopback, capacity = pipeCapacity }: Pipe,
@@ -234,7 +234,7 @@ export class InProcessNetwork implements Network {
     return { host: wanted.host, port, stop, [Symbol.dispose]: stop };
   }
 
-  /** Nothing here takes time, so nothing times out. */
+  /** Connecting takes no time, so the timeout is ignored. */
   dial({ host, port }: DialAddress, open: Accept, fail: (error: NetworkError) => void): Disposable {
     let isWanted = true;
     this.#timers.endOfTurn(() => {
@@ -256,7 +256,7 @@ export class InProcessNetwork implements Network {
     };
   }
 
-  /** Every name stands for this program. */
+  /** Every name resolves to the loopback address. */
   resolve(_host: string, found: (addresses: readonly string[]) => void): Disposable {
     return this.#timers.after(0, () => found([loopback]));
   }

@@ -1,16 +1,16 @@
-// The IPv4 address of a name, by the system's own list of hosts and name servers. Bun listens on whichever address of a
-// name the system puts first, and does not say how to prefer one.
+// Resolves a host name to an IPv4 address with the system resolver. Bun listens on whichever address of a name the system returns
+// first, and has no option to prefer IPv4.
 
 import { dlopen, FFIType, type Pointer, read } from "bun:ffi";
 import { isIP } from "node:net";
 
 type Find = (name: Uint8Array) => Pointer | null;
 
-/** Where struct hostent keeps its list of addresses, on 64-bit Linux and macOS alike. */
+/** The offset of h_addr_list in struct hostent, on both 64-bit Linux and macOS. */
 const addressListOffset = 24;
 const addressBytes = 4;
 
-/** Null where the system has no gethostbyname; it knows IPv4 alone. */
+/** Loads gethostbyname, which returns only IPv4 addresses. Returns null if the system lacks it. */
 function findLookup(): Find | null {
   const library = process.platform === "darwin" ? "libSystem.dylib" : "libc.so.6";
   try {
@@ -25,7 +25,7 @@ function findLookup(): Find | null {
 
 let lookup: Find | null | undefined;
 
-/** Null when `host` is an address already, or a name without one of IPv4. */
+/** Returns null if `host` is already an IP address or has no IPv4 address. */
 export function ipv4OfName(host: string): string | null {
   if (host === "" || isIP(host) !== 0) {
     return null;

@@ -1,9 +1,9 @@
-// Which address Bun shall listen on for a host as it is configured: the same as the reference would.
+// Chooses the address that Bun listens on for a configured host, matching the behaviour of nats-server.
 
 import { ipv4OfName } from "./ipv4-of-name.ts";
 import { listenFailure } from "./network-failure.ts";
 
-/** Gives what `open` gives for the first address that can be had. Throws NetworkError when there is none. */
+/** Calls `open` for each candidate address and returns the first success. Throws NetworkError if none can be bound. */
 export function listenOn<T>(host: string, port: number, open: (hostname: string) => T): T {
   let cause: unknown;
   for (const hostname of hostnamesOf(host)) {
@@ -11,7 +11,7 @@ export function listenOn<T>(host: string, port: number, open: (hostname: string)
       return open(hostname);
     } catch (failure) {
       cause = failure;
-      // A machine without IPv6 refuses "::"; any other refusal would be the same for "0.0.0.0".
+      // A machine without IPv6 rejects "::", so "0.0.0.0" is tried next, unless the port is in use and would fail there too.
       if (failure instanceof Error && "code" in failure && failure.code === "EADDRINUSE") {
         break;
       }
@@ -20,7 +20,7 @@ export function listenOn<T>(host: string, port: number, open: (hostname: string)
   throw listenFailure(host, port, cause);
 }
 
-/** 0.0.0.0 is every address of both families; a name is its IPv4 address, if it has one. */
+/** 0.0.0.0 means all IPv4 and IPv6 addresses. A host name means its IPv4 address, if it has one. */
 function hostnamesOf(host: string): readonly string[] {
   return host === "0.0.0.0" ? ["::", host] : [ipv4OfName(host) ?? host];
 }

@@ -1,12 +1,12 @@
-// The zone's offset for log lines. The engine's own answer loads its whole time zone data first, which costs more than
-// all else at start; most servers run in zones without summer time, and there the system's zone file says it all.
+// Finds the local time zone offset for log lines. Asking the JavaScript engine loads all its time zone data, which would dominate
+// start-up time. Most servers run in zones without daylight saving time, where the system's zone file is enough.
 
 import { readFileSync } from "node:fs";
 
-/** The last line of a zone file (POSIX TZ) of a zone that never changes: a name and hours west of Greenwich. */
+/** Matches the last line (a POSIX TZ string) of the file of a fixed-offset zone: a name and the hours west of Greenwich. */
 const fixedZone: RegExp = /^(?:[A-Za-z]{3,}|<[-+0-9A-Za-z]+>)([-+]?)(\d{1,2})(?::(\d\d))?$/;
 
-/** Minutes east of UTC that a zone file's last line stands for, null when they change over the year. */
+/** Returns the minutes east of UTC given by a zone file's last line, or null if the offset varies during the year. */
 export function fixedOffset(lastLine: string): number | null {
   const match = fixedZone.exec(lastLine);
   if (match === null) {

@@ -1,11 +1,11 @@
-// One log file that is set aside when it grows too large. It knows nothing of levels. Once it is open, nothing that happens
-// to it stops the server: a line that cannot be written is lost.
+// Writes a log file and rotates it when it exceeds its size limit. Once the file is open, errors never stop the server: a line
+// that cannot be written is dropped.
 
 import { failureOf } from "../base/server-error.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { AppendFile, Disk } from "../ports/disk.ts";
 
-/** What rotating has to tell goes through the owner, who knows how a line looks. */
+/** Formats the log lines about rotation. The owner implements it, because it defines the line format. */
 export interface RotationNotes {
   rotated(backup: string): string;
   rotationFailed(reason: string): string;
@@ -19,7 +19,7 @@ function twoDigits(value: number): string {
   return String(value).padStart(2, "0");
 }
 
-/** year.month.day.hour.minute.second.nanosecond in local time: names sort as they were made. */
+/** Returns year.month.day.hour.minute.second.nanosecond in local time, so that backup names sort chronologically. */
 function backupSuffix(wallNanos: bigint): string {
   const date = new Date(Number(wallNanos / 1_000_000n));
   const parts = [date.getMonth() + 1, date.getDate(), date.getHours(), date.getMinutes()];
@@ -36,7 +36,7 @@ export class LogFile implements Disposable {
   #file: AppendFile;
   #sizeLimit = 0;
   #maxFiles = 0;
-  /** It could not be set aside, and has this size when that is tried again. */
+  /** After a failed rotation, the file size at which rotation is tried again. */
   #nextAttemptSize = 0;
 
   /** Throws DiskError when the file cannot be opened. */
@@ -68,7 +68,7 @@ export class LogFile implements Disposable {
     failureOf(() => this.#file.write(line));
   }
 
-  /** Throws DiskError; the file that was open stays in use then. */
+  /** Throws DiskError on failure, in which case the current file stays in use. */
   reopen(): void {
     const reopened = this.#disk.append(this.path);
     this.#file[Symbol.dispose]();

@@ -1,5 +1,5 @@
-// What all of this process share, whichever server they belong to: the turns of its one event loop, and the time that long
-// work of the host may take in each.
+// Defines the per-turn time budgets for the host's long-running work. All servers in a process share them, because they share one
+// event loop.
 
 import { TurnWork } from "../base/turn-work.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -26,7 +26,7 @@ const atEndOfTurn = (run: () => void): void => {
 
 export const loopTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);
 export const timerTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);
-/** For what sockets give. */
+/** The budget for delivering data read from busy sockets. */
 export const readingTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);
-/** For those of them that usually give little. */
+/** The budget for delivering data read from sockets that are usually low-volume. */
 export const steadyTurns: LoopTurns = new LoopTurns(loopClock, atEndOfTurn);

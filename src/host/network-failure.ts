@@ -1,4 +1,4 @@
-// One wording for addresses that cannot be had, whichever call of Bun refused them.
+// Converts the errors of Bun's listen, connect and lookup calls into NetworkError with consistent messages.
 
 import { NetworkError } from "../base/server-error.ts";
 
@@ -54,7 +54,7 @@ export function dialTimeout(host: string, port: number): NetworkError {
   return new NetworkError("ETIMEDOUT", `dial tcp ${hostAndPort(host, port)}: i/o timeout`);
 }
 
-/** Both families listen behind "0.0.0.0" and "::", so IPv4 peers appear mapped; they are shown as what they are. */
+/** Converts an IPv4-mapped address to plain IPv4. Listeners on "0.0.0.0" and "::" are dual-stack, so IPv4 peers appear mapped. */
 export function plainAddress(address: string | undefined): string {
   if (address === undefined) {
     return "";

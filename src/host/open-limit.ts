@@ -1,10 +1,10 @@
-// How many files and sockets the process may have open, and what happens when that is reached: a file that can be opened
-// again is closed, and some places are kept for files, so that sockets never take them all.
+// Manages the process's file descriptor limit. When it is reached, a file that can be reopened later is closed. Some descriptors
+// are reserved for files, so that sockets cannot use them all.
 
 import { closeSync, openSync } from "node:fs";
 import { devNull } from "node:os";
 
-/** What most systems allow at least. */
+/** Used if the limit cannot be read. Most systems allow at least this many. */
 const defaultLimit = 256;
 
 type GiveUp = () => boolean;
@@ -12,7 +12,7 @@ type GiveUp = () => boolean;
 export class OpenLimit {
   readonly max: number;
   readonly #waiters: Set<GiveUp> = new Set();
-  /** Descriptors of nothing, each closed when its place is needed. */
+  /** Reserved descriptors, open on /dev/null. One is closed when a file needs a descriptor. */
   readonly #kept: number[] = [];
   #wanted = 0;
 
@@ -20,7 +20,7 @@ export class OpenLimit {
     this.max = max;
   }
 
-  /** As the disk's `shareFiles`. */
+  /** Implements `Disk.shareFiles`. */
   share(kept: number, giveUp: GiveUp): Disposable {
     this.#waiters.add(giveUp);
     this.#wanted += kept;
@@ -35,12 +35,12 @@ export class OpenLimit {
     };
   }
 
-  /** A file was closed: its place is kept, before a socket takes it. */
+  /** Call after closing a file, so that its descriptor is reserved again before a socket takes it. */
   closed(): void {
     this.#keep();
   }
 
-  /** What `open` gives; it is called again after each failure for which something could be closed. */
+  /** Returns the result of `open`. If descriptors have run out, frees one and retries for as long as that is possible. */
   within<T>(open: () => T): T {
     for (;;) {
       try {
@@ -64,7 +64,7 @@ export class OpenLimit {
     return this.#closeKept();
   }
 
-  /** As many as are wanted, or as the system gives now. */
+  /** Adjusts the reserve to the requested size, or to as many descriptors as the system currently grants. */
   #keep(): void {
     while (this.#kept.length > this.#wanted) {
       this.#closeKept();
@@ -74,7 +74,7 @@ export class OpenLimit {
         this.#kept.push(openSync(devNull, "r"));
       }
     } catch {
-      // Tried again with the next file that is opened.
+      // The reserve is refilled the next time a file is opened.
     }
   }
 
@@ -95,7 +95,7 @@ function isReached(failure: unknown): boolean {
   );
 }
 
-/** What `ulimit -n` says: Bun raises it to the hard limit when it starts. */
+/** Returns the soft limit (`ulimit -n`), which Bun raises to the hard limit at start-up. */
 function limitOfProcess(): number {
   const report: unknown = process.report?.getReport();
   const soft = fieldOf(fieldOf(fieldOf(report, "userLimits"), "open_files"), "soft");

@@ -1,10 +1,10 @@
-// What a request asks for. Bun gives a whole URL where the request names a host that can stand in one, else only the
-// target as it came, which no URL class reads.
+// Splits an HTTP request target into path and query. Bun supplies a full URL only if the request has a usable Host header;
+// otherwise it supplies the raw target, which the URL class cannot parse.
 
 export interface RequestTarget {
-  /** Escapes as they were sent. */
+  /** Not percent-decoded. */
   readonly path: string;
-  /** Behind the question mark; "" without one. */
+  /** The text after the question mark, or "" if there is none. */
   readonly query: string;
 }
 

@@ -1,5 +1,4 @@
-// Lets those who want the same thing synced share one sync: who comes while one runs waits for the next, together with all
-// who come until that begins. It opens and closes nothing.
+// Coalesces syncs of the same object. Requests that arrive while a sync is running all share the next sync.
 
 import type { DiskError } from "../base/server-error.ts";
 import type { OnSynced } from "../ports/disk.ts";
@@ -12,10 +11,12 @@ interface Sync {
 }
 
 export class SharedSyncs {
-  /** What is being synced, and the sync that comes after it. */
+  /** Has a key for each running sync. The value is the next sync for that key, or null if none is queued. */
   readonly #running: Map<string, Sync | null> = new Map();
 
-  /** False: another one that has not begun is waited for, and `begin` is not called. */
+  /**
+   * Requests a sync. Returns false if the request joined a sync that is already queued, in which case `begin` is never called.
+   */
   join(key: string, begin: Begin, onDone: OnSynced): boolean {
     const next = this.#running.get(key);
     if (next === undefined) {

@@ -1,4 +1,4 @@
-// A log that says nothing, for servers inside other programs.
+// Implements a log that discards everything, for embedded servers.
 
 import type { AdjustableLog } from "../ports/log.ts";
 

@@ -1,5 +1,5 @@
-// The system's log, of this machine or another one: lines as Go's log/syslog sends them, so that filters go on to work. What
-// cannot be sent is lost, and keeps nobody waiting.
+// Sends log lines to a local or remote syslog in the format of Go's log/syslog, so that existing filters keep working. Sending
+// never blocks: lines that cannot be sent are dropped.
 
 import { createSocket, type Socket as DatagramSocket } from "node:dgram";
 import { connect, isIPv6, type Socket } from "node:net";
@@ -8,13 +8,13 @@ import { parseSyslogAddress, type SyslogAddress } from "../base/syslog-address.t
 import { localOffsetMinutes } from "./local-time.ts";
 import { UnixDatagrams } from "./unix-datagrams.ts";
 
-/** As RFC 5424 numbers them. */
+/** Severity codes from RFC 5424. */
 export type Severity = 2 | 3 | 4 | 5 | 7;
 
 const daemon = 3 << 3;
-/** The reference names no facility to another machine. */
+/** nats-server sets no facility for remote syslog. */
 const noFacility = 0;
-/** Where systems have their log. */
+/** The usual paths of the local syslog socket. */
 const localPaths: readonly string[] = ["/dev/log", "/var/run/syslog", "/var/run/log"];
 const maxWaitingLines = 1000;
 const maxWaitingBytes = 1024 * 1024;
@@ -75,7 +75,7 @@ function localSender(paths: readonly string[]): Sender {
   );
 }
 
-/** The system's log may be started anew, and is at the same place then. */
+/** Reconnects to the same path after a failed send, because the syslog daemon may have restarted. */
 class LocalSender implements Sender {
   readonly #path: string;
   #socket: UnixDatagrams | null;
@@ -125,7 +125,7 @@ function remoteSender(text: string): Sender {
 
 class DatagramSender implements Sender {
   readonly #socket: DatagramSocket;
-  /** Until the name of the other machine is found; null then. */
+  /** Lines queued until the host name has been resolved; null afterwards. */
   #waiting: string[] | null = [];
 
   constructor(host: string, port: number) {
@@ -204,7 +204,7 @@ class StreamSender implements Sender {
 
 function localDate(wallMillis: number): { readonly date: Date; readonly offset: number } {
   const offset = localOffsetMinutes(wallMillis);
-  // The UTC fields of a date moved by the zone's offset are the local ones.
+  // Shifting the date by the zone's offset makes its UTC fields show local time.
   return { date: new Date(wallMillis + offset * 60_000), offset };
 }
 

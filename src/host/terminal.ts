@@ -1,4 +1,4 @@
-// Whether somebody reads along. The file system is asked, since node:tty loads half of Node's network first.
+// Detects whether a descriptor is a terminal. It uses fstat, because importing node:tty loads much of Node's networking code.
 
 import { fstatSync, statSync } from "node:fs";
 import { devNull } from "node:os";
@@ -8,7 +8,7 @@ export function isTerminal(descriptor: number): boolean {
     const found = fstatSync(descriptor);
     return found.isCharacterDevice() && found.rdev !== statSync(devNull).rdev;
   } catch {
-    // It was closed.
+    // The descriptor is closed.
     return false;
   }
 }

@@ -1,4 +1,4 @@
-// Sends datagrams to a socket of the machine, as syslog takes them; the runtime has only streams there.
+// Sends datagrams to a Unix domain socket, as syslog requires. It calls libc, because Bun supports only stream Unix sockets.
 
 import { dlopen, FFIType, type Pointer, ptr, read } from "bun:ffi";
 import { closeSync } from "node:fs";
@@ -9,7 +9,7 @@ import { diskFailure } from "./disk-failure.ts";
 /** AF_UNIX and SOCK_DGRAM are the same on Linux and macOS. */
 const unixFamily = 1;
 const datagrams = 2;
-/** A receiver that does not read keeps nobody waiting. */
+/** MSG_DONTWAIT, so that a stalled receiver does not block the server. */
 const dontWait = process.platform === "darwin" ? 0x80 : 0x40;
 const maxPathBytes = 104;
 
@@ -44,7 +44,7 @@ function findCalls(): Calls {
 export class UnixDatagrams implements Disposable {
   readonly #descriptor: number;
 
-  /** Throws DiskError when nobody takes datagrams there. */
+  /** Throws DiskError if no datagram socket is listening at the path. */
   constructor(path: string) {
     const { socket, connect, errorPlace } = systemCalls();
     const address = addressOf(path);
@@ -56,7 +56,7 @@ export class UnixDatagrams implements Disposable {
     }
   }
 
-  /** What is not taken at once is lost. */
+  /** Returns false, and drops the datagram, if it cannot be sent immediately. */
   send(bytes: Uint8Array): boolean {
     return (
       systemCalls().send(this.#descriptor, ptr(bytes), bytes.length, dontWait) === bytes.length

@@ -1,18 +1,18 @@
-// The head of an HTTP request, read from the bytes of a connection that wants to become a websocket.
+// Reads and parses the request line and headers of a WebSocket upgrade request.
 
 import { trim } from "../base/trim.ts";
 import { targetOf } from "./request-target.ts";
 
-/** As much as the reference takes. */
+/** The same limit as in nats-server. */
 const maxHeadBytes = 1024 * 1024;
 const headEnd = "\r\n\r\n";
 
 export interface UpgradeHead {
   readonly method: string;
   readonly path: string;
-  /** By names in lower case; several of one name in one text. */
+  /** Keyed by lower-case name. Repeated headers are joined into one value. */
   readonly headers: ReadonlyMap<string, string>;
-  /** What came behind the head. */
+  /** The bytes received after the headers. */
   readonly rest: Uint8Array;
 }
 
@@ -22,10 +22,10 @@ const headerLine = /^([!#$%&'*+.^_`|~\w-]+):(.*)$/;
 export class HeadReader {
   readonly #chunks: Uint8Array[] = [];
   #length = 0;
-  /** The last characters that came: the end may lie across chunks. */
+  /** The last characters received, because the blank line that ends the headers may span chunks. */
   #tail = "";
 
-  /** Null: the end has not come. A number is the status of a refusal. */
+  /** Returns the parsed head, null if more data is needed, or an HTTP error status. */
   take(chunk: Uint8Array): UpgradeHead | number | null {
     const bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
     const text = this.#tail + bytes.toString("latin1");

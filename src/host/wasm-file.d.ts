@@ -1,4 +1,4 @@
-// What Bun makes of an import of a .wasm file "as file": its path, on disk or inside the compiled program.
+// Declares the type of a .wasm file imported as a file: its path, on disk or inside the compiled executable.
 
 declare module "*.wasm" {
   const path: string;

@@ -1,10 +1,10 @@
-// Takes websocket frames apart as they come (RFC 6455): what messages carry goes on at once, however long its frame is.
-// It writes nothing, and does not know what is said.
+// Parses incoming WebSocket frames (RFC 6455) incrementally. Uncompressed payload is delivered as it arrives, without waiting for
+// the end of its frame.
 
 export const opcode = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const;
 export const closeCode = { protocol: 1002, notText: 1007, tooLong: 1009 } as const;
 
-/** Codes that stand for what happened without a close frame. */
+/** Reserved status codes that must not appear in a close frame. */
 const neverSent: ReadonlySet<number> = new Set([1004, 1005, 1006]);
 const finalBit = 0x80;
 const maskBit = 0x80;
@@ -17,26 +17,26 @@ const longLength = 127;
 const longestHead = 14;
 const maskBytes = 4;
 export const longestControl = 125;
-/** What short frames carry is moved together, so that many of them are one call; longer parts stay where they are. */
+/** Payloads up to this size are moved together, so that many small frames need one handler call. Longer ones stay in place. */
 const maxCoalescedBytes = 1024;
-/** From so many bytes on, masks come off by words. */
+/** Payloads of at least this many bytes are unmasked a word at a time. */
 const wordsFrom = 64;
 
 export interface FrameHandlers {
-  /** The next bytes that messages carry. They belong to the receiver. */
+  /** Delivers the next payload bytes. The receiver may keep them. */
   message(bytes: Uint8Array): void;
   ping(body: Uint8Array): void;
-  /** The peer leaves; what it says of that, as it came. */
+  /** The peer sent a close frame with this body. */
   leave(body: Uint8Array): void;
-  /** The peer broke the rules. Nothing more is read. */
+  /** The peer violated the protocol. Nothing more is read. */
   error(code: number, reason: string): void;
 }
 
-/** Compressed messages must be whole before they can be read. Null: this wire has none. */
+/** Decompresses messages, each of which must be buffered whole. The reader is given null if compression was not negotiated. */
 export interface Inflating {
-  /** Neither the message nor what comes out of it may be longer. */
+  /** The size limit for a message, both before and after decompression. */
   longestBytes(): number;
-  /** Null when it comes out longer than that. Throws when it is no compressed message. */
+  /** Returns null if the output exceeds `longestBytes`. Throws if the input is not valid compressed data. */
   inflate(packed: readonly Uint8Array[], longestBytes: number): Uint8Array | null;
 }
 
@@ -47,25 +47,25 @@ export class FrameReader {
   readonly #head: Uint8Array = new Uint8Array(longestHead);
   readonly #headView: DataView = new DataView(this.#head.buffer);
   #headLength = 0;
-  /** Of the frame that is being read; null between frames. */
+  /** The opcode of the current frame; null between frames. */
   #kind: number | null = null;
   #isFinal = true;
-  /** Bytes of the frame that have not come yet. */
+  /** The payload bytes of the current frame that have not arrived yet. */
   #left = 0;
-  /** Turned so that its lowest byte is the next one's. */
+  /** The masking key, rotated so that its lowest byte applies to the next payload byte. */
   #mask = 0;
-  /** A message began, and its last frame has not come. */
+  /** True between the first and the final frame of a fragmented message. */
   #isInMessage = false;
   #isCompressed = false;
   #packed: Uint8Array[] = [];
   #packedBytes = 0;
   #control: Uint8Array = new Uint8Array(0);
   #isOver = false;
-  /** What of the chunk is to be handed on. */
+  /** The range of the current chunk that holds payload not yet delivered. */
   #from = 0;
   #to = 0;
 
-  /** Frames of clients must have masks, those of servers have none. */
+  /** Frames from a client must be masked. Frames from a server are not. */
   constructor(handlers: FrameHandlers, inflating: Inflating | null, wantsMasks = true) {
     this.#wantsMasks = wantsMasks;
     this.#handlers = handlers;
@@ -77,7 +77,7 @@ export class FrameReader {
     this.#isOver = true;
   }
 
-  /** The chunk is changed, and parts of it go to the handlers. */
+  /** Parses a chunk. It is unmasked in place, and the handlers receive views of it. */
   take(chunk: Uint8Array): void {
     let at = 0;
     this.#from = 0;
@@ -99,7 +99,7 @@ export class FrameReader {
     this.#handOn(chunk);
   }
 
-  /** Gives where it stopped reading: the head may go on in the next chunk. */
+  /** Reads frame header bytes and returns the offset reached. The header may continue in the next chunk. */
   #takeHead(chunk: Uint8Array, start: number): number {
     let at = start;
     while (this.#headLength < this.#headSize()) {
@@ -116,7 +116,7 @@ export class FrameReader {
     return at;
   }
 
-  /** As far as it can be known from what has come. */
+  /** Returns the size of the frame header, as far as the bytes received so far determine it. */
   #headSize(): number {
     if (this.#headLength < 2) {
       return 2;
@@ -127,7 +127,7 @@ export class FrameReader {
     return 2 + lengthBytes + ((second & maskBit) === 0 ? 0 : maskBytes);
   }
 
-  /** Null, or what is wrong with the frame. */
+  /** Starts a frame from its complete header. Returns an error message if the header is invalid, and otherwise null. */
   #begin(): string | null {
     const [first = 0, second = 0] = this.#head;
     const kind = first & opcodeBits;
@@ -287,7 +287,7 @@ export class FrameReader {
     }
   }
 
-  /** Takes the mask off `length` bytes at `at`, and puts them to `to`, which is not behind them. */
+  /** Unmasks `length` bytes at offset `at` and stores them at offset `to`, which must not be greater than `at`. */
   #unmask(bytes: Uint8Array, at: number, length: number, to: number): void {
     const end = at + length;
     let from = at;
@@ -313,7 +313,7 @@ export class FrameReader {
   }
 }
 
-/** Nothing at all, or a code that peers may send, and maybe a reason. */
+/** A valid close body is empty, or a status code that peers may send followed by an optional reason. */
 function isValidCloseBody(body: Uint8Array): boolean {
   const [high, low] = body;
   if (high === undefined || low === undefined) {

@@ -1,4 +1,4 @@
-// Asks the other side of an open connection for a websocket, and opens a wire when that agrees.
+// Performs the client side of a WebSocket upgrade over an open connection.
 
 import { createHash, randomBytes } from "node:crypto";
 import { NetworkError } from "../base/server-error.ts";
@@ -8,9 +8,9 @@ import { exitingOnError } from "./fatal-errors.ts";
 import type { Packing } from "./websocket-wire.ts";
 import { WebsocketWire } from "./websocket-wire.ts";
 
-/** What the standard has peers hash together with their key. */
+/** The GUID that RFC 6455 appends to the key to compute Sec-WebSocket-Accept. */
 export const keySuffix = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
-/** With the value "true", in request and answer: the frames of who asked have no masks. */
+/** If this header is "true" in both the request and the response, the client sends unmasked frames. */
 export const unmaskedHeader = "Nats-No-Masking";
 const offer = "permessage-deflate; server_no_context_takeover; client_no_context_takeover";
 const keyBytes = 16;
@@ -20,7 +20,7 @@ const headEnd = "\r\n\r\n";
 export interface Asking {
   readonly socket: Socket;
   readonly request: WebsocketRequest;
-  /** If the other side takes compressed messages. */
+  /** Used if the server agrees to compression. */
   readonly packing: Packing;
   readonly open: (wire: Wire) => WireHandlers;
   readonly fail: (error: NetworkError) => void;
@@ -55,7 +55,7 @@ export class WebsocketRequester implements SocketHandlers {
       ...(request.isUnmasked ? [`${unmaskedHeader}: true`] : []),
     ];
     const head = Buffer.from(`${lines.join("\r\n")}${headEnd}`);
-    // A connection that was just opened takes so little.
+    // The send buffer of a new connection always has space for this short request.
     socket.write(head, 0, head.length);
   }
 

@@ -1,5 +1,5 @@
-// One websocket over one connection, from its upgrade to its end: frames out, frames in, and the words of farewell. What
-// the connection has not taken yet waits here.
+// Runs an established WebSocket over a socket: it sends and receives frames, performs the closing handshake, and buffers the
+// output that the socket has not accepted yet.
 
 import { NetworkError } from "../base/server-error.ts";
 import type { Socket } from "../ports/network.ts";
@@ -18,7 +18,7 @@ const codeBytes = 2;
 const longestHead = 14;
 const maskBit = 0x80;
 const maskBytes = 4;
-/** A peer that sends pings and reads no answers is not answered any more. */
+/** Pings are ignored once this many bytes are unsent, so that a peer that does not read cannot grow the buffer. */
 const maxUnsentPongs = 64 * 1024;
 const goingAway = 1001;
 const ignoringHandlers: WireHandlers = { message() {}, drain() {}, close() {} };
@@ -28,14 +28,14 @@ export interface Packing extends Inflating {
   deflate(bytes: Uint8Array): Uint8Array;
 }
 
-/** Frames are put together here; what is not taken at once is copied. */
+/** The shared buffer in which frames are assembled. Bytes that the socket does not accept immediately are copied out. */
 let scratch: Uint8Array = new Uint8Array(64 * 1024 + longestHead);
 
-/** A server's side, unless it is said otherwise. */
+/** The masking rules for one side of a WebSocket. The default is the server's side. */
 export interface Masking {
-  /** Ours have masks. */
+  /** Outgoing frames are masked. */
   readonly masks: boolean;
-  /** Frames of the other side must. */
+  /** Incoming frames must be masked. */
   readonly wantsMasks: boolean;
 }
 
@@ -50,9 +50,9 @@ export class WebsocketWire implements Wire, FrameHandlers {
   #unsentBytes = 0;
   #handlers: WireHandlers = ignoringHandlers;
   #error: Error | undefined;
-  /** A close frame went out, and nothing may follow it. */
+  /** True once a close frame has been sent. No frame may follow it. */
   #hasSentClose = false;
-  /** What becomes of the connection when all was sent. */
+  /** The socket method to call once all buffered data has been sent. */
   #ending: "shutdown" | "end" | null = null;
   #isClosed = false;
 
@@ -83,7 +83,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     return this.#unsentBytes;
   }
 
-  /** `response` goes before all frames. */
+  /** `response` is the HTTP upgrade response, which is sent before any frame. */
   open(response: Uint8Array, open: (wire: Wire) => WireHandlers): void {
     if (response.length > 0) {
       this.#write(response, response.length);
@@ -120,7 +120,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     this.#socket.terminate();
   }
 
-  /** Because the server stops: nobody waits for what the peer says to it. */
+  /** Closes the WebSocket because the server is stopping, without waiting for the peer's close frame. */
   goAway(): void {
     this.#sendFinalWrites(goingAway, "");
     if (this.#unsentBytes === 0) {
@@ -130,7 +130,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     }
   }
 
-  // --- what the connection tells
+  // --- socket events
 
   data(chunk: Uint8Array): void {
     this.#reader.take(chunk);
@@ -167,7 +167,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     }
   }
 
-  // --- what its frames tell
+  // --- frame events
 
   message(bytes: Uint8Array): void {
     this.#handlers.message(bytes);
@@ -180,7 +180,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
   }
 
   leave(body: Uint8Array): void {
-    // The same code says that it was understood; without one there is none to say.
+    // Acknowledge the close by echoing the peer's status code, if it sent one.
     this.#sendFrame(opcode.close, body.subarray(0, codeBytes));
     this.#hasSentClose = true;
     this.#endWith("end");
@@ -225,7 +225,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
     this.#write(scratch, start + body.length);
   }
 
-  /** Takes the first `length` bytes, whose memory is free afterwards. */
+  /** Writes or buffers the first `length` bytes. The caller may reuse the array afterwards. */
   #write(bytes: Uint8Array, length: number): void {
     const taken = this.#unsentBytes === 0 ? this.#socket.write(bytes, 0, length) : 0;
     if (taken >= 0 && taken < length) {
@@ -235,7 +235,7 @@ export class WebsocketWire implements Wire, FrameHandlers {
   }
 }
 
-/** Gives its length. */
+/** Writes a frame header and returns its length. */
 function writeHead(into: Uint8Array, kind: number, length: number): number {
   into[0] = finalBit | kind;
   if (length < 126) {
@@ -253,7 +253,7 @@ function writeHead(into: Uint8Array, kind: number, length: number): number {
   return longestHead - maskBytes;
 }
 
-/** The mask, and behind it the body under it. Gives where that begins. */
+/** Writes a masking key at `at`, followed by the masked body. Returns the offset of the body. */
 function writeMasked(into: Uint8Array, at: number, body: Uint8Array): number {
   into[1] = (into[1] ?? 0) | maskBit;
   const mask = crypto.getRandomValues(into.subarray(at, at + maskBytes));

@@ -1,20 +1,19 @@
 #!/bin/sh
-# Becomes `main` (the program) or `child` (the process of midge/node), whichever comes first, with the arguments behind it. Runs
-# in the Bun that the package `bun` installed, looked for as Node.js looks for packages, else in that of this machine. A shell
-# script, as Node.js cannot replace itself by another program: signals, exit code and process
-# id are the server's own.
+# Runs `main` (the program) or `child` (the process of midge/node), as named by the first argument, with the remaining arguments.
+# Uses the Bun installed by the `bun` package, found the way Node.js resolves packages, or else the machine's Bun. This is a
+# shell script because Node.js cannot exec another program: with exec, signals, exit code and process ID are the server's own.
 
 start() {
   bun=$1
   shift
-  # The folder that the program is started in must not change what it does.
+  # Files in the working directory (.env, bunfig.toml) must not change the program's behaviour.
   BUN_BE_BUN=1 exec "$bun" --no-env-file --config=/dev/null "$@"
 }
 
 folder=$(dirname -- "$(readlink -f -- "$0")")
 entry=$1
 shift
-# Packed, each is one file, which starts in half the time; from git they are the sources.
+# A published package has each entry point as one bundle, which starts in half the time. A git checkout runs the sources.
 if [ -f "$folder/../../dist/package/$entry.js" ]; then
   entry=$folder/../../dist/package/$entry.js
 elif [ "$entry" = main ]; then
@@ -27,7 +26,7 @@ set -- "$entry" "$@"
 while [ "$folder" != / ]; do
   package=$(readlink -f -- "$folder/node_modules/bun")
   if [ -f "$package/bin/bun.exe" ]; then
-    # Where install scripts are not run it stays a script of some bytes that only complains.
+    # If install scripts were not run, this file is only a small stub that prints an error.
     if [ "$(wc -c <"$package/bin/bun.exe")" -gt 100000 ]; then
       start "$package/bin/bun.exe" "$@"
     fi

@@ -1,4 +1,4 @@
 #!/bin/sh
-# The `midge` command of an installed package: the program, run by the Bun that the package brings.
+# Implements the `midge` command of an installed package by running the program with the Bun that the package depends on.
 folder=$(dirname -- "$(readlink -f -- "$0")")
 exec /bin/sh "$folder/bun.sh" main "$@"

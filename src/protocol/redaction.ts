@@ -1,4 +1,4 @@
-// Removes credentials from protocol input before it is logged. In case of doubt it shows too little.
+// Removes credentials from protocol input before it is logged. When in doubt, it redacts more rather than less.
 
 import { goQuoteBytes } from "./go-quote.ts";
 
@@ -7,8 +7,8 @@ const maxShownBytes = 64;
 const redacted = "[REDACTED]";
 
 /**
- * Works on the decoded JSON, so that neither escapes nor the case of a name hide a secret. What is no JSON is not shown
- * at all: nobody knows what it holds.
+ * Redacts the parsed JSON, so that escapes or a different case in a field name cannot hide a secret. Invalid JSON is redacted
+ * entirely, because its contents are unknown.
  */
 export function redactedConnect(json: string): string {
   try {

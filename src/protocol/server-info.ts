@@ -1,30 +1,30 @@
-// INFO: what the server says of itself. It knows the order of the fields and which are left out when empty, byte for
-// byte as clients and their tests know them; where the values come from is not its matter.
+// Encodes the INFO message. The field order and the omission of empty fields match nats-server byte for byte, because clients and
+// their tests depend on them.
 
-/** Fields with a `null`, false, 0, "" or empty value are left out, except those marked as always there. */
+/** Fields that are null, false, 0, "" or empty are omitted, except those marked "Always sent". */
 export interface ServerInfo {
-  /** Always there. */
+  /** Always sent. */
   readonly serverId: string;
-  /** Always there. */
+  /** Always sent. */
   readonly serverName: string;
-  /** Always there. */
+  /** Always sent. */
   readonly version: string;
-  /** Always there. */
+  /** Always sent. */
   readonly protocol: number;
   readonly gitCommit: string;
-  /** Always there: the runtime. */
+  /** Always sent. Holds the name and version of the runtime. */
   readonly go: string;
-  /** Always there. */
+  /** Always sent. */
   readonly host: string;
-  /** Always there. */
+  /** Always sent. */
   readonly port: number;
-  /** Always there. */
+  /** Always sent. */
   readonly headers: boolean;
   readonly authRequired: boolean;
   readonly tlsRequired: boolean;
   readonly tlsVerify: boolean;
   readonly tlsAvailable: boolean;
-  /** Always there. */
+  /** Always sent. */
   readonly maxPayload: number;
   readonly jetstream: boolean;
   readonly ip: string;
@@ -38,7 +38,7 @@ export interface ServerInfo {
   readonly websocketConnectUrls: readonly string[];
   readonly lameDuckMode: boolean;
   readonly compression: string;
-  /** This INFO answers a CONNECT. */
+  /** True if this INFO is the response to a CONNECT. */
   readonly connectInfo: boolean;
   readonly remoteAccount: string;
   readonly isSystemAccount: boolean;
@@ -46,7 +46,7 @@ export interface ServerInfo {
   readonly xkey: string;
 }
 
-/** Nothing said: to be spread under what is. */
+/** Default values, to be spread before the fields that the caller sets. */
 export const emptyServerInfo: ServerInfo = {
   serverId: "",
   serverName: "",
@@ -95,7 +95,7 @@ const alwaysThere: ReadonlySet<string> = new Set([
 
 const encoder: TextEncoder = new TextEncoder();
 
-/** The whole line: `INFO {...} ` and its line end. */
+/** Returns the complete protocol line: `INFO {...} ` followed by CRLF. */
 export function infoLine(info: ServerInfo): Uint8Array {
   return encoder.encode(`INFO ${infoJson(info)} \r\n`);
 }
@@ -147,7 +147,7 @@ function isEmpty(value: FieldValue): boolean {
   return typeof value === "object" ? value.length === 0 : !value;
 }
 
-/** JSON as it is safe inside HTML: the five characters that clients of the reference have always seen escaped. */
+/** Escapes the five characters that nats-server's JSON encoder escapes for HTML safety. */
 function escapedForHtml(json: string): string {
   return json.replace(
     /[<>&\u2028\u2029]/g,

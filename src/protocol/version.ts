@@ -1,13 +1,13 @@
-// Our version, the protocol version we speak, and the server version we are compatible with.
+// Defines Midge's version, the protocol version, and the nats-server version that Midge is compatible with.
 
-/** What clients and tools take for the server's version: the reference whose features we announce. */
+/** The version reported to clients and tools: the nats-server release whose features Midge advertises. */
 export const serverVersion = "2.15.0";
-/** Our own. */
+/** Midge's own version. */
 export const productVersion = "0.1.0";
 export const protocolVersion = 1;
-/** Where others show a commit: our name, so that whoever looks can tell. */
+/** Reported where nats-server reports its commit, so that operators can recognize a Midge server. */
 export const gitCommit: string = `midge-${productVersion}`;
-/** Where others show their Go version. */
+/** Reported where nats-server reports its Go version. */
 export const runtime = "bun1.4.5";
-/** Of --version, behind the program's name. */
+/** Printed by --version after the program name. */
 export const product: string = `v${serverVersion} (midge ${productVersion})`;

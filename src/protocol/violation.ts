@@ -1,5 +1,5 @@
-// Every error a client can be told of: its text, whether the connection ends, and for which reason. It does not know
-// when they happen.
+// Defines the protocol errors that a client can receive: the text of each, whether it closes the connection, and the close
+// reason.
 
 import { type ClosedReason, closedReason } from "./closed-reason.ts";
 import { goQuote, goQuoteBytes } from "./go-quote.ts";
@@ -11,7 +11,7 @@ export interface OpenViolation {
   readonly isSent: true;
 }
 
-/** An error that ends the connection. Some are only logged: the client sees its connection close. */
+/** An error that closes the connection. If `isSent` is false it is only logged, and the client just sees the disconnect. */
 export interface ClosingViolation {
   readonly text: string;
   readonly closes: true;
@@ -75,7 +75,7 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
     closedReason.maxAccountConnectionsExceeded,
   ),
   maxControlLine: closing("maximum control line exceeded", closedReason.maxControlLineExceeded),
-  /** To a client whose new limit is below what it has; a SUB beyond the limit is `tooManySubscriptions`. */
+  /** Sent when a lowered limit is below the client's subscription count. A SUB over the limit gets `tooManySubscriptions`. */
   maxSubscriptions: closing(
     "maximum subscriptions exceeded",
     closedReason.maxSubscriptionsExceeded,
@@ -94,9 +94,9 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   leafnodePort: closing("attempted to connect to leaf node port", closedReason.wrongPort),
   gatewayPort: closing("attempted to connect to gateway port", closedReason.wrongPort),
   wrongPort: closing("attempted to connect to wrong port", closedReason.wrongPort),
-  /** Not sent: the reference only logs it. */
+  /** Not sent to the client, because nats-server only logs it. */
   headersNotSupported: silent("message headers not supported"),
-  /** Wrong argument counts and sizes, a CONNECT that cannot be read. Not sent. */
+  /** A wrong argument count or size, or an unparsable CONNECT. Not sent to the client. */
   badArguments: silent("bad or missing arguments"),
 
   invalidPublishSubject: open("Invalid Publish Subject"),
@@ -106,7 +106,7 @@ export const violation: Readonly<Record<ClosingName, ClosingViolation>> &
   failedAccountRegistration: open("Failed Account Registration"),
 };
 
-/** Subjects may come as the client's bytes, which need not be UTF-8. */
+/** A subject may be passed as the client's raw bytes, which need not be valid UTF-8. */
 type Text = string | Uint8Array;
 
 export function publishViolation(subject: Text): OpenViolation {
@@ -122,7 +122,7 @@ export function subscriptionViolation(subject: Text, queue: Text): OpenViolation
   return open(`Permissions Violation for Subscription to ${quoted(subject)}${using(queue)}`);
 }
 
-/** For a subscription that a reload has taken away. */
+/** The error for a subscription that a configuration reload no longer permits. */
 export function revokedSubscriptionViolation(subject: Text, queue: Text, sid: Text): OpenViolation {
   return open(`${subscriptionViolation(subject, queue).text} (sid ${quoted(sid)})`);
 }

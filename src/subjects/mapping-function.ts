@@ -1,5 +1,5 @@
-// One token of a mapping destination: `$1`, `{{partition(3,1)}}` and the like, read into a value or refused with the
-// text operators know. It does not know which source the destination belongs to.
+// Parses one token of a subject mapping destination, such as `$1` or `{{partition(3,1)}}`, with the error messages of
+// nats-server. Checks against the source subject are in transform.ts.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { trim } from "../base/trim.ts";
@@ -12,7 +12,7 @@ export type CutName =
   | "left"
   | "right";
 
-/** `wildcard` counts the wildcards of the source from 1. */
+/** `wildcard` is the 1-based index of a wildcard in the source subject. */
 export type MappingFunction =
   | { readonly kind: "literal"; readonly text: string }
   | { readonly kind: "wildcard"; readonly wildcard: number }
@@ -47,7 +47,7 @@ const largest32 = 2n ** 31n - 1n;
 type Parsed = Result<MappingFunction, string>;
 type Reader = (token: string, given: readonly string[]) => Parsed;
 
-/** First letters of the words of a name may be of either case. */
+/** The first letter of each word in a function name may be upper or lower case. */
 const readers: ReadonlyMap<string, Reader> = new Map<string, Reader>([
   ["wildcard", readWildcard],
   ["partition", readPartition],
@@ -91,7 +91,7 @@ export function refusal(what: string, token: string): { ok: false; refusal: stri
   return refused(`${what} in ${token}`);
 }
 
-/** "SplitFromleft" is splitFromLeft, "SPLITFROMLEFT" is nothing. */
+/** Maps "SplitFromleft" to "splitFromLeft". Returns "" for an invalid spelling such as "SPLITFROMLEFT". */
 function canonicalName(written: string): string {
   const name = namesByLowerCase.get(written.toLowerCase());
   if (name === undefined) {
@@ -181,7 +181,7 @@ function wrongCountOfTwo(given: readonly string[]): string | null {
   return given.length > 2 ? mappingRefusal.tooManyArguments : null;
 }
 
-/** A decimal that fits 64 bits, or null. */
+/** Parses a decimal integer. Returns null unless it fits in a signed 64-bit integer. */
 function wholeOf(text: string): bigint | null {
   const digits = trim(text, " ");
   if (!integer.test(digits)) {
@@ -196,7 +196,7 @@ function integerOf(text: string): number | null {
   return value === null ? null : Number(value);
 }
 
-/** A number of buckets: what is too large for 32 bits is refused, what is negative wraps as 32 bits do. */
+/** Parses a bucket count. Values above the int32 maximum yield null; values below the minimum wrap to 32 bits. */
 function countOf(text: string): number | null {
   const value = wholeOf(text);
   return value === null || value > largest32 ? null : Number(BigInt.asIntN(32, value));

@@ -1,4 +1,4 @@
-// How two patterns relate: one inside the other, or both matching some subject. Pure rules over tokens.
+// Tests how two subject patterns relate: whether one is a subset of the other, or whether they overlap.
 
 import { hasWildcard } from "./subject.ts";
 import { anyTail, anyToken, tokenEnd, tokensOf } from "./tokens.ts";
@@ -27,7 +27,10 @@ export function isSubsetOfTokens(inner: readonly string[], outer: readonly strin
   return inner.length === outer.length;
 }
 
-/** Whether some subject is matched by both. Makes no tokens: it is asked for very many pairs, most of which soon differ. */
+/**
+ * Returns whether some subject matches both patterns. Avoids allocating tokens, because it is called for many pairs and most
+ * differ early.
+ */
 export function collide(first: string, second: string): boolean {
   if (first === second) {
     return true;
@@ -74,7 +77,7 @@ function isSameToken(
   return same === length;
 }
 
-/** Whether the pattern matches a published subject, whose tokens stand for themselves even when they are `*` or `>`. */
+/** Returns whether the pattern matches a published subject. `*` and `>` in the subject are treated as literal tokens. */
 export function matches(pattern: string, subject: string): boolean {
   const outer = tokensOf(pattern);
   const tokens = tokensOf(subject);

@@ -1,5 +1,5 @@
-// A set of patterns, each with values: which of them match a subject, cover a pattern or share subjects with one.
-// For permissions, exports and the like; the interest of connections lives in the fabric.
+// Maps subject patterns to values, and finds the patterns that match a subject, cover a pattern or overlap one. Used for
+// permissions, exports and similar lists; subscription interest is kept in the fabric instead.
 
 import { isValidSubscription } from "./subject.ts";
 import { anyTail, anyToken, tokensOf } from "./tokens.ts";
@@ -15,12 +15,12 @@ export class PatternSet<Value> {
   readonly #root: Node<Value> = emptyNode();
   #size = 0;
 
-  /** Values added. */
+  /** The number of values added. */
   get size(): number {
     return this.#size;
   }
 
-  /** False, and nothing added, when the pattern is none. */
+  /** Returns false, and adds nothing, if the pattern is invalid. */
   add(pattern: string, value: Value): boolean {
     if (!isValidSubscription(pattern)) {
       return false;
@@ -34,7 +34,7 @@ export class PatternSet<Value> {
     return true;
   }
 
-  /** Values whose pattern matches a published subject; its tokens stand for themselves even when they are wildcards. */
+  /** Returns the values whose pattern matches a published subject. `*` and `>` in the subject are treated as literal tokens. */
   match(subject: string): readonly Value[] {
     const found: Value[] = [];
     const tokens = tokensOf(subject);
@@ -162,7 +162,7 @@ function collectColliding<Value>(
   }
 }
 
-/** All values at least one token below. */
+/** Collects the values of all descendants of the node. */
 function collectBelow<Value>(node: Node<Value>, found: Value[]): void {
   const children = [...node.literals.values(), node.any, node.tail];
   for (const child of children) {

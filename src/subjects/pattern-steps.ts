@@ -1,37 +1,37 @@
-// Patterns followed byte by byte, so that a tree of subjects can be walked only where one of them may still match. A
-// state is one number. Patterns with their wildcards at the same places share a tree of bytes and a state, so that many
-// cost little more than one. It knows nothing of trees of subjects.
+// Matches subject patterns one byte at a time, so that a walk of a subject tree can skip branches where no pattern can match. A
+// matcher state is a single number. Patterns with wildcards at the same positions share one byte trie and one state, so many
+// patterns cost little more than one.
 
 import { anyTail, anyToken, separator, tokensOf } from "./tokens.ts";
 
 const dot = separator.charCodeAt(0);
 
-/** Words of a node: its first child, its next sibling, and the byte that leads to it with its bits. */
+/** A node has three words: its first child, its next sibling, and its incoming byte combined with the flag bits below. */
 const nodeWords = 3;
 const siblingWord = 1;
 const bitsWord = 2;
 const byteMask = 0xff;
-/** A `*` stands here: any bytes but a dot, at least one. */
+/** The node has a `*` wildcard, which matches one or more bytes other than a dot. */
 const tokenBit = 0x100;
-/** A `>` stands here: any bytes, at least one. */
+/** The node has a `>` wildcard, which matches one or more bytes of any value. */
 const tailBit = 0x200;
 /** A pattern ends here. */
 const endBit = 0x400;
 
-/** No subject with these first bytes can match. */
+/** The state in which no subject with the bytes seen so far can match. */
 export const deadState: number = -1;
 export const anyByte: number = -1;
 export const noByte: number = -2;
 
-/** A state is twice the place of a node, and one more when a byte of its wildcard was seen. */
+/** A state is twice a node's index, plus one if the node's wildcard has consumed at least one byte. */
 export class PatternSteps {
-  /** The states to begin with. */
+  /** The initial states, one per trie. */
   readonly starts: readonly number[];
-  /** No node is a child at place 0. */
+  /** Node 0 is always a root, so 0 as a child or sibling means none. */
   readonly #nodes: Int32Array;
   #nodeCount = 0;
 
-  /** Byte text. */
+  /** The patterns are byte text (one character per byte). */
   constructor(patterns: readonly string[]) {
     const max = patterns.reduce((sum, pattern) => sum + pattern.length + 1, 0);
     this.#nodes = new Int32Array(max * nodeWords);
@@ -46,7 +46,7 @@ export class PatternSteps {
     this.starts = [...roots.values()].map((root) => root * 2);
   }
 
-  /** The state behind one more byte. */
+  /** Returns the state after consuming one more byte. */
   step(state: number, byte: number): number {
     const nodes = this.#nodes;
     const at = (state >>> 1) * nodeWords;
@@ -55,7 +55,7 @@ export class PatternSteps {
       if (byte !== dot || (bits & tailBit) !== 0) {
         return state | 1;
       }
-      // Behind the token nothing but a dot leads on.
+      // A dot ends the `*` token, and the node's only possible child is that dot.
       const next = nodes[at] ?? 0;
       return (state & 1) === 1 && next !== 0 ? next * 2 : deadState;
     }
@@ -89,7 +89,7 @@ export class PatternSteps {
     return nodes[child + siblingWord] === 0 ? (nodes[child + bitsWord] ?? 0) & byteMask : anyByte;
   }
 
-  /** Whether one of the patterns matches the subject that lies there. */
+  /** Returns whether any pattern matches the subject in bytes[start, start + length). */
   matchesAt(bytes: Uint8Array, start: number, length: number): boolean {
     for (const begin of this.starts) {
       let state = begin;
@@ -148,7 +148,7 @@ export class PatternSteps {
   }
 }
 
-/** Where the wildcards stand. */
+/** Returns a key that identifies the kinds and positions of a pattern's wildcards. */
 function shapeOf(tokens: readonly string[]): string {
   let shape = "";
   for (const [position, token] of tokens.entries()) {

@@ -1,24 +1,24 @@
-// Many patterns in one tree by tokens, to find out whether any of them share subjects: the cost grows with the patterns,
-// not with their pairs. It walks without recursion, as a subject may have any number of tokens.
+// Stores subject patterns in a token trie to detect overlaps without comparing every pair. The traversal is iterative, because a
+// subject may have any number of tokens.
 
 import { collide } from "./overlap.ts";
 import { anyTail, anyToken, tokensOf } from "./tokens.ts";
 
 interface Node {
-  /** By literal token; null is none. */
+  /** Children by literal token; null if there are none. */
   literals: Map<string, Node> | null;
-  /** `*` at this place. */
+  /** The child for a `*` token. */
   any: Node | null;
-  /** Patterns that end in `>` at this place. */
+  /** The number of patterns that end with `>` after this node. */
   tails: number;
-  /** Patterns that end here. */
+  /** The number of patterns that end at this node. */
   ends: number;
 }
 
-/** How two patterns relate that are looked for: some subject is matched by both, or the first is inside the second. */
+/** The relation to search for: the two patterns overlap ("shares"), or the first is a subset of the second ("inside"). */
 type Relation = "shares" | "inside";
 
-/** Of valid patterns, each counted as often as it was added. */
+/** A multiset of patterns. The patterns must be valid. */
 export class PatternTree {
   readonly #root: Node = newNode();
 
@@ -32,14 +32,14 @@ export class PatternTree {
     }
   }
 
-  /** What was added before. */
+  /** The patterns must have been added before. */
   remove(patterns: readonly string[]): void {
     for (const pattern of patterns) {
       this.#count(pattern, -1);
     }
   }
 
-  /** Whether some subject is matched by one of these and by a pattern in the tree. */
+  /** Returns whether any of these patterns overlaps a pattern in the tree. */
   collides(patterns: readonly string[]): boolean {
     return this.collidesWith(new PatternTree(patterns));
   }
@@ -69,12 +69,12 @@ export class PatternTree {
     return null;
   }
 
-  /** Whether two patterns in the tree share a subject, or are the same. */
+  /** Whether any two patterns in the tree overlap or are equal. */
   get hasCollision(): boolean {
     return relatesToItself(this.#root, "shares");
   }
 
-  /** Whether a pattern in the tree is inside another, or the same. */
+  /** Whether any pattern in the tree is a subset of, or equal to, another. */
   get hasSubset(): boolean {
     return relatesToItself(this.#root, "inside");
   }
@@ -101,8 +101,8 @@ export class PatternTree {
 }
 
 /**
- * The place of the first pattern that shares a subject with a later one, and of the first such later one; null where none
- * do. Found by halves, each judged as a whole.
+ * Returns the index of the first pattern that overlaps a later one, and the index of the first such later pattern. Returns null
+ * if there is no overlap. Uses a binary search that tests each half as a whole.
  */
 export function firstCollision(patterns: readonly string[]): readonly [number, number] | null {
   if (!new PatternTree(patterns).hasCollision) {
@@ -161,7 +161,7 @@ function isEmpty(node: Node | undefined): boolean {
   return node === undefined || (node.ends === 0 && !reachesFurther(node));
 }
 
-/** Whether some pattern has another token behind this place. */
+/** Returns whether any pattern continues past this node. */
 function reachesFurther({ tails, any, literals }: Node): boolean {
   return tails > 0 || any !== null || (literals !== null && literals.size > 0);
 }
@@ -187,7 +187,7 @@ function relatesToItself(root: Node, relation: Relation): boolean {
   return false;
 }
 
-/** Whether a pattern below the first relates so to one below the second; what led there does already. */
+/** Returns whether a pattern under `first` has the relation to one under `second`. The paths to the two nodes already have it. */
 function relate(first: Node, second: Node, relation: Relation): boolean {
   const isMutual = relation === "shares";
   const pairs: Node[] = [first, second];
@@ -209,12 +209,12 @@ function relate(first: Node, second: Node, relation: Relation): boolean {
   }
 }
 
-/** Whether a `>` on one side takes what follows on the other. */
+/** Returns whether a `>` at the first node matches the rest of some pattern under `other`. */
 function takesRest({ tails }: Node, other: Node): boolean {
   return tails > 0 && reachesFurther(other);
 }
 
-/** `*` on one side takes every token on the other. */
+/** Queues the pairs of nodes in which a `*` on one side matches a literal token on the other. */
 function addAnyTokens(inner: Node, outer: Node, isMutual: boolean, pairs: Node[]): void {
   if (outer.any !== null) {
     for (const child of inner.literals?.values() ?? []) {
@@ -228,7 +228,7 @@ function addAnyTokens(inner: Node, outer: Node, isMutual: boolean, pairs: Node[]
   }
 }
 
-/** The smaller side is walked. */
+/** Queues the pairs of children that have the same token, iterating over the smaller map. */
 function addSameTokens(inner: Node, outer: Node, pairs: Node[]): void {
   if (inner.any !== null && outer.any !== null) {
     pairs.push(inner.any, outer.any);

@@ -1,18 +1,18 @@
-// The prefixes the server keeps for itself. It says what a name is, not who may use it.
+// Defines the subjects and prefixes that are reserved for the server's own use.
 
-/** Replies of requests that crossed accounts. */
+/** The prefix of reply subjects for requests that cross accounts through a service import. */
 export const serviceReplyPrefix = "_R_.";
 export const ackPrefix = "$JS.ACK.";
 export const gatewayReplyPrefix = "_GR_.";
-/** What gateways of older servers use. */
+/** The gateway reply prefix used by older versions of nats-server. */
 export const oldGatewayReplyPrefix = "$GR.";
-/** Consensus traffic: only in the system account. */
+/** The prefix of Raft traffic, which is allowed only in the system account. */
 export const raftPrefix = "$NRG.";
 export const systemPrefix = "$SYS.";
 export const inboxPrefix = "_INBOX.";
 /** Auth callout requests, which contain the credentials of clients. */
 export const calloutSubject = "$SYS.REQ.USER.AUTH";
-/** Replies to them. It is under `_INBOX` so that a service whose permissions allow `_INBOX.>` can reply. */
+/** The prefix of auth callout replies. It is under `_INBOX` so that a service whose permissions allow `_INBOX.>` can reply. */
 export const calloutReplyPrefix = "_INBOX.$AUTH.";
 /** All auth callout traffic. The last pattern is where a nats-server in the same cluster receives its replies. */
 export const calloutSubjects: readonly string[] = [
@@ -23,7 +23,7 @@ export const calloutSubjects: readonly string[] = [
 /** A queue group only the server itself may join. */
 export const reservedQueue = "_sys_";
 
-/** A reply subject that no client may ask for. */
+/** Returns whether clients are forbidden to use this reply subject. */
 export function isReservedReply(reply: string): boolean {
   return (
     reply.startsWith(serviceReplyPrefix) ||

@@ -1,10 +1,10 @@
-// The records of a subject tree, as they lie in an arena: leaves, which hold a subject's numbers and the rest of its
-// bytes, and forks, which hold a shared prefix and sorted children. It knows one record at a time.
+// Defines the arena layout of the nodes of a subject radix tree. A leaf holds a subject's message count, its first and last
+// sequence, and the remaining bytes of the subject. A fork (inner node) holds a shared prefix and sorted children.
 //
 // leaf   head | messages low | first low | last low | first high + messages high << 21 | last high | rest of the subject
 // fork   head | count, capacity << 16 | leaf that ends here | prefix | keys (sparse) | children
 //
-// The head holds the kind (2 bits), for a leaf whether first and last are doubtful (2 bits), and the length of the bytes.
+// The head holds the kind (2 bits), a leaf's stale flags for first and last (2 bits), and the length of the bytes.
 
 export const leafKind = 1;
 export const sparseKind = 2;
@@ -17,7 +17,7 @@ export const lengthShift = 4;
 export const leafWords = 6;
 export const forkWords = 3;
 export const terminalWord = 2;
-/** A fork with more children has a place for each byte. */
+/** A fork with more children than this is dense: it has a child reference for every byte value. */
 const maxSparseChildren = 96;
 const denseChildren = 256;
 const twoTo32 = 2 ** 32;
@@ -40,13 +40,13 @@ export function leafSize(length: number): number {
   return leafWords + wordsFor(length);
 }
 
-/** Of a sparse fork; a dense one has no keys. */
+/** Returns a fork's size in words. Only a sparse fork stores keys. */
 export function forkSize(length: number, capacity: number): number {
   const keys = capacity === denseChildren ? 0 : wordsFor(capacity);
   return forkWords + wordsFor(length) + keys + capacity;
 }
 
-/** The capacity of a fork that is to hold so many children. */
+/** Returns the capacity to allocate for a fork with `count` children. */
 export function capacityFor(count: number): number {
   if (count > maxSparseChildren) {
     return denseChildren;
@@ -61,7 +61,7 @@ export function capacityFor(count: number): number {
   return Math.ceil(count / step) * step;
 }
 
-/** How a fork with a capacity is marked. */
+/** Returns whether a fork with this capacity is sparse or dense. */
 export function forkKind(capacity: number): number {
   return capacity === denseChildren ? denseKind : sparseKind;
 }
@@ -74,19 +74,19 @@ export function capacityOf(words: Uint32Array, at: number): number {
   return (words[at + 1] ?? 0) >>> 16;
 }
 
-/** Where in the page the children of a fork lie, in words. */
+/** Returns the word offset of a fork's children within its page. */
 export function childrenAt(words: Uint32Array, at: number): number {
   const head = words[at] ?? 0;
   const keys = kindOf(head) === denseKind ? 0 : wordsFor(capacityOf(words, at));
   return at + forkWords + wordsFor(lengthOf(head)) + keys;
 }
 
-/** Where in the page the keys of a sparse fork lie, in bytes. */
+/** Returns the byte offset of a sparse fork's keys within its page. */
 export function keysAt(words: Uint32Array, at: number): number {
   return (at + forkWords + wordsFor(lengthOf(words[at] ?? 0))) * 4;
 }
 
-/** Which place among the sorted keys the byte has, or would have. */
+/** Returns the index of `byte` among the sorted keys, or the index at which to insert it. */
 export function placeOf(bytes: Uint8Array, keys: number, count: number, byte: number): number {
   let low = 0;
   let high = count;
@@ -101,7 +101,7 @@ export function placeOf(bytes: Uint8Array, keys: number, count: number, byte: nu
   return low;
 }
 
-/** The word in the page that refers to the child under a byte; -1 when there is none. */
+/** Returns the page offset of the word that references the child for `byte`, or -1 if there is no such child. */
 export function childPlace(words: Uint32Array, at: number, byte: number): number {
   const head = words[at] ?? 0;
   const prefixEnd = at + forkWords + (((head >>> lengthShift) + 3) >>> 2);
@@ -110,7 +110,7 @@ export function childPlace(words: Uint32Array, at: number, byte: number): number
   }
   const counts = words[at + 1] ?? 0;
   const count = counts & 0xffff;
-  // Four keys at a time: a byte of `odd` is zero where the key is the one.
+  // Compare four keys at a time: a byte of `odd` is zero where the key matches.
   const wanted = byte * 0x01010101;
   for (let place = 0, word = prefixEnd; place < count; place += 4, word++) {
     const odd = (words[word] ?? 0) ^ wanted;
@@ -123,7 +123,10 @@ export function childPlace(words: Uint32Array, at: number, byte: number): number
   return -1;
 }
 
-/** Without a sum where none is needed: the runtime would take its result for a fraction, and all that it is counted into. */
+/**
+ * Skips the addition when `high` is 0, because the JIT compiler would treat the sum, and values derived from it, as floating
+ * point.
+ */
 function joined(low: number, high: number): number {
   return high === 0 ? low : low + high * twoTo32;
 }

@@ -1,5 +1,5 @@
-// Makes and changes the records of a subject tree: leaves and forks in an arena. It knows a record and its children, not
-// the tree: whoever calls relinks the record when a change had to move it.
+// Creates and modifies the leaves and forks of a subject tree in an arena. A change may move a record, in which case the caller
+// must update the parent's reference to it.
 
 import { WordArena } from "../base/word-arena.ts";
 import {
@@ -45,13 +45,13 @@ export class SubjectRecords {
     return lengthOf(this.head(record));
   }
 
-  /** A copy of the bytes of a record: the rest of a leaf, the prefix of a fork. */
+  /** Returns a copy of a record's bytes: the suffix of a leaf, or the prefix of a fork. */
   bytesOf(record: number): Uint8Array {
     const start = this.#bytesAt(record);
     return this.#arena.bytesOf(record).slice(start, start + this.length(record));
   }
 
-  /** How many of its bytes are those from `at` on. */
+  /** Returns the length of the common prefix of the record's bytes and bytes[at, end). */
   sharedLength(record: number, bytes: Uint8Array, at: number, end: number): number {
     const page = this.#arena.bytesOf(record);
     const start = this.#bytesAt(record);
@@ -102,7 +102,7 @@ export class SubjectRecords {
     return childPlace(words, WordArena.offset(fork), byte);
   }
 
-  /** There is no child under the byte. Gives the fork, which may have moved. */
+  /** Adds a child for `byte`, which must not have one yet. Returns the fork, which may have moved. */
   addChild(fork: number, byte: number, child: number): number {
     const count = countOf(this.#arena.wordsOf(fork), WordArena.offset(fork));
     const roomy = this.#isFull(fork) ? this.#withCapacity(fork, capacityFor(count + 1)) : fork;
@@ -124,7 +124,7 @@ export class SubjectRecords {
     return roomy;
   }
 
-  /** There is a child under the byte. Gives the fork, which may have moved; it may have a single branch, or none. */
+  /** Removes the existing child for `byte`. Returns the fork, which may have moved and may be left with one child or none. */
   dropChild(fork: number, byte: number): number {
     const words = this.#arena.wordsOf(fork);
     const offset = WordArena.offset(fork);
@@ -140,12 +140,12 @@ export class SubjectRecords {
       page.copyWithin(keys + place, keys + place + 1, keys + count + 1);
       words.copyWithin(children + place, children + place + 1, children + count + 1);
     }
-    // Shrinks late, so that one subject coming and going moves nothing.
+    // Shrink with hysteresis, so that repeatedly adding and removing one subject does not reallocate the fork.
     const wanted = capacityFor(count + (count >>> 2) + 1);
     return wanted < capacityOf(words, offset) / 2 ? this.#withCapacity(fork, wanted) : fork;
   }
 
-  /** The fork, or its only branch in its place. */
+  /** Merges a fork that has only one branch into that branch. Returns the record that takes its place, or the unchanged fork. */
   joined(fork: number): number {
     const words = this.#arena.wordsOf(fork);
     const offset = WordArena.offset(fork);
@@ -170,7 +170,7 @@ export class SubjectRecords {
     return this.withBytes(child, whole);
   }
 
-  /** The record with other bytes; the old one is freed. */
+  /** Returns a copy of the record with different bytes, and frees the original. */
   withBytes(record: number, bytes: Uint8Array): number {
     const head = this.head(record);
     const oldSize = this.#sizeOf(record);
@@ -191,7 +191,7 @@ export class SubjectRecords {
     return made;
   }
 
-  /** Copies all below a root to a new arena, and forgets the old one. Gives the new root. */
+  /** Copies the tree under `root` to a new arena and discards the old arena. Returns the new root. */
   compact(root: number): number {
     const old = this.#arena;
     this.#arena = new WordArena();
@@ -254,7 +254,7 @@ export class SubjectRecords {
     return byte;
   }
 
-  /** The fork with room for other many children; the old one is freed. */
+  /** Returns a copy of the fork with a different capacity, and frees the original. */
   #withCapacity(fork: number, capacity: number): number {
     const made = this.makeFork(this.bytesOf(fork), capacity);
     const from = this.#arena.wordsOf(fork);

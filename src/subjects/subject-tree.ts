@@ -1,5 +1,5 @@
-// Literal subjects and for each how many messages it has, the first and the last: a radix tree in an arena, so that
-// millions of subjects are no objects. It knows nothing of streams; what first and last mean, its owner knows.
+// Maps literal subjects to their message count and their first and last sequence. It is a radix tree in an arena, so that
+// millions of subjects need no heap objects.
 
 import { WordArena } from "../base/word-arena.ts";
 import {
@@ -20,7 +20,7 @@ import {
 import { SubjectRecords } from "./subject-records.ts";
 import { type SubjectVisit, walkAll, walkMatching } from "./subject-walk.ts";
 
-/** An arena that uses less than this share of its memory is copied. */
+/** The arena is compacted when less than 1/`sparseShare` of its memory is in use. */
 const sparseShare = 4;
 const smallArenaBytes = 1 << 20;
 
@@ -31,16 +31,16 @@ export interface SubjectTreeDump {
   readonly pages: readonly Uint8Array[];
 }
 
-/** A handle names a subject's entry until the next insert or remove. 0 is none. */
+/** A handle identifies a subject's entry and is valid until the next insert or remove. Handle 0 means not found. */
 export class SubjectTree {
   readonly #records: SubjectRecords = new SubjectRecords();
   #root = 0;
   #size = 0;
-  /** The subject asked for last, also as bytes, and its entry: who asks for one mostly asks again. 0 is not known. */
+  /** Caches the last subject looked up, its bytes and its entry (0 if unknown), because lookups usually repeat. */
   #known = "";
   #key: Uint8Array = new Uint8Array(64);
   #knownEntry = 0;
-  /** Where the reference to the record last found stands: the page's record, and the word; 0 is the root. */
+  /** The location of the reference to the current record: the parent record (0 for the root) and a word offset in its page. */
   #linkRecord = 0;
   #linkWord = 0;
 
@@ -52,7 +52,7 @@ export class SubjectTree {
     return this.#records.arena.memoryBytes + this.#key.length + 128;
   }
 
-  /** Byte text. */
+  /** Returns the handle of a subject, which is given as byte text. */
   find(subject: string): number {
     if (this.#knownEntry === 0 || subject !== this.#known) {
       this.#loadKey(subject);
@@ -67,7 +67,7 @@ export class SubjectTree {
       : this.#search(bytes, start, length);
   }
 
-  /** The entry of the subject; a new one has zeros. */
+  /** Returns the subject's handle, creating a zeroed entry if there is none. */
   insert(subject: string): number {
     const found = this.find(subject);
     if (found !== 0) {
@@ -78,7 +78,7 @@ export class SubjectTree {
     return this.#knownEntry;
   }
 
-  /** False when it was not there. */
+  /** Returns false if the subject was not present. */
   remove(subject: string): boolean {
     this.#loadKey(subject);
     return this.removeAt(this.#key, 0, subject.length);
@@ -127,7 +127,7 @@ export class SubjectTree {
     );
   }
 
-  /** Two marks that the owner may set on an entry; they change nothing here. */
+  /** Sets the flags that mark an entry's first and last sequence as stale. The tree only stores them. */
   setStale(handle: number, isFirstStale: boolean, isLastStale: boolean): void {
     const words = this.#records.arena.wordsOf(handle);
     const at = WordArena.offset(handle);
@@ -135,7 +135,7 @@ export class SubjectTree {
     words[at] = ((words[at] ?? 0) & ~(staleFirst | staleLast)) | staleFlags;
   }
 
-  /** Whether there are subjects, and each begins with this byte text: known without looking at them. */
+  /** Returns whether the tree is non-empty and every subject starts with this byte text. Only the root is examined. */
   allBegin(prefix: string | null): boolean {
     if (prefix === null || this.#root === 0) {
       return false;
@@ -149,14 +149,14 @@ export class SubjectTree {
   }
 
   /**
-   * All in order of bytes, or those behind a byte text, until `visit` gives false. Entries may be set meanwhile, not inserted or
-   * removed.
+   * Visits the subjects that sort after `after` (all, if it is "") in byte order, until `visit` returns false. The visitor may
+   * update entries, but must not insert or remove any.
    */
   each(visit: SubjectVisit, after = ""): void {
     walkAll(this.#records.arena, this.#root, visit, after);
   }
 
-  /** The same of those that one of the patterns matches, each once; visits no branch where none can match. */
+  /** Like `each`, for the subjects that match any of the patterns. Visits each once, and skips branches that cannot match. */
   match(patterns: readonly string[], visit: SubjectVisit, after = ""): void {
     walkMatching(this.#records.arena, this.#root, patterns, visit, after);
   }
@@ -168,7 +168,7 @@ export class SubjectTree {
     this.#knownEntry = 0;
   }
 
-  /** All as it lies, for `load`: views to write before the next change. */
+  /** Returns the raw state for `load`. The pages are views, so write them out before the next change. */
   dump(): SubjectTreeDump {
     return {
       root: this.#root,
@@ -178,7 +178,7 @@ export class SubjectTree {
     };
   }
 
-  /** Takes what `dump` gave, which must be whole: nothing is checked but lengths. */
+  /** Restores the output of `dump`. Only the page lengths are validated, so the data must be intact. */
   load(dump: SubjectTreeDump): boolean {
     this.#knownEntry = 0;
     if (!this.#records.arena.load(dump.pages, dump.freeWords)) {
@@ -261,7 +261,7 @@ export class SubjectTree {
     }
   }
 
-  /** The subject is not there. */
+  /** Inserts a subject that is not yet in the tree. */
   #add(bytes: Uint8Array, start: number, end: number): number {
     const records = this.#records;
     let at = start;
@@ -293,7 +293,7 @@ export class SubjectTree {
     return this.#root;
   }
 
-  /** Puts a fork before a record, behind the bytes that it shares with the new subject. Gives the new entry. */
+  /** Inserts a fork above `record`, holding the bytes that it shares with the new subject. Returns the new subject's entry. */
   #split(record: number, shared: number, bytes: Uint8Array, at: number, end: number): number {
     const records = this.#records;
     const known = records.bytesOf(record);
@@ -314,7 +314,7 @@ export class SubjectTree {
     return leaf;
   }
 
-  /** False when the subject is not there. */
+  /** Returns false if the subject is not present. */
   #takeOut(bytes: Uint8Array, start: number, length: number): boolean {
     const entry = this.findAt(bytes, start, length);
     if (entry === 0) {

@@ -1,5 +1,5 @@
-// Walks a subject tree in order of bytes: all of it, or only the branches where one of some patterns may match. It changes
-// nothing.
+// Traverses a subject tree in byte order without modifying it, either completely or only along the branches that may match a set
+// of patterns.
 
 import { byteTextAt } from "../base/byte-text.ts";
 import { WordArena } from "../base/word-arena.ts";
@@ -18,40 +18,40 @@ import {
   terminalWord,
 } from "./subject-node.ts";
 
-/** Gives the subject when asked to; it may be left unread. Giving false ends the walk. */
+/** Called for each subject; returning false ends the walk. The subject's string is only built if `subject.text` is read. */
 export type SubjectVisit = (handle: number, subject: SubjectBytes) => boolean | undefined;
 
 const byteValues = 256;
 
-/** The bytes of the subject that a walk has come to. Valid during the visit. */
+/** The subject at the walk's current position. Valid only during the visit. */
 export class SubjectBytes {
   bytes: Uint8Array = new Uint8Array(64);
   length = 0;
-  /** Only what stands behind it is wanted; null when the walk is past it. */
+  /** Only subjects that sort after this one are visited. Null once the walk has passed it. */
   #after: string | null;
 
   constructor(after: string) {
     this.#after = after === "" ? null : after;
   }
 
-  /** Whether all that begins with these bytes stands before what is wanted. */
+  /** True if every subject with the current prefix sorts before `#after`, so that the branch can be skipped. */
   get isBefore(): boolean {
     return this.#after !== null && this.#compareWith(this.#after) < 0;
   }
 
-  /** Whether this subject itself is wanted; then all that follow are. */
+  /** True if the current subject sorts after `#after`, in which case all later subjects do too. */
   get isBehind(): boolean {
     const after = this.#after;
     if (after === null) {
       return true;
     }
-    // Of two that begin alike the shorter one comes first.
+    // If one is a prefix of the other, the shorter sorts first.
     const order = this.#compareWith(after) || this.length - after.length;
     this.#after = order > 0 ? null : after;
     return order > 0;
   }
 
-  /** As far as both go. */
+  /** Compares only up to the length of the shorter of the two. */
   #compareWith(text: string): number {
     const shared = Math.min(this.length, text.length);
     for (let at = 0; at < shared; at++) {
@@ -63,7 +63,7 @@ export class SubjectBytes {
     return 0;
   }
 
-  /** Byte text. */
+  /** The subject as byte text. */
   get text(): string {
     return byteTextAt(this.bytes, 0, this.length);
   }
@@ -91,7 +91,7 @@ export class SubjectBytes {
   }
 }
 
-/** Only subjects behind `after`, a byte text; "" is all. */
+/** Visits the subjects that sort after the byte text `after`, or all subjects if it is "". */
 export function walkAll(arena: WordArena, root: number, visit: SubjectVisit, after: string): void {
   if (root !== 0) {
     visitAll(arena, root, new SubjectBytes(after), visit);
@@ -161,7 +161,7 @@ class MatchingWalk {
   readonly #steps: PatternSteps;
   readonly #visit: SubjectVisit;
   readonly #subject: SubjectBytes;
-  /** The living states of each level on the way down, one level behind the other. */
+  /** A stack of the live matcher states for each level of the current path. */
   #states: Int32Array;
 
   constructor(arena: WordArena, patterns: readonly string[], visit: SubjectVisit, after: string) {
@@ -177,7 +177,7 @@ class MatchingWalk {
     this.#enter(root, 0, this.#steps.starts.length);
   }
 
-  /** False when the visitor ended the walk. States stand at [from, to), those of deeper levels behind them. */
+  /** Returns false if the visitor ended the walk. The live states are at [from, to); deeper levels are stored after them. */
   #enter(record: number, from: number, to: number): boolean {
     const words = this.#arena.wordsOf(record);
     const page = this.#arena.bytesOf(record);
@@ -248,7 +248,7 @@ class MatchingWalk {
     return goesOn;
   }
 
-  /** Puts the states behind some bytes at `to`; gives their end. */
+  /** Advances the states at [from, to) over the given bytes, stores the survivors at `to`, and returns their end index. */
   #follow(page: Uint8Array, start: number, length: number, from: number, to: number): number {
     const end = this.#reserve(to, to - from);
     let kept = to;

@@ -1,15 +1,15 @@
-// Which strings may stand as subjects, and in which role. It knows no permissions and no reserved names.
+// Validates the syntax of subjects and subject patterns. Permissions and reserved prefixes are checked elsewhere.
 
 import { anyTail, anyToken, tokenEnd } from "./tokens.ts";
 
 const space = /[\t\n\f\r ]/;
 
-/** A subject or pattern for configuration and API use: no empty token, no blanks, `>` only at the end. */
+/** Validates a subject or pattern in the configuration or an API: no empty token, no whitespace, `>` only at the end. */
 export function isValidSubject(subject: string): boolean {
   return isValidSubscription(subject) && !space.test(subject);
 }
 
-/** What a SUB may name: as isValidSubject, but any byte the protocol line let through may stand in a token. */
+/** Validates the subject of a SUB. Like `isValidSubject`, but a token may contain any byte that the protocol parser accepts. */
 export function isValidSubscription(subject: string): boolean {
   for (let start = 0; ; ) {
     const end = tokenEnd(subject, start);
@@ -26,7 +26,7 @@ export function isValidSubscription(subject: string): boolean {
   }
 }
 
-/** No empty token and no wildcard: what a pedantic client may publish to. */
+/** Validates a publish subject as for a pedantic client: no empty token and no wildcard. */
 export function isValidLiteral(subject: string): boolean {
   return isValidSubscription(subject) && !hasWildcard(subject);
 }

@@ -1,12 +1,13 @@
-// What an identity may subscribe to: allowed and denied patterns, each perhaps for one queue group only ("foo q1").
-// It knows neither connections nor why the rules are as they are.
+// Evaluates subscribe permissions: lists of allowed and denied patterns, each optionally limited to a queue group ("foo q1").
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import { isSubset } from "./overlap.ts";
 import { PatternSet } from "./pattern-set.ts";
 import { hasWildcard, isValidSubject } from "./subject.ts";
 
-/** "foo.* v1.>": a subject pattern, and the pattern of the queue names it speaks of. Null speaks of all subscriptions. */
+/**
+ * A permission entry such as "foo.* v1.>": a subject pattern and a queue name pattern. A null queue means the entry names none.
+ */
 export interface QueuePattern {
   readonly subject: string;
   readonly queue: string | null;
@@ -21,12 +22,12 @@ export function parseQueuePattern(text: string): Result<QueuePattern, string> {
 }
 
 export class SubscribeRules {
-  /** Null allows all that is not denied. The values are queue patterns, null for entries without one. */
+  /** Null allows everything that is not denied. The values are queue patterns, or null for entries without one. */
   readonly #allow: PatternSet<string | null> | null;
   readonly #deny: PatternSet<string | null>;
   readonly #denied: readonly QueuePattern[];
 
-  /** Entries that do not parse are left out; configuration refuses them earlier. An empty allow list allows all. */
+  /** Invalid entries are ignored, because the configuration rejects them earlier. An empty allow list allows everything. */
   constructor(allow: readonly string[] | null, deny: readonly string[]) {
     const allowed = parsedOf(allow ?? []);
     this.#denied = parsedOf(deny);
@@ -34,15 +35,12 @@ export class SubscribeRules {
     this.#deny = setOf(this.#denied);
   }
 
-  /** `queue` is "" for a plain subscription. A queue named for a subject by the allow list is then the only one allowed. */
+  /** `queue` is "" for a plain subscription. If the allow list names queues for a subject, no other queue may be joined. */
   maySubscribe(subject: string, queue: string): boolean {
     return this.#isAllowed(subject, queue) && !this.#isDenied(subject, queue);
   }
 
-  /**
-   * Whether a subscription that may be made can still be sent messages whose subjects are denied, so that its deliveries
-   * must be filtered.
-   */
+  /** Returns whether a permitted subscription could match denied subjects, so that its deliveries must be filtered. */
   needsDenyFilter(subject: string, queue: string): boolean {
     return (
       (queue !== "" || hasWildcard(subject)) &&
@@ -52,7 +50,7 @@ export class SubscribeRules {
     );
   }
 
-  /** The denied patterns that count for deliveries of a subscription with this queue. */
+  /** Returns the denied patterns that apply to deliveries to a subscription with this queue. */
   deniedFor(queue: string): readonly string[] {
     return this.#denied
       .filter((entry) => entry.queue === null || (queue !== "" && isQueueNamed(queue, entry.queue)))
@@ -60,8 +58,8 @@ export class SubscribeRules {
   }
 
   /**
-   * Covering, not matching: `foo.>` is no part of `foo.*`. The reference lets it pass, taking `>` for a plain token;
-   * that would open what the list closes.
+   * An allow entry must cover the whole subscription: `foo.*` does not allow `foo.>`. nats-server does allow it, because it
+   * treats `>` as a literal token, but that would grant subjects that the list excludes.
    */
   #isAllowed(subject: string, queue: string): boolean {
     if (this.#allow === null) {
@@ -74,7 +72,7 @@ export class SubscribeRules {
       : queues.length < named.length;
   }
 
-  /** Matching, not covering: what reaches beyond the denied pattern at the same place is refused whole. */
+  /** Deny entries are matched with the subscription's wildcards as literal tokens, so denying `foo.*` also rejects `foo.>`. */
   #isDenied(subject: string, queue: string): boolean {
     return this.#deny
       .match(subject)

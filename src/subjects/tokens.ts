@@ -1,5 +1,4 @@
-// Tokens of a subject: the parts between dots. Walks them without making an array where the caller does not need one.
-// It does not know which subjects are valid.
+// Splits a subject into its dot-separated tokens, or scans them without allocating an array. It does not validate the subject.
 
 export const separator = ".";
 export const anyToken = "*";
@@ -9,7 +8,7 @@ export function tokensOf(subject: string): readonly string[] {
   return subject.split(separator);
 }
 
-/** An empty subject has none. */
+/** An empty subject has no tokens. */
 export function tokenCount(subject: string): number {
   if (subject === "") {
     return 0;
@@ -21,7 +20,7 @@ export function tokenCount(subject: string): number {
   return count;
 }
 
-/** Positions count from 1; "" when there is no such token. */
+/** Returns the token at a 1-based position, or "" if there is none. */
 export function tokenAt(subject: string, position: number): string {
   let start = 0;
   for (let left = position; left > 1; left--) {

@@ -1,5 +1,5 @@
-// Rewrites a subject from a source pattern to a destination with mapping functions. It knows neither accounts nor
-// weights; chance comes from the source of randomness it is given.
+// Implements subject transforms, which rewrite a subject that matches a source pattern into a destination with mapping functions.
+// Weighted mappings are handled by the caller.
 
 import { unreachable } from "../base/assert.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
@@ -38,7 +38,7 @@ export class SubjectTransform {
   readonly source: string;
   readonly destination: string;
   readonly #sourceTokens: readonly string[];
-  /** Of the n-th wildcard of the source, the position of its token (from 0). */
+  /** The 0-based token position of each `*` wildcard in the source, in order. */
   readonly #wildcardPositions: readonly number[];
   readonly #steps: readonly MappingFunction[];
   readonly #random: RandomNumbers;
@@ -59,7 +59,7 @@ export class SubjectTransform {
     this.#random = random;
   }
 
-  /** An empty source stands for `>`. The refusal is the text for the operator. */
+  /** An empty source means `>`. The refusal is the error message for the operator. */
   static parse(
     source: string,
     destination: string,
@@ -68,12 +68,12 @@ export class SubjectTransform {
     return SubjectTransform.#parse(source, destination, random, false);
   }
 
-  /** For imports, which must be reversible: only wildcards, and all of them. */
+  /** Parses an import transform, which must be reversible: it may use only wildcard references, and must use all of them. */
   static parseReversible(source: string, destination: string): TransformResult {
     return SubjectTransform.#parse(source, destination, xorshift(), true);
   }
 
-  /** For the mappings of an account: the destination's form is checked more narrowly first. */
+  /** Parses an account mapping, whose destination is subject to stricter syntax checks. */
   static parseMapping(
     source: string,
     destination: string,
@@ -121,12 +121,12 @@ export class SubjectTransform {
       : null;
   }
 
-  /** For a pattern or subject that the caller knows to lie within the source. */
+  /** Rewrites a pattern or subject without checking it. The caller must know that the source covers it. */
   rewrite(subject: string): string {
     return this.#rewrite(tokensOf(subject));
   }
 
-  /** From the destination back to the source; null when functions other than wildcards make that impossible. */
+  /** Returns the inverse transform, or null if functions other than wildcard references make it irreversible. */
   reversed(): SubjectTransform | null {
     const { subject, wildcards } = withoutPlaceholders(this.destination);
     let wildcard = 0;
@@ -172,13 +172,13 @@ export class SubjectTransform {
     }
   }
 
-  /** An index below 1 stands for the first token, as configurations in the field may rely on. */
+  /** An index below 1 selects the subject's first token, which existing configurations may rely on. */
   #wildcard(wildcard: number, tokens: readonly string[]): string {
     return tokens[this.#wildcardPositions[wildcard - 1] ?? 0] ?? "";
   }
 }
 
-/** `foo.*.*` as the destination that changes nothing: `foo.$1.$2`. */
+/** Turns a pattern into its identity destination: `foo.*.*` becomes `foo.$1.$2`. */
 export function withPlaceholders(pattern: string): string {
   let wildcard = 0;
   return tokensOf(pattern)
@@ -186,7 +186,7 @@ export function withPlaceholders(pattern: string): string {
     .join(".");
 }
 
-/** `foo.$2.{{wildcard(1)}}` as the pattern it writes to, `foo.*.*`, and the wildcards written there: 2, 1. */
+/** Turns a destination such as `foo.$2.{{wildcard(1)}}` into its pattern, `foo.*.*`, and its wildcard indexes, [2, 1]. */
 export function withoutPlaceholders(destination: string): {
   readonly subject: string;
   readonly wildcards: readonly number[];
@@ -251,7 +251,7 @@ function stepsOf(
       if (step.kind !== "literal" && step.kind !== "random" && step.kind !== "partition") {
         return refusal(mappingRefusal.outOfRange, token);
       }
-      // Nothing to choose from: the whole subject is the key.
+      // The source has no wildcards, so the partition key is the whole subject.
       steps.push(step.kind === "partition" ? { ...step, wildcards: [] } : step);
       continue;
     }
@@ -287,7 +287,7 @@ function wildcardsUsed(steps: readonly MappingFunction[]): number {
   return steps.reduce((sum, step) => sum + wildcardsOf(step).length, 0);
 }
 
-/** Account mappings refuse some forms that other transforms bear. */
+/** Account mappings reject some destinations that other transforms accept. */
 function mappingDestinationError(destination: string): string | null {
   const tokens = tokensOf(destination);
   for (const [position, token] of tokens.entries()) {
@@ -305,7 +305,7 @@ function mappingDestinationError(destination: string): string | null {
   return null;
 }
 
-/** Sizes are bytes. A size that leaves nothing to cut leaves the token whole. */
+/** `size` is in bytes. The token is returned unchanged unless the size is positive and less than its length. */
 function cut(token: string, name: CutName, size: number): string {
   const bytes = utf8Encoder.encode(token);
   if (size <= 0 || size >= bytes.length) {
@@ -351,7 +351,7 @@ function split(token: string, delimiter: string): string {
   return parts.filter((part) => part !== "").join(".");
 }
 
-/** A generator for callers who have no better one: even, repeatable, not secret. */
+/** The default random source: uniform and deterministic, but not cryptographically secure. */
 function xorshift(): RandomNumbers {
   let state = 0x9e3779b9;
   return {

@@ -1,4 +1,4 @@
-// Certificates are renewed on disk by others: looks for that every minute, and warns of those that run out.
+// Checks every minute whether the certificate files on disk have been renewed, and warns about certificates that expire soon.
 
 import { goTime } from "../base/go-time.ts";
 import { ServerError } from "../base/server-error.ts";
@@ -11,11 +11,11 @@ const lookMillis = 60 * 1000;
 const dayMillis = 24 * 60 * 60 * 1000;
 const warnDays = 14;
 
-/** What is watched. */
+/** A set of certificates that can be reloaded from disk. */
 export interface Renewable {
-  /** When the first of the certificates in force runs out; null without any. */
+  /** The earliest expiry time of the certificates in use, or null if there are none. */
   readonly earliestExpiryMillis: number | null;
-  /** Takes over what the files hold now; false when that is what is in force. Throws ServerError when it cannot be used. */
+  /** Reloads the files. Returns false if they are unchanged. Throws ServerError if they are unusable. */
   renew(): boolean;
 }
 
@@ -59,7 +59,7 @@ export class CertificateWatch implements Disposable {
     this.#warnOfExpiry();
   }
 
-  /** Not at once, and once: a certificate may have been written a moment before its key. */
+  /** Logs an error once, on its second consecutive occurrence, because a certificate may be written shortly before its key. */
   #warn(error: string): void {
     if (error !== this.#error) {
       this.#error = error;
@@ -72,7 +72,7 @@ export class CertificateWatch implements Disposable {
     }
   }
 
-  /** Once a day. */
+  /** Warns at most once a day. */
   #warnOfExpiry(): void {
     const now = this.#clock.wallMillis();
     const expiry = this.#renewable.earliestExpiryMillis;

@@ -1,5 +1,5 @@
-// TLS with servers that are dialled: whom they must be by their certificate, and what they are shown. When the handshake
-// comes, who dials knows.
+// Secures outgoing connections to other servers with TLS: it chooses the expected server name and checks pinned keys. The caller
+// decides when the handshake starts.
 
 import { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";
@@ -8,12 +8,12 @@ import type { Tls, TlsSession, TlsSettings } from "../ports/tls.ts";
 
 export interface DialTlsSettings {
   readonly settings: TlsSettings;
-  /** SHA-256 of public keys, in hex: if there are any, the other server has one of them. */
+  /** Hex SHA-256 digests of public keys. If the list is not empty, the other server's key must be in it. */
   readonly pinnedKeys: readonly string[];
   readonly timeoutMillis: number;
 }
 
-/** The code of errors that say all themselves: a connection was there. */
+/** The error code for a failed handshake on an established connection. The message of such an error is complete as it is. */
 export const tlsError = "ETLS";
 
 type Open = (socket: Socket, session: TlsSession) => SocketHandlers;
@@ -55,10 +55,10 @@ export function isAddress(host: string): boolean {
 export class DialSecurity {
   readonly #tls: Tls;
   readonly #terms: () => DialTlsSettings;
-  /** Servers tell each other's addresses without names: they are expected to have that of one that was configured. */
+  /** The first configured host name. Peers advertise bare IP addresses, so their certificates are checked against this name. */
   #commonName: string | null;
 
-  /** `terms` are asked for at each handshake: certificates are renewed. */
+  /** `terms` is called for each handshake, because certificates may have been renewed. */
   constructor(tls: Tls, terms: () => DialTlsSettings, configured: readonly LinkUrl[]) {
     this.#tls = tls;
     this.#terms = terms;
@@ -69,7 +69,7 @@ export class DialSecurity {
     return this.#terms().timeoutMillis;
   }
 
-  /** As the port for TLS does it, for a connection to `host`. */
+  /** Performs the client handshake with `host`. The callbacks follow the rules of `Tls.secure`. */
   secure(socket: Socket, host: string, open: Open, fail: Fail): Disposable {
     const { settings, timeoutMillis } = this.#terms();
     const common = isAddress(host) ? this.#commonName : null;
@@ -87,7 +87,7 @@ export class DialSecurity {
   }
 }
 
-/** Dials as `network` does, and tells of a connection when it is secured. */
+/** Wraps `network.dial` so that a connection is reported as open only after its TLS handshake. */
 export function securedDialling(
   network: Pick<Network, "dial">,
   kind: "route" | "gateway" | "leafnode",

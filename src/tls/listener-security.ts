@@ -1,5 +1,5 @@
-// TLS on one listener, as it is configured now: which certificate a client is shown, how many may begin, and whose public
-// key is taken.
+// Applies the current TLS configuration of one listener: it selects the certificate for each client, rate-limits handshakes and
+// checks pinned keys.
 
 import { assert } from "../base/assert.ts";
 import type { NetworkError } from "../base/server-error.ts";
@@ -19,7 +19,7 @@ type SecurityHost = Pick<Host, "tls" | "clock" | "timers"> & { readonly log: Log
 
 export class ListenerSecurity implements TransportSecurity {
   readonly #host: SecurityHost;
-  /** Kept when TLS is switched off: some may have begun. */
+  /** Kept when TLS is switched off, because some connections may still be in their handshake. */
   #credentials: TlsCredentials | null = null;
   #policy: TlsPolicy | null = null;
   #windowEndMillis = 0;
@@ -30,7 +30,7 @@ export class ListenerSecurity implements TransportSecurity {
     this.#host = host;
   }
 
-  /** For connections that come from now on. */
+  /** Applies new settings to future connections. */
   apply(credentials: TlsCredentials | null, allowsPlain: boolean): void {
     this.#credentials = credentials ?? this.#credentials;
     this.#policy =
@@ -52,7 +52,7 @@ export class ListenerSecurity implements TransportSecurity {
     return this.#policy;
   }
 
-  /** Of the certificate shown first; null without TLS. */
+  /** The expiry time of the first configured certificate, or null without TLS. */
   get expiresAtMillis(): number | null {
     return this.credentials?.credentials[0]?.details.expiresAtMillis ?? null;
   }
@@ -80,7 +80,7 @@ export class ListenerSecurity implements TransportSecurity {
     return false;
   }
 
-  /** Told once a second, however many they were. */
+  /** Counts a rate-limited connection. The total is logged at most once a second. */
   #reject(): void {
     this.#rejected += 1;
     if (this.#rejected === 1) {

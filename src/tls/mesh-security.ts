@@ -1,4 +1,5 @@
-// TLS of routes and gateways: the handshake comes first, whoever dialled, and both sides show a certificate.
+// Secures routes and gateways with TLS. The handshake precedes all protocol traffic in both directions, and both sides present a
+// certificate.
 
 import type { DialTlsOptions, LinkUrl } from "../config/options/link-options.ts";
 import type { Host } from "../ports/host.ts";
@@ -11,7 +12,7 @@ import type { ServerTls } from "./server-tls.ts";
 
 type Open = (socket: Socket, tls: TlsSession | null) => SocketHandlers;
 
-/** Answers a listener for `kind` of links: `open` hears of a connection when it is secured, or at once without TLS. */
+/** Returns the accept callback for a route or gateway listener. It calls `open` after the handshake, or at once without TLS. */
 export function acceptMember(
   { timers, log }: Pick<Host, "timers" | "log">,
   security: ListenerSecurity,
@@ -28,12 +29,12 @@ export function acceptMember(
 
 export interface PeerDialling {
   readonly kind: "route" | "gateway";
-  /** As configured now. */
+  /** Returns the current TLS configuration. */
   readonly tls: () => DialTlsOptions | null;
   readonly configured: readonly LinkUrl[];
 }
 
-/** Dials for links that begin with the handshake where TLS is configured. */
+/** Returns a dialler for routes or gateways that starts with a TLS handshake if TLS is configured. */
 export function diallingMembers(
   { network, tls: port }: Pick<Host, "network" | "tls">,
   serverTls: ServerTls,

@@ -1,4 +1,4 @@
-// A connection that begins with a TLS handshake, before whoever serves it hears of it.
+// Runs the server side of a TLS handshake on a new connection before the connection is passed to its protocol handler.
 
 import { concatBytes } from "../base/bytes.ts";
 import type { Socket, SocketHandlers } from "../ports/network.ts";
@@ -9,7 +9,7 @@ import type { ListenerSecurity } from "./listener-security.ts";
 export interface SecuringDeps {
   readonly security: ListenerSecurity;
   readonly timers: Timers;
-  /** Once, with what kept a connection from being served. */
+  /** Called once, with the reason, if the connection fails before it is accepted. */
   readonly failed: (from: string, reason: string) => void;
 }
 

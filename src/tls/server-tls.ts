@@ -1,4 +1,5 @@
-// The TLS of all listeners, and of requests to an account server: read at the start, and again at every reload, since certificates are renewed in place.
+// Holds the TLS credentials of all listeners, outgoing links and account server requests. They are read at start-up and again on
+// every reload, because certificates are renewed in place.
 
 import { failureOf } from "../base/server-error.ts";
 import { sameValue } from "../config/diff/same-value.ts";
@@ -23,14 +24,14 @@ import {
   type TlsCredentials,
 } from "./tls-credentials.ts";
 
-/** Read and checked, but not in force yet. */
+/** Credentials that have been read and validated, but are not in use until `commit`. */
 export interface PreparedTls {
-  /** Somebody is shown another certificate, or secured otherwise. */
+  /** True if any certificate or TLS setting differs from the one in use. */
   readonly isOther: boolean;
   commit(): void;
 }
 
-/** All that the files say. */
+/** The credentials read from all configured files. */
 interface Read {
   readonly listeners: readonly (TlsCredentials | null)[];
   readonly resolver: ClientCredential | null;
@@ -38,7 +39,7 @@ interface Read {
 }
 
 export class ServerTls implements Renewable {
-  /** Of the monitor, if it is encrypted: its pages have the certificate of clients. */
+  /** The HTTPS monitoring listener, if there is one. It uses the certificate of the client listener. */
   pagesListener: HttpListener | null = null;
   readonly clients: ListenerSecurity;
   readonly websockets: ListenerSecurity;
@@ -50,7 +51,7 @@ export class ServerTls implements Renewable {
   readonly #host: Host;
   #options: Options;
 
-  /** Throws StartError when a file is missing or wrong. */
+  /** Throws StartError if a file is missing or invalid. */
   constructor(options: Options, host: Host) {
     this.#host = host;
     this.#options = options;
@@ -62,12 +63,12 @@ export class ServerTls implements Renewable {
     this.prepare(options).commit();
   }
 
-  /** In the order of `Read`. */
+  /** In the same order as `Read.listeners`. */
   get #listeners(): readonly ListenerSecurity[] {
     return [this.clients, this.websockets, this.routes, this.gateways, this.leafnodes];
   }
 
-  /** The same. */
+  /** Reads the files that the options name, without applying them. Throws StartError if a file is missing or invalid. */
   prepare(options: Options): PreparedTls {
     const read = readAll(options, this.#host);
     const isOther =
@@ -93,7 +94,9 @@ export class ServerTls implements Renewable {
     };
   }
 
-  /** For another server; null asks only that its certificate is right. */
+  /**
+   * Returns the settings for dialling another server. With null options, its certificate is verified against the system's CAs.
+   */
   dialTlsSettings(options: DialTlsOptions | null): DialTlsSettings {
     const known = options === null ? undefined : this.#dialled.get(dialKey(options));
     return {
@@ -103,12 +106,12 @@ export class ServerTls implements Renewable {
     };
   }
 
-  /** Of requests to an account server; null leaves it to the host. */
+  /** The settings for requests to an account server. Null selects the host's defaults. */
   get resolver(): TlsSettings | null {
     return this.#resolver?.settings ?? null;
   }
 
-  /** For the pages of the monitor, whose readers need no certificate. */
+  /** The settings for the monitoring endpoints, which do not require client certificates. */
   get pages(): TlsSettings | null {
     return this.clients.credentials?.credentials[0]?.settings ?? null;
   }
@@ -155,7 +158,7 @@ export class ServerTls implements Renewable {
     return { tlsRequired: isEncrypted, tlsAvailable: isEncrypted };
   }
 
-  /** What the log says behind the address where clients connect. */
+  /** Logs the TLS notices that follow the client listen address at start-up. */
   announce(): void {
     const { log } = this.#host;
     const { policy } = this.clients;

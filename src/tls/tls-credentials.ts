@@ -1,5 +1,5 @@
-// Reads and checks the files that a tls block names. Whoever reloads keeps the old ones until the new ones are known to be
-// good.
+// Reads and validates the files that a tls block names. During a reload the caller keeps the old credentials until the new ones
+// have been validated.
 
 import { assert } from "../base/assert.ts";
 import { DiskError } from "../base/server-error.ts";
@@ -15,7 +15,7 @@ export interface Credential {
   readonly details: CertificateInfo;
 }
 
-/** Of connections to others, which may be shown none. */
+/** The credential for outgoing connections, which need not present a certificate. */
 export interface ClientCredential {
   readonly settings: TlsSettings;
   readonly details: CertificateInfo | null;
@@ -29,7 +29,7 @@ export interface TlsCredentials {
 
 type Sources = Pick<Host, "disk" | "tls">;
 
-/** Null for null. Throws StartError with code "tls". */
+/** Returns null if `options` is null. Throws StartError with code "tls". */
 export function readCredentials(options: TlsOptions | null, host: Sources): TlsCredentials | null {
   if (options === null) {
     return null;
@@ -45,7 +45,7 @@ export function readCredentials(options: TlsOptions | null, host: Sources): TlsC
   return { options, credentials };
 }
 
-/** The same for connections to others, which are shown the first certificate, if there is any. */
+/** Like `readCredentials`, for outgoing connections. They present the first configured certificate, if there is one. */
 export function readClientCredential(
   options: DialTlsOptions | null,
   host: Sources,
@@ -59,7 +59,7 @@ export function readClientCredential(
 
 export type DialCredentials = ReadonlyMap<string, ClientCredential>;
 
-/** Of all servers that are dialled, by what is configured for them. Throws as the others do. */
+/** Reads the credentials for all dialled servers, keyed by `dialKey`. Throws StartError with code "tls". */
 export function readDialCredentials(options: Options, host: Sources): DialCredentials {
   const { cluster, gateway, leafnodes } = options;
   const all = [cluster, gateway, ...(gateway?.gateways ?? []), ...(leafnodes?.remotes ?? [])];
@@ -73,7 +73,7 @@ export function readDialCredentials(options: Options, host: Sources): DialCreden
   return found;
 }
 
-/** Places in the file mean nothing. */
+/** Returns a key that identifies the options, ignoring their location in the configuration file. */
 export function dialKey(tls: DialTlsOptions): string {
   return JSON.stringify({ ...tls, place: null });
 }
@@ -120,7 +120,7 @@ function errorAt({ place }: TlsOptions, message: string): StartError {
   return new StartError("tls", place === null ? message : `${place}: ${message}`);
 }
 
-/** Whether connections are secured as before; places in the file mean nothing. */
+/** Returns whether both have the same options and file contents, ignoring their location in the configuration file. */
 export function isSameSecurity(one: TlsCredentials | null, other: TlsCredentials | null): boolean {
   return shown(one) === shown(other);
 }

@@ -1,12 +1,12 @@
-// Who may turn an HTTP request into a websocket: the handshake's rules, the origins that pages may come from, and what
-// cookies and proxies say of the client. Who the client then is, it does not decide.
+// Validates a WebSocket upgrade request against the handshake rules and the allowed origins, and extracts the cookie credentials
+// and the forwarded address. Authentication happens later.
 
 import { type HttpOrigin, parseOrigin, splitHostPort } from "../base/http-origin.ts";
 import type { UpgradeRequest } from "../ports/websocket.ts";
 
 export interface UpgradeRules {
   readonly sameOrigin: boolean;
-  /** Empty allows all. */
+  /** An empty list allows every origin. */
   readonly allowedOrigins: readonly string[];
   readonly jwtCookie: string | null;
   readonly userCookie: string | null;
@@ -14,7 +14,7 @@ export interface UpgradeRules {
   readonly tokenCookie: string | null;
 }
 
-/** "" is not given. */
+/** Each field is "" if its cookie is absent. */
 export interface CookieCredentials {
   readonly jwt: string;
   readonly user: string;
@@ -27,11 +27,11 @@ export type UpgradeResult =
   | {
       readonly kind: "accepted";
       readonly credentials: CookieCredentials;
-      /** Of the client behind the proxy that asks for it; "" is none. */
+      /** The client's address from X-Forwarded-For, or "" if there is no valid one. */
       readonly forwardedAddress: string;
       readonly isBrowser: boolean;
       readonly isLeafnode: boolean;
-      /** Leaf nodes may leave out the masks. */
+      /** Only leaf nodes may send unmasked frames. */
       readonly isUnmasked: boolean;
     };
 
@@ -102,7 +102,7 @@ function hasToken(request: UpgradeRequest, name: string, token: string): boolean
   return tokens.some((one) => one.trim().toLowerCase() === token);
 }
 
-/** A client that names no origin is no page, and could name any. */
+/** A request without an origin is allowed: it does not come from a browser, and such a client could claim any origin. */
 function originError(request: UpgradeRequest, rules: UpgradeRules): string | null {
   if (!rules.sameOrigin && rules.allowedOrigins.length === 0) {
     return null;
@@ -153,7 +153,7 @@ function credentialsIn(cookies: string, rules: UpgradeRules): CookieCredentials 
   };
 }
 
-/** Of several cookies of one name the last counts. */
+/** Parses a Cookie header. If a name is repeated, the last value wins. */
 export function cookieValues(header: string): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
   for (const part of header.split(";")) {

@@ -1,4 +1,4 @@
-// What a websocket's close frame says by number of why the connection ended.
+// Maps the reason for closing a connection to the status code of a WebSocket close frame.
 
 import { type ClosedReason, closedReason } from "../protocol/closed-reason.ts";
 
@@ -32,7 +32,7 @@ const codes: ReadonlyMap<string, number> = new Map<ClosedReason, number>([
   [closedReason.serverShutdown, goingAway],
 ]);
 
-/** "" is no reason at all. */
+/** An empty reason maps to a normal closure. */
 export function websocketCloseCode(reason: string): number {
   return reason === "" ? normalClosure : (codes.get(reason) ?? internalError);
 }

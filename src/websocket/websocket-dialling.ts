@@ -1,4 +1,4 @@
-// Dials a hub behind a websocket listener: what comes of it looks like any other socket.
+// Dials a leaf node's hub over WebSocket and presents the connection as an ordinary socket.
 
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import { hostAndPort } from "../config/options/link-url.ts";

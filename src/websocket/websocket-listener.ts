@@ -1,4 +1,5 @@
-// Where websocket clients come in: judges their upgrade requests by the configuration and hands the sockets on.
+// Opens the WebSocket listener, validates upgrade requests against the configuration, and passes accepted sockets to the client
+// or leaf node handler.
 
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
@@ -19,11 +20,11 @@ import { type UpgradeResult, type UpgradeRules, validateUpgrade } from "./upgrad
 import { websocketCloseCode } from "./websocket-close-code.ts";
 import { WebsocketSocket } from "./websocket-socket.ts";
 
-/** After a reconnect clients send all that they kept as one message, 8 MiB unless told otherwise. */
+/** After reconnecting, a client sends its whole reconnect buffer (8 MiB by default) as one message. */
 const minCompressedLimit = 32 * 1024 * 1024;
-/** Of the largest payloads, since a message holds several operations. */
+/** The compressed message limit as a multiple of max_payload, because one message can hold several protocol operations. */
 const compressedPayloads = 2;
-/** The reference has none by default; a connection that asks for nothing shall not stay for ever. */
+/** nats-server has no default timeout, but a connection that never sends a request must not stay open forever. */
 const requestTimeoutMillis = 12_000;
 
 const statusTexts: Readonly<Record<number, string>> = {
@@ -40,13 +41,13 @@ export interface WebsocketListenerDeps {
   readonly timers: Timers;
   readonly options: WebsocketOptions;
   readonly security: ListenerSecurity;
-  /** As it is configured now. */
+  /** Returns the current max_payload. */
   readonly maxPayload: () => number;
   readonly accept: (socket: Socket, cameBy: ConnectionOrigin) => SocketHandlers;
   readonly acceptLeafnode: (socket: Socket) => SocketHandlers;
 }
 
-/** Throws NetworkError when the address cannot be had. */
+/** Throws NetworkError if the address cannot be bound. */
 export function openWebsocketListener(deps: WebsocketListenerDeps): WebsocketListener {
   const { websockets, options, maxPayload, security, timers, log } = deps;
   const failed = (from: string, reason: string): void =>

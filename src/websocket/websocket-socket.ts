@@ -1,14 +1,14 @@
-// A websocket that looks like any other socket: what is written leaves as binary messages, what arrives in messages is
-// handed on as if there were no frames. It knows nothing of what is spoken.
+// Adapts a WebSocket to the `Socket` port. Writes are sent as binary messages, and incoming payload is delivered as a byte
+// stream.
 
 import type { Socket, SocketHandlers } from "../ports/network.ts";
 import type { TlsSession } from "../ports/tls.ts";
 import type { Wire, WireHandlers } from "../ports/websocket.ts";
 
-/** Browsers take many small frames better than one large one. */
+/** Browsers handle many small frames better than one large frame. */
 const browserFrameBytes = 4096;
 const frameBytes = 64 * 1024;
-/** Fewer bytes than this only grow by compressing. */
+/** Compression would only enlarge a payload shorter than this. */
 const compressFrom = 65;
 
 export class WebsocketSocket implements Socket, WireHandlers {
@@ -19,10 +19,10 @@ export class WebsocketSocket implements Socket, WireHandlers {
   readonly #closeCodeOf: (reason: string) => number;
   #handlers: SocketHandlers | null = null;
   #isClosed = false;
-  /** Told the peer that it ends. */
+  /** True once a close frame has been sent. */
   #isEnding = false;
 
-  /** `closeCodeOf` is asked once, for what the close frame shall say; "" is no reason. */
+  /** `closeCodeOf` maps the close reason ("" for none) to the status code of the close frame. It is called at most once. */
   constructor(wire: Wire, isBrowser: boolean, closeCodeOf: (reason: string) => number) {
     this.#wire = wire;
     this.#closeCodeOf = closeCodeOf;
@@ -45,7 +45,7 @@ export class WebsocketSocket implements Socket, WireHandlers {
     return this.#wire.localPort;
   }
 
-  /** Takes whole frames, until one of them does not fit into the system. */
+  /** Sends whole frames until the operating system does not fully accept one. */
   write(bytes: Uint8Array, offset: number, length: number): number {
     if (this.#isClosed || this.#isEnding) {
       return -1;
@@ -94,7 +94,7 @@ export class WebsocketSocket implements Socket, WireHandlers {
     this.#handlers = handlers;
   }
 
-  /** Lets the listener's owner answer the new connection, which may close it before it has answered. */
+  /** Passes the new connection to `accept`, which may close the socket before returning its handlers. */
   answer(accept: (socket: Socket) => SocketHandlers): void {
     const handlers = accept(this);
     this.#handlers ??= handlers;
@@ -103,7 +103,7 @@ export class WebsocketSocket implements Socket, WireHandlers {
     }
   }
 
-  // --- what the wire tells
+  // --- WebSocket events
 
   message(bytes: Uint8Array): void {
     if (bytes.length > 0) {
