@@ -207,12 +207,14 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   // --- servers
 
   removeServer(server: NamedServer, onDone: (failure: ApiError | null) => void): void {
-    const peer = this.#member(server);
+    const peers = this.#members(server);
+    const peer = peers.at(-1);
+    const { meta } = this.#deps;
     if (this.#removals.length > 0) {
       onDone(apiErrors.clusterServerMemberChangeInflight);
-    } else if (peer === null) {
+    } else if (peer === undefined) {
       onDone(apiErrors.clusterServerNotMember);
-    } else if (this.#deps.meta.propose({ kind: "serverLeaving", peer })) {
+    } else if (peers.every((one) => meta.propose({ kind: "serverLeaving", peer: one }))) {
       this.#removals.push({ peer, onDone });
     } else {
       onDone(apiErrors.clusterNotAvail);
@@ -220,11 +222,11 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   }
 
   evacuateServer(server: NamedServer): ApiError | null {
-    const peer = this.#member(server);
-    if (peer === null) {
+    const peers = this.#members(server);
+    if (peers.length === 0) {
       return apiErrors.clusterServerNotMember;
     }
-    this.#empty((one) => one === peer);
+    this.#empty((one) => peers.includes(one));
     return null;
   }
 
@@ -310,15 +312,15 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     return servers.find((one) => one.name === name && ["", one.cluster].includes(cluster));
   }
 
-  #member({ name, peer }: NamedServer): PeerId | null {
+  /** A server that lost its disk has several identities for a while. If any are down, all of those are meant. */
+  #members({ name, peer }: NamedServer): readonly PeerId[] {
     const { meta, replicator, hashOf } = this.#deps;
     const servers = [...(meta.state?.servers.values() ?? [])];
     const meant = servers.filter((server) =>
       peer === "" ? server.name === name : hashOf(server.name) === peer,
     );
-    // One that came back without its disk has the name of the one before, which is gone.
-    const gone = meant.find((server) => replicator.silenceOf(server.peer).isSilent);
-    return (gone ?? meant[0])?.peer ?? null;
+    const down = meant.filter((server) => replicator.silenceOf(server.peer).isSilent);
+    return (down.length > 0 ? down : meant.slice(0, 1)).map((server) => server.peer);
   }
 }
 

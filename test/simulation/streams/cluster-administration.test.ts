@@ -2,6 +2,7 @@
 
 import { expect, test } from "bun:test";
 import type { Received, SimulatedClient } from "../host/simulated-client.ts";
+import { untilHealthy } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
 interface Answer {
@@ -224,6 +225,28 @@ test("when most servers are gone for good, the rest goes on by order", async () 
       serversOf(read(answer)).toSorted().join(" ") === "four one three" ? read(answer) : null,
     );
     expect(info.state?.messages).toBe(3);
+  });
+}, 60_000);
+
+test("removing a dead server also removes the identity that it had before losing its disk", async () => {
+  const cluster = new StreamCluster(30);
+  await cluster.play(async () => {
+    await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
+    await cluster.stop(2);
+    cluster.wipe(2);
+    cluster.start(2);
+    await untilHealthy(cluster, [2]);
+    cluster.kill(1);
+    cluster.kill(2);
+    await cluster.pause(8000);
+    const admin = cluster.administrator(0);
+    await cluster.ask(admin, "$JS.API.META.RESCUE", { quorum_needed: 1 }, ({ body }) => body);
+    await cluster.ask(admin, "$JS.API.SERVER.REMOVE", { peer: "two" }, done);
+    await cluster.ask(admin, "$JS.API.SERVER.REMOVE", { peer: "three" }, done);
+    const reply = await cluster.ask(0, "s.a", "x", ({ body }) =>
+      body.includes('"seq"') ? body : null,
+    );
+    expect(JSON.parse(reply)).toMatchObject({ seq: 1 });
   });
 }, 60_000);
 
