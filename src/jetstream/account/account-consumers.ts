@@ -138,7 +138,7 @@ export class AccountConsumers {
     { name, config, createdNanos }: ConsumerDescription,
     snapshot: Uint8Array | null = null,
   ): void {
-    this.#start(name, withLifetime(config), createdNanos, snapshot);
+    this.#start(name, withLifetime(config), createdNanos, snapshot, true);
   }
 
   /** One from a backup. It is checked as a new one is, and goes on where it stood. */
@@ -345,7 +345,8 @@ export class AccountConsumers {
     name: string,
     config: ConsumerConfig,
     createdNanos: bigint,
-    snapshot: Uint8Array | null = null,
+    snapshot: Uint8Array | null,
+    isAdopted = false,
   ): Consumer {
     const { accountDeps, place, stream } = this.#deps;
     const { clock, timers, random, log, turns, interests, settings } = accountDeps;
@@ -354,6 +355,7 @@ export class AccountConsumers {
       config,
       name,
       createdNanos,
+      isAdopted,
       openStore: this.#storeOf(name, config, snapshot),
       clock,
       timers,

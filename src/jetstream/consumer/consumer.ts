@@ -441,7 +441,13 @@ export class Consumer implements StreamListener, CoreOwner {
     const { ledger, cursor, config } = core;
     const { store } = this.#deps.stream;
     if (this.#recovered === null) {
-      ledger.startAt(cursor.begin(config, new MessageView()));
+      const { isAdopted = false, log } = this.#deps;
+      if (isAdopted) {
+        log.warn(
+          `JetStream consumer ${core.where} has lost its state; it starts again from where it was created`,
+        );
+      }
+      ledger.startAt(cursor.begin(config, new MessageView(), isAdopted ? this.createdNanos : null));
       core.stateStore.moved();
     } else {
       const { lastSequence } = store.state;

@@ -53,19 +53,23 @@ export class Cursor {
 
   /**
    * Where the configuration says; gives the first sequence that may be delivered. The stream must be listened to. Throws
-   * ServerError when that cannot be read now.
+   * ServerError when that cannot be read now. With `asOfNanos`, "new" and "last" refer to the stream as it was at that time.
    */
-  begin(config: ConsumerConfig, view: MessageView): number {
-    if (attemptRead(this.#stream.store, () => this.#moveToStart(config, view)) === "unavailable") {
+  begin(config: ConsumerConfig, view: MessageView, asOfNanos: bigint | null): number {
+    const move = (): void => this.#moveToStart(config, view, asOfNanos);
+    if (attemptRead(this.#stream.store, move) === "unavailable") {
       throw new ServerError("read", unreadableNow);
     }
     return this.#next;
   }
 
-  #moveToStart(config: ConsumerConfig, view: MessageView): void {
+  #moveToStart(config: ConsumerConfig, view: MessageView, asOfNanos: bigint | null): void {
     const { lastSequence } = this.#stream.store.state;
     const firstSequence = firstExisting(this.#stream.store);
-    let start = this.#chosen(config, view);
+    const end =
+      asOfNanos === null ? lastSequence : sequenceAtTime(this.#stream, asOfNanos, view) - 1;
+    const visibleEnd = Math.min(end, this.#stream.visibleSequence);
+    let start = this.#chosen(config, view, end, visibleEnd);
     if (config.optStartSequence === 0n && start > lastSequence) {
       start = lastSequence + 1;
     } else if (start < firstSequence) {
@@ -74,9 +78,9 @@ export class Cursor {
     const listsLasts =
       config.deliverPolicy === "last_per_subject" &&
       this.#stream.config.maxMessagesPerSubject !== 1;
-    this.moveTo(start, listsLasts ? this.#stream.visibleSequence : 0);
+    this.moveTo(start, listsLasts ? visibleEnd : 0);
     if (listsLasts) {
-      this.#next = Math.max(start, this.#lasts?.[0] ?? this.#stream.visibleSequence);
+      this.#next = Math.max(start, this.#lasts?.[0] ?? visibleEnd);
     }
   }
 
@@ -185,9 +189,13 @@ export class Cursor {
     }
   }
 
-  #chosen(config: ConsumerConfig, view: MessageView): number {
-    const { store, visibleSequence } = this.#stream;
-    const { lastSequence } = store.state;
+  #chosen(
+    config: ConsumerConfig,
+    view: MessageView,
+    lastSequence: number,
+    visibleSequence: number,
+  ): number {
+    const { store } = this.#stream;
     const firstSequence = firstExisting(store);
     if (config.optStartSequence > 0n) {
       return Number(

@@ -149,7 +149,7 @@ function jetStreamHealth(view: ServerView, options: HealthzOptions): Health {
     return unhealthy(options, notFound, unavailable, [absence]);
   }
   const problems = [...problemsOf(jetStream, options)];
-  const warnings: Problem[] = [];
+  const warnings = [...offlineConsumers(jetStream, options)];
   for (const { isRepairable, ...loss } of lossesOf(jetStream, options)) {
     (isRepairable ? problems : warnings).push(loss);
   }
@@ -175,6 +175,24 @@ function* lossesOf(
           : `has lost ${lost.size} messages to damaged files`;
         const error = `JetStream stream '${account.name} > ${access.name}' ${what}`;
         yield { type: "STREAM", account: account.name, stream: access.name, error, isRepairable };
+      }
+    }
+  }
+}
+
+/** A consumer whose files are damaged stays offline while its stream is served. */
+function* offlineConsumers(jetStream: JetStreamView, options: HealthzOptions): Iterable<Problem> {
+  for (const account of jetStream.accounts) {
+    const isAsked = options.account === "" || options.account === account.name;
+    for (const one of isAsked ? account.streams() : []) {
+      const stream = one.access.name;
+      const consumers = options.stream === "" || options.stream === stream ? one.consumers() : [];
+      for (const { name: consumer, offlineReason } of consumers) {
+        if (offlineReason !== "") {
+          const where = `'${account.name} > ${stream} > ${consumer}'`;
+          const error = `JetStream consumer ${where} is offline: ${offlineReason}`;
+          yield { type: "CONSUMER", account: account.name, stream, consumer, error };
+        }
       }
     }
   }

@@ -189,10 +189,53 @@ test.each(Object.entries(harms))(
       expect(cluster.complaintsOf(victim).join()).toContain(
         "consumers/C/meta is missing or damaged",
       );
+      const health = await cluster
+        .administrator(victim)
+        .request("$SYS.REQ.SERVER.PING.HEALTHZ", JSON.stringify({ tags: ["victim"] }));
+      expect(JSON.parse(health?.body ?? "").data.warnings).toMatchObject([
+        { type: "CONSUMER", stream: "R1", consumer: "C" },
+      ]);
       await cluster.pause(3000);
       for (const stream of ["R1", "COPY"]) {
         await expectMessages(cluster, victim, stream, bodies);
       }
+    });
+  },
+  120_000,
+);
+
+test.each([
+  ["new", ["c", "d"]],
+  ["last", ["b", "c", "d"]],
+  ["last_per_subject", ["c", "d"]],
+] as const)(
+  "a consumer with deliver policy %s skips no later message after losing its state",
+  async (policy, expected) => {
+    await newCluster(107, async (cluster) => {
+      await publish(cluster, 0, "R1", ["a", "b"]);
+      await cluster.pause(10);
+      const config = { durable_name: "C", deliver_policy: policy, filter_subject: "r1" };
+      await cluster.ask(
+        0,
+        "$JS.API.CONSUMER.CREATE.R1.C",
+        { stream_name: "R1", config },
+        succeeded,
+      );
+      await publish(cluster, 0, "R1", ["c", "d"]);
+      await cluster.stop(victim);
+      cluster.kill(victim);
+      damage(cluster, victim, /R1\/consumers\/C\/(first|state\.\d)$/, () => null);
+      start(cluster);
+      await untilHealthy(cluster, [victim]);
+      const info = JSON.parse(await cluster.ask(0, "$JS.API.CONSUMER.INFO.R1.C", "", succeeded));
+      expect(info.num_pending).toBe(expected.length);
+      const bodies: string[] = [];
+      await cluster.client(0).pull("$JS.API.CONSUMER.MSG.NEXT.R1.C", "5", ({ body }) => {
+        bodies.push(body);
+        return body === "d";
+      });
+      expect(bodies).toEqual([...expected]);
+      expect(cluster.complaintsOf(victim).join()).toContain("has lost its state");
     });
   },
   120_000,
