@@ -1,5 +1,5 @@
-// The sealer of each asset, made once, and its key, which lies beside what it opens. What keys are made of, their source
-// knows.
+// Creates the sealer for an asset, and stores the asset's wrapped key in its directory. The `SealerSource` defines the key
+// format.
 
 import { keyName, readKeyFile, writeKeyCopy } from "../../storage/crypto/key-file.ts";
 import type { Sealer, SealerSource } from "../../storage/crypto/sealing.ts";
@@ -40,7 +40,7 @@ export class AssetSealers {
       saveKey: (key) => {
         const path = `${directory}/${keyName}`;
         if (isNew()) {
-          // Nothing of it is acknowledged before its description is durable, which the journal has behind this.
+          // The asset is not acknowledged until its configuration is durable, and the journal holds that after this key.
           this.#small.replaceSync(path, key);
         } else {
           replaceFileNow(deps, directory, keyName, key);

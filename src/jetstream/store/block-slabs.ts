@@ -1,30 +1,30 @@
-// Buffers for the full blocks of one memory store. The first ones stand alone; a store that wants many gets them from slabs,
-// which the system fills with large pages: finding a page for every 4 KiB takes longer than writing them.
+// Allocates the full-size block buffers of one memory store. The first few are allocated individually. A larger store takes them
+// from slabs backed by huge pages, because a page fault for every 4 KiB costs more than writing the data.
 
 import type { Memory } from "../../ports/memory.ts";
 
 export type Pages = Pick<Memory, "preferLargePages" | "release">;
 
-/** As full as a block of a memory store gets. */
+/** The size of a full block of a memory store. */
 export const fullBlockBytes: number = 512 * 1024;
 const slabBytes = 16 * 1024 * 1024;
-/** A store of four megabytes needs no slab. */
+/** A store of up to 4 MiB needs no slab. */
 const maxBlocksWithoutSlab = 8;
 
 export class BlockSlabs {
   readonly #pages: Pages | null;
   #slab: ArrayBuffer = new ArrayBuffer(0);
-  /** Up to here the slab was given out. */
+  /** The number of bytes of the current slab that have been handed out. */
   #used = 0;
   #taken = 0;
   #left: Uint32Array[] = [];
 
-  /** Without a say in pages, each buffer stands alone. */
+  /** If `pages` is null, every buffer is allocated individually. */
   constructor(pages: Pages | null) {
     this.#pages = pages;
   }
 
-  /** Zeros, as long as a full block. */
+  /** Returns a zeroed buffer of `fullBlockBytes`. */
   take(): Uint32Array<ArrayBuffer> {
     this.#taken++;
     if (this.#pages === null || this.#taken <= maxBlocksWithoutSlab) {
@@ -40,14 +40,14 @@ export class BlockSlabs {
     return words;
   }
 
-  /** Nobody will look at the block after this turn. */
+  /** Returns a buffer that is not used after this turn. */
   leave(words: Uint32Array): void {
     if (isOfSlab(words)) {
       this.#left.push(words);
     }
   }
 
-  /** The turn is over: the memory of blocks that left goes back, though others of their slab stay. */
+  /** Called at the end of the turn. Releases the pages of returned buffers, even if the rest of their slab is in use. */
   settle(): void {
     if (this.#left.length > 0) {
       for (const { buffer, byteOffset, byteLength } of this.#left) {

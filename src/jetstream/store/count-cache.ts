@@ -1,20 +1,20 @@
-// What was counted by looking at many messages, kept for those who ask nearly the same: when connections come back,
-// hundreds of consumers begin where each left off, with the same few filters. It looks at no message itself.
+// Caches filtered message counts that required a scan, so that similar queries only scan the difference. After a mass reconnect,
+// hundreds of consumers resume at nearby sequences with the same few filters. The caller does the scanning.
 
 import type { SubjectFilter } from "./subject-filter.ts";
 
-/** Filters whose last count is kept. */
+/** The number of filters whose last count is cached. */
 const maxFilters = 64;
 
 interface Counted {
   readonly from: number;
   readonly upTo: number;
   readonly count: number;
-  /** Removals in the middle until then. */
+  /** The value of `CountQuery.gaps` when the count was made. */
   readonly gaps: number;
 }
 
-/** How many messages from a first to a last sequence the filter wants. */
+/** Counts the messages from `first` to `last` that match the filter. */
 type Look = (first: number, last: number) => number;
 
 export interface CountQuery {
@@ -22,17 +22,17 @@ export interface CountQuery {
   readonly from: number;
   readonly firstSequence: number;
   readonly lastSequence: number;
-  /** Messages ever removed that were not the first one. */
+  /** The number of interior deletes and restored messages so far. A change invalidates the cached counts. */
   readonly gaps: number;
-  /** More than so many messages are not looked at to correct what is known. */
+  /** A cached count is used only if adjusting it scans fewer sequences than this. */
   readonly max: number;
 }
 
 export class CountCache {
-  /** The longest unused first. */
+  /** Ordered from least to most recently used. */
   readonly #known: Map<string, Counted> = new Map();
 
-  /** -1: nothing near it is known. */
+  /** Derives the count from a cached one. Returns -1 if no usable count is cached. */
   countBy(question: CountQuery, look: Look): number {
     const { filter, from, firstSequence, lastSequence, gaps, max } = question;
     const known = this.#known.get(filter.patterns.join(" "));

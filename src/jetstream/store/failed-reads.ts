@@ -1,9 +1,9 @@
-// Counts the reads that a disk refused, and tells the log of them now and then.
+// Counts the reads that failed with a disk error, and logs them at a limited rate.
 
 import { ServerError } from "../../base/server-error.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 
-/** A disk that fails is told of no more often. */
+/** The minimum interval between two log lines. */
 const logIntervalMillis = 10_000;
 
 export class FailedReads {
@@ -12,13 +12,13 @@ export class FailedReads {
   readonly #name: string;
   #loggedMillis = Number.NEGATIVE_INFINITY;
 
-  /** `name`: whose messages they are. */
+  /** `name` identifies the stream in log lines. */
   constructor(deps: LogDeps, name: string) {
     this.#deps = deps;
     this.#name = name;
   }
 
-  /** What is there could not be read. Throws what is no failure of the world. */
+  /** Records a failed read. Rethrows anything other than a ServerError, since that is a bug. */
   add(failure: unknown): void {
     if (!(failure instanceof ServerError)) {
       throw failure;

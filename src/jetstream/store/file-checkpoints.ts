@@ -1,5 +1,5 @@
-// When the checkpoint of a file store is written: at its end, and when much was written since the last one. It is put
-// aside with the write that it describes and gets its name once that is durable: it never knows more than the log.
+// Writes a file store's checkpoint on close and after enough growth of the log. The checkpoint goes to a temporary file along
+// with the write that it describes, and is renamed once that write is durable, so it is never ahead of the log.
 
 import { failureOf } from "../../base/server-error.ts";
 import type { DiskFile } from "../../ports/disk.ts";
@@ -9,9 +9,12 @@ import { checkpointName, type FileStoreContext } from "./file-store-recovery.ts"
 import type { LostList } from "./lost-list.ts";
 import type { MessageIndex } from "./message-index.ts";
 
-/** Not before so many times the size of the index was written, but then at the latest after as many times the least. */
+/**
+ * A checkpoint is due when the log has grown by `checkpointBytes`, and by this multiple of the index size (capped at
+ * `checkpointBytes`).
+ */
 const indexTimes = 8;
-/** A larger index is written at the end only: it would hold everybody up. */
+/** A larger index is written only on close, because writing it would stall the server. */
 const maxIndexBytes = 1 << 27;
 
 export class FileCheckpoints {
@@ -19,11 +22,11 @@ export class FileCheckpoints {
   readonly #log: SegmentedLog;
   readonly #index: MessageIndex;
   readonly #lost: LostList;
-  /** Written since the last one, and the end of the log when that was counted. */
+  /** The bytes written since the last checkpoint, and the log position up to which they were counted. */
   #bytes: number;
   #segment: number;
   #end: number;
-  /** Put aside, and the change it waits for. */
+  /** The temporary checkpoint file, and the ticket that must be synced before it is renamed. */
   #aside: DiskFile | null = null;
   #ticket = 0;
   /** False while the index counts messages that the files lack. No checkpoint is written then. */
@@ -80,7 +83,7 @@ export class FileCheckpoints {
     }
   }
 
-  /** Everything is durable, nothing will be written any more. */
+  /** Writes the final checkpoint. The log must be fully durable and receive no more changes. */
   async close(): Promise<void> {
     this.#drop();
     if (this.#log.failure !== null || !this.isExact() || !this.#log.isBegun) {
@@ -138,7 +141,7 @@ export class FileCheckpoints {
     this.#aside = null;
   }
 
-  /** A checkpoint only makes a start faster: without one the log is walked. */
+  /** Errors are only logged, because a checkpoint merely speeds up startup; without one, the log is scanned. */
   #attempt(work: () => void): void {
     const failure = failureOf(work);
     if (failure !== null) {

@@ -1,5 +1,6 @@
-// Tracks the lost messages of a file store, takes them back when another replica or the cache still has them, and has damaged
-// segments rewritten. A restored message is readable at once; if the server stops before the rewrite, it is lost and fetched again.
+// Tracks the lost messages of a file store, restores them from another replica or from the cache, and schedules rewrites of
+// damaged segments. A restored message is readable immediately; if the server stops before the rewrite, it is lost and fetched
+// again.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { failureOf } from "../../base/server-error.ts";
@@ -28,12 +29,12 @@ import type { IntegrityCounts, SequenceView, StoreIntegrity } from "./store-inte
 
 /** Readers wait this long for an awaited message, unless `keepWaiting` is called. */
 const awaitedMillis = 30_000;
-/** Collects changes before the list of lost messages is saved and segments are rewritten. */
+/** The delay during which changes accumulate before the list of lost messages is saved and segments are rewritten. */
 const reviewMillis = 100;
 const retryMillis = 1000;
 /** Restored records held in memory. At this limit their segments are rewritten before more are accepted. */
 const maxRestoredBytes = 64 * 1024 * 1024;
-/** A start re-reads this many messages that were lost before and that the checkpoint still lists. */
+/** At startup, up to this many previously lost messages that the checkpoint still lists are read again. */
 const maxRecheckedMessages = 1000;
 
 export interface FileIntegrityDeps {
@@ -43,7 +44,7 @@ export interface FileIntegrityDeps {
   readonly checkpoints: FileCheckpoints;
   readonly failed: FailedReads;
   readonly store: IndexedStore & Pick<MessageStore, "remove">;
-  /** The first message was lost: the store has to read the time of the new first one. */
+  /** Called when the first message was lost, so that the store reads the timestamp of the new first message. */
   readonly onFirstMoved: () => void;
 }
 
@@ -64,7 +65,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
   readonly #unrepaired: Set<Segment> = new Set();
   readonly #waiting: Set<() => void> = new Set();
   #restoredBytes = 0;
-  /** Messages lost since the last log line. */
+  /** The number of messages lost since the last log line. */
   #unreported = 0;
   #isCheckpointStale: boolean;
   #waitUntilMillis = 0;
@@ -104,7 +105,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
       at = kept.nextPresent(at + 1);
     }
     if (this.#isCheckpointStale && all.size > 0) {
-      // Without the checkpoint, only this record tells how far the sequences had come.
+      // Once the checkpoint is deleted, only this record preserves the last sequence.
       this.log.skipTo(this.#index.state.lastSequence + 1);
     }
     if (this.#lost.isChanged) {
@@ -209,7 +210,7 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
 
   // --- losing
 
-  /** A present message cannot be read. Returns true if the store now has another first message. */
+  /** Marks a present but unreadable message as lost. Returns true if that changed the store's first message. */
   noteLost(sequence: number): boolean {
     const segment = this.log.list.segmentOf(sequence);
     if (segment !== null) {
@@ -335,9 +336,9 @@ export class FileIntegrity implements StoreIntegrity, ScrubTarget {
     this.#reviewAfter(reviewMillis);
   }
 
-  // --- inside
+  // --- internals
 
-  /** The file lacks the message. The cache may still have a good copy. */
+  /** Restores a message that the file lacks from the cache, or marks it as lost if it is not cached. */
   #rescue(segment: Segment, cached: Block | null, sequence: number): void {
     const at = messageAt(cached, sequence);
     if (cached === null || at < 0) {

@@ -1,5 +1,5 @@
-// Brings the index of a file store back: from its checkpoint and what was written behind that, or from all records. What
-// should be there and is not, is listed as lost.
+// Rebuilds a file store's index, either from its checkpoint and the records after it, or from all records. Messages that should
+// exist but are not found are listed as lost.
 
 import { SequenceSet } from "../../base/sequence-set.ts";
 import { ServerError } from "../../base/server-error.ts";
@@ -22,17 +22,20 @@ import type { Scrubber } from "./scrubber.ts";
 
 export interface FileStoreContext {
   readonly deps: LogDeps;
-  /** Made when the first message is written. */
+  /** Created when the first message is written. */
   readonly directory: string;
-  /** For lines in the log. */
+  /** Identifies the stream in log lines. */
   readonly name: string;
   readonly sealer: Sealer | null;
   readonly isRelaxed: boolean;
-  /** What was not synced is told again by somebody who knows it: the log ends where the first of that is missing. */
+  /**
+   * True if unsynced messages can be replayed from the Raft log. Recovery then truncates the log at the first gap in its unsynced
+   * part.
+   */
   readonly isReplayable?: boolean;
-  /** Of a new stream. */
+  /** The first sequence of a new stream. */
   readonly firstSequence: number;
-  /** How messages are counted; left out: as those of files are. */
+  /** How message sizes are accounted; "file" by default. */
   readonly cost?: CostKind;
   readonly scrubber?: Scrubber | null;
 }
@@ -42,17 +45,17 @@ export interface RecoveredFileStore {
   readonly lost: LostList;
   readonly list: SegmentList;
   readonly nextSequence: number;
-  /** What of the log is yet to be synced. */
+  /** The part of the log that still has to be synced. */
   readonly tail: RewrittenTail | null;
-  /** How much of the log was walked: a reason for a new checkpoint. */
+  /** The number of bytes that were scanned, which count towards the next checkpoint. */
   readonly recoveredBytes: number;
-  /** Messages whose removal was lost with the damage that hit it: to be removed again. */
+  /** Messages that reappeared because their tombstones were damaged. They must be removed again. */
   readonly risen: readonly number[];
   /** The checkpoint describes more than the log contains. It must be deleted before the log grows past that point again. */
   readonly isCheckpointStale: boolean;
   /** Damage was found, or the log is shorter than its checkpoint says. */
   readonly hasDamage: boolean;
-  /** Else the first message must be read to know when it was stored. */
+  /** If false, the first message must be read to get its timestamp. */
   readonly isFirstTimeKnown: boolean;
 }
 
@@ -85,7 +88,7 @@ export function recoverFileStore(
       return { ...finish(context, recovery, index, lost, null), isFirstTimeKnown: !isMoved };
     }
   }
-  // What was tried has changed what the checkpoint knew: it is read again, to compare.
+  // The failed attempt modified the checkpoint's index, so read it again for the comparison.
   const expected = known === null ? null : readKnown(context, store);
   const recovery = recoveryOf(context, null, lost);
   const index = new MessageIndex(store, recovery.firstSequence);
@@ -109,7 +112,7 @@ function keepLost({ sequences }: LostMessages, recovery: LogRecovery, lost: Lost
   }
 }
 
-/** The log still has what the checkpoint tells of. */
+/** True if the log, which may have been truncated at `end`, still contains everything that the checkpoint covers. */
 function isWithin({ segment, place }: LogCheckpoint, end: LogPosition | null): boolean {
   return end === null || !isBefore(end, { segment, place });
 }
@@ -141,7 +144,9 @@ function recoveryOf(
   });
 }
 
-/** Replays what was walked. `expected` is what a checkpoint knew that could not be built upon. */
+/**
+ * Replays the scanned records into the index. `expected` is a checkpoint that could not be used as a base, but can reveal losses.
+ */
 function finish(
   context: FileStoreContext,
   recovery: LogRecovery,
@@ -174,7 +179,7 @@ function finish(
   };
 }
 
-/** Of a store whose files cannot be read. */
+/** Returns the empty state of a store whose files are unreadable. */
 function nothingRecovered(context: FileStoreContext, store: IndexedStore): RecoveredFileStore {
   const { deps, sealer } = context;
   const nextSequence = Math.max(1, context.firstSequence);
@@ -203,7 +208,9 @@ function loadKnown(
   return lost === null ? null : { checkpoint, index, lost };
 }
 
-/** What was removed behind the checkpoint and stands before it. False: not all of that can be read. */
+/**
+ * Applies the tombstones after the checkpoint to the messages before it. Returns false if one of those messages is unreadable.
+ */
 function applyRemovals(
   recovery: LogRecovery,
   index: MessageIndex,
@@ -256,7 +263,7 @@ function removeOne(
 }
 
 class Replay implements RecoveryVisitor {
-  /** Sequences that damage may have taken. */
+  /** Sequences that may have been lost to damage. */
   readonly missing: SequenceSet = new SequenceSet();
   readonly #index: MessageIndex;
   readonly #cost: CostKind;
@@ -289,8 +296,8 @@ class Replay implements RecoveryVisitor {
 }
 
 /**
- * Corrects `missing` with what the checkpoint knew: a message that it had, that was not removed later and that was not found is
- * missing. Returns the messages that were found although the checkpoint knew them to be removed.
+ * Corrects `missing` using the checkpoint: a message that it lists is missing if it was neither found nor removed later. Returns
+ * the messages that were found although the checkpoint lists them as removed.
  */
 function compare(
   known: Known,
@@ -334,7 +341,7 @@ function logDamage(context: FileStoreContext, { all }: LostList, damagedBytes: n
   }
 }
 
-/** Files that cannot be read make a store that has failed. */
+/** Like `recoverFileStore`, but returns an empty state and the reason if the files are unreadable. */
 export function attemptRecovery(
   context: FileStoreContext,
   store: IndexedStore,

@@ -1,5 +1,5 @@
-// A stream's messages in files: an index in memory over a log on disk. It decides which records still count; how they lie
-// on disk the log knows. Messages are read through a bounded cache; none are held.
+// Stores a stream's messages in files, as an in-memory index over a segmented log. The store decides which messages are live, and
+// the log handles the disk layout. Messages are read through a bounded cache; the store itself holds none.
 
 import type { Block } from "../../storage/block/block.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -27,14 +27,14 @@ import { SubjectChains } from "./subject-chains.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import { WaitingSyncs } from "./waiting-syncs.ts";
 
-/** What a subject's messages are followed back one by one for; with more of them the log is searched. */
+/** Limits the back links that are followed to find a subject's first message. With more messages, the log is scanned instead. */
 const maxHops = 256;
 
 export class FileStore implements MessageStore {
   onDurable: () => void = ignore;
   onFailed: (reason: string) => void = ignore;
   readonly integrity: FileIntegrity;
-  /** It could not be read when the first message was stored. */
+  /** True if the first message's timestamp could not be read and must be retried. */
   #owesFirstTime = false;
   readonly #index: MessageIndex;
   readonly #search: MessageSearch;
@@ -46,10 +46,10 @@ export class FileStore implements MessageStore {
   readonly #lost: LostList;
   readonly #checkpoints: FileCheckpoints;
   readonly #syncs: WaitingSyncs;
-  /** For the store's own reading. */
+  /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
 
-  /** Files that cannot be read make a store that has failed. */
+  /** Unreadable files do not throw; they leave the store in the failed state. */
   constructor(context: FileStoreContext) {
     const { recovered, failure } = attemptRecovery(context, this);
     const { index, lost, list, nextSequence, tail } = recovered;
@@ -156,12 +156,15 @@ export class FileStore implements MessageStore {
     this.#syncs.add(this.#log, onDone);
   }
 
-  /** Nothing is written before `described` is called. */
+  /** Holds back all writes until `described` is called. */
   hold(): void {
     this.#log.isHeld = true;
   }
 
-  /** The stream is there; or could not be made, and what it took is forgotten without a word. */
+  /**
+   * Reports the result of storing the stream's configuration. After a failure, the held changes are dropped without calling
+   * `onFailed`.
+   */
   described(failure: string | null): void {
     this.#log.isHeld = false;
     if (failure === null) {
@@ -223,7 +226,10 @@ export class FileStore implements MessageStore {
     }
   }
 
-  /** A crash may have come between the removal and the overwriting. A replica then applies the erasure again. */
+  /**
+   * Erases an already removed message. A crash can occur between removal and overwriting, and a replica then applies the erasure
+   * again.
+   */
   #eraseRemoved(sequence: number): void {
     try {
       this.#log.eraseRemoved(sequence);
@@ -243,7 +249,7 @@ export class FileStore implements MessageStore {
       this.#removeAllBelow(first);
       return before;
     }
-    // One that stays cannot be read now.
+    // Stop if the first message could not be removed because it is currently unreadable.
     for (let at = 0; state.firstSequence < first && at !== state.firstSequence; ) {
       at = state.firstSequence;
       this.remove(at, false);
@@ -357,7 +363,7 @@ export class FileStore implements MessageStore {
 
   async close(): Promise<void> {
     if (this.#log.isHeld) {
-      // Else a message could be acknowledged whose stream is not there.
+      // Otherwise a message could be acknowledged for a stream that does not exist on disk.
       this.described("closed before the stream's configuration was stored");
     }
     this.integrity.close();
@@ -366,9 +372,9 @@ export class FileStore implements MessageStore {
     this.#log.release();
   }
 
-  // --- what the index and the search ask. What the disk does not give now throws DiskError.
+  // --- used by the index and the search. These methods throw DiskError if a read fails.
 
-  /** A message that the index has. False: it is damaged, and counts as lost from now on. */
+  /** Reads a message that is in the index. Returns false if it is damaged, and marks it as lost. */
   readPresent(sequence: number, into: MessageView): boolean {
     const isRead = this.#fill(sequence, into);
     if (!isRead && this.#log.failure === null) {
@@ -416,7 +422,7 @@ export class FileStore implements MessageStore {
     return this.#log.list.blockOf(sequence);
   }
 
-  // --- inside
+  // --- internals
 
   #fill(sequence: number, into: MessageView): boolean {
     const block = this.blockOf(sequence);
@@ -488,7 +494,7 @@ export class FileStore implements MessageStore {
     const { state } = this.#index;
     const view = this.#own;
     this.#owesFirstTime = true;
-    // One that is damaged is lost, and the next one is the first.
+    // A damaged first message is lost, and the next one becomes the first.
     while (state.messages > 0 && !this.#fill(state.firstSequence, view)) {
       this.integrity.noteLost(state.firstSequence);
     }
@@ -498,7 +504,7 @@ export class FileStore implements MessageStore {
     }
   }
 
-  /** It was stored, and is not there any more: never served, and told. */
+  /** Marks a stored message as lost. It is reported and not served. */
   #lose(sequence: number): void {
     if (this.integrity.noteLost(sequence)) {
       this.#readFirstTime();
@@ -507,5 +513,5 @@ export class FileStore implements MessageStore {
 }
 
 function ignore(): void {
-  // Nobody listens yet.
+  // The default callback, until the owner sets its own.
 }

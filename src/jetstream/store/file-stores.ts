@@ -1,5 +1,5 @@
-// Where the assets of a server live on disk: opens the stores of streams and consumers below one folder, keeps their
-// descriptions and finds them again. It knows no stream and no consumer.
+// Manages a server's assets on disk: opens the stores of streams and consumers under one directory, stores their configurations,
+// and finds them at startup. It has no stream or consumer logic.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
@@ -44,32 +44,35 @@ export interface FileStoresOptions {
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Log;
-  /** host.checksumModule. */
+  /** The compiled checksum module, from `host.checksumModule`. */
   readonly checksumModule: WebAssembly.Module;
-  /** Host.memory.copy, where there is one. */
+  /** The host's fast byte copy (`Host.memory.copy`), if it has one. */
   readonly copyBytes?: CopyBytes;
-  /** `<store_dir>/jetstream`: made when it is missing, and locked for this process. */
+  /** `<store_dir>/jetstream`. It is created if missing, and locked for this process. */
   readonly directory: string;
-  /** 0 is `sync_interval: always`: durable means synced. Else durable means written, and a sync follows this often. */
+  /**
+   * 0 is `sync_interval: always`, where durable means synced. Otherwise durable means written, and data is synced at this
+   * interval.
+   */
   readonly syncIntervalMillis: number;
-  /** Syncs at the same time; 0 is the default. */
+  /** The maximum number of concurrent syncs; 0 selects the default. */
   readonly maxConcurrentIo?: number;
   /** Bytes per second that the scrubber reads. 0, or no value, turns it off. */
   readonly scrubRate?: number;
-  /** Null keeps everything as it is: no compression, no encryption. */
+  /** Null disables compression and encryption. */
   readonly sealers: SealerSource | null;
-  /** Asks for a commitTurn() at the end of this turn. May be called often. */
+  /** Requests a `commitTurn` call at the end of this turn. It may be called repeatedly. */
   readonly wake: () => void;
-  /** Serves streams and consumers of memory storage. */
+  /** The stores for streams and consumers with memory storage. */
   readonly memory: Stores;
-  /** Smaller ones let tests see in little what happens in large. */
+  /** Overrides of the size limits, so that tests reach them with little data. */
   readonly segmentLimits?: SegmentLimits;
   readonly blockCacheBytes?: number;
   readonly checkpointBytes?: number;
   readonly smallFilesBytes?: number;
 }
 
-/** Throws DiskError when the folder cannot be used, or is held by another process. */
+/** Throws DiskError if the directory is unusable or locked by another process. */
 export function openFileStores(options: FileStoresOptions): Stores {
   return new FileStores(options);
 }
@@ -95,7 +98,7 @@ class FileStores implements Stores {
   readonly #lock: Disposable;
   readonly #small: SmallFiles;
   readonly #scrubber: Scrubber | null;
-  /** Of new streams, by their folders. */
+  /** The stores of new streams whose configuration is not yet durable, by directory. */
   readonly #undescribed: Map<string, FileStore> = new Map();
   #failure: string | null = null;
 
@@ -217,7 +220,7 @@ class FileStores implements Stores {
     const directory = this.#streamDirectory(place);
     const isThere = (): boolean =>
       [0, 1].some((turn) => this.#options.disk.exists(journalPath(directory, idsName, turn)));
-    // Replicas rely on this journal being synced whatever the sync interval is. Nothing waits for it but a replica's checkpoint.
+    // Replicas rely on this journal being synced regardless of the sync interval. Only a replica's checkpoint waits for it.
     return storage === "file" && (isWanted || isThere())
       ? this.#journal(directory, idsName, contextOf(place), true)
       : null;
@@ -245,7 +248,7 @@ class FileStores implements Stores {
     };
     const failure = failureOf(() => {
       this.#deps.directories.settleNow(parent);
-      // Of small files only the journal may be durable, which is about to forget them.
+      // Small files may be durable only in the journal, which is about to drop them.
       disk.syncVolumeNow(own);
     });
     if (failure !== null) {
@@ -281,7 +284,7 @@ class FileStores implements Stores {
     this.#lock[Symbol.dispose]();
   }
 
-  // --- inside
+  // --- internals
 
   #remove(parent: string, name: string, onDone: OnDone): void {
     this.#small.forget(`${parent}/${name}`, (failure) => {
@@ -355,7 +358,7 @@ class FileStores implements Stores {
     this.#small.replace(`${directory}/${name}`, sealed, onDone);
   }
 
-  /** Read when it is asked for: with many streams, all at once would be one long pause. */
+  /** Reads the stream's files lazily, because reading those of many streams at once would cause a long pause. */
   #findStream(place: StreamLocation): FoundStream {
     const description = (): Uint8Array | null =>
       this.#contentIn(this.#streamDirectory(place), descriptionName, contextOf(place));
@@ -375,7 +378,7 @@ class FileStores implements Stores {
     };
   }
 
-  /** One that cannot be read is damaged, and nobody knows whether others have replicas: it is not served alone. */
+  /** An unreadable marker counts as replicated: other replicas may exist, so the stream must not be served standalone. */
   #replicaMarker(place: StreamLocation): ReplicaMarker | null {
     const directory = this.#streamDirectory(place);
     if (!this.#options.disk.exists(`${directory}/${replicaName}`)) {
@@ -395,7 +398,7 @@ class FileStores implements Stores {
     });
   }
 
-  /** Null when it cannot be read: it is told of, and stays. */
+  /** Reads and opens a small file. If that fails, logs the error, leaves the file in place and returns null. */
   #contentIn(directory: string, name: string, context: string): Uint8Array | null {
     const { log } = this.#options;
     const path = `${directory}/${name}`;
@@ -415,7 +418,7 @@ class FileStores implements Stores {
     }
   }
 
-  /** Sorted. A folder that cannot be read hides only what is in it. */
+  /** Returns the sorted asset names in a directory. An unreadable directory hides only its own contents. */
   #namesIn(directory: string): readonly string[] {
     const { disk, log } = this.#options;
     try {
@@ -435,8 +438,9 @@ class FileStores implements Stores {
   }
 
   /**
-   * Takes away what a creation left that was never finished, and so never answered: its description was on its way, or
-   * not even that, but perhaps a key. Where a description is missing otherwise, the asset stays and is told of.
+   * Lists the assets in `parent`, and deletes those whose creation was never completed and so never acknowledged: they have a
+   * temporary configuration file, or at most a key and a replica marker. Any other asset without a configuration is kept and
+   * reported.
    */
   #finishedIn(parent: string): readonly string[] {
     const { log } = this.#options;
@@ -451,7 +455,7 @@ class FileStores implements Stores {
     });
   }
 
-  /** Accounts have no description, most else has. */
+  /** Most assets have a configuration file. Accounts do not, so any directory counts too. */
   #isAsset(path: string): boolean {
     const { disk } = this.#options;
     return disk.exists(`${path}/${descriptionName}`) || disk.isDirectory(path);

@@ -1,5 +1,5 @@
-// The parts of a message index one behind the other as bytes, and back. It knows their order and lengths, not what they
-// mean; whether the bytes are whole, a checksum around them says.
+// Serializes the parts of a message index as a sequence of opaque byte arrays, and parses them again. The enclosing file's
+// checksums detect damage.
 
 import type { SubjectTreeDump } from "../../subjects/subject-tree.ts";
 import { IndexState } from "./index-state.ts";
@@ -13,16 +13,16 @@ export interface IndexParts {
 }
 
 export interface IndexSource {
-  /** The next bytes, valid until the next call; null when there are not so many. */
+  /** Returns the next `length` bytes, valid until the next call, or null if there are not enough. */
   take(length: number): Uint8Array | null;
 }
 
 /** "MIX1", little-endian. */
 const magic = 0x3158494d;
-/** More than any part can have: a length above it is none. */
+/** A part with a greater length is invalid. */
 const maxBytes = 2 ** 32;
 
-/** Reads an index from bytes that lie in memory. */
+/** Reads a serialized index from a byte array. */
 export class IndexBytes implements IndexSource {
   readonly #bytes: Uint8Array;
   #at = 0;
@@ -55,7 +55,7 @@ export function writeIndex(parts: IndexParts): readonly Uint8Array[] {
   return written;
 }
 
-/** Null when the bytes end too early or cannot be those of an index. */
+/** Returns null if the bytes are truncated or are not a valid index. */
 export function readIndex(source: IndexSource, tagCount: number): IndexParts | null {
   if (takeNumber(source) !== magic) {
     return null;

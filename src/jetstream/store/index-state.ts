@@ -1,8 +1,9 @@
-// The state of a store in place: whoever holds it reads what is true now. Only the message index writes it.
+// Holds a store's state, which is updated in place so that a reference always shows current values. Only the message index writes
+// it.
 
 import type { StoreState } from "./message-store.ts";
 
-/** In the order in which they are written down. */
+/** The persisted fields, in their serialized order. */
 const fields = [
   "messages",
   "bytes",
@@ -42,7 +43,7 @@ export class IndexState implements StoreState {
     return bytes;
   }
 
-  /** False when the numbers cannot be those of a state. */
+  /** Returns false if the values are not a valid state. */
   load(bytes: Uint8Array): boolean {
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
     for (const [index, field] of fields.entries()) {

@@ -13,14 +13,14 @@ const maxListed = 65_536;
 
 export class LostList implements LostMessages {
   bytes = 0;
-  /** The messages that are lost now. */
+  /** The messages that are currently lost. */
   readonly all: SequenceSet = new SequenceSet();
   /**
    * The messages that were lost at some time and have not been removed since: this is what the file contains. Recovery ignores
    * tombstones for them, and reports as lost those that it does not find.
    */
   readonly kept: SequenceSet;
-  /** `kept` differs from the file. */
+  /** True if `kept` differs from the file. */
   isChanged = false;
   /** The file must be written before the log is, or a crash could turn a lost message into a removed one. */
   isUrgent = false;
@@ -78,7 +78,7 @@ export class LostList implements LostMessages {
     this.#shrunk();
   }
 
-  /** These lost messages have been removed. */
+  /** Records that these lost messages have been removed. */
   removed(first: number, last: number): void {
     this.all.removeRange(first, last);
     this.kept.removeRange(first, last);
@@ -86,7 +86,7 @@ export class LostList implements LostMessages {
     this.#shrunk();
   }
 
-  /** A readable message has been removed. It may be one that was restored. */
+  /** Records the removal of a readable message, which may have been restored earlier. */
   release(sequence: number): void {
     if (this.kept.size > 0 && this.kept.remove(sequence)) {
       this.isChanged = true;
@@ -131,7 +131,7 @@ export class LostList implements LostMessages {
     this.isUrgent = false;
   }
 
-  /** The part of a checkpoint that `loadLost` reads. */
+  /** Serializes the list for a checkpoint; `loadLost` reads it. */
   dump(): Uint8Array {
     const numbers = Float64Array.from([this.bytes, this.sequences.length, ...this.sequences]);
     return new Uint8Array(numbers.buffer);

@@ -1,10 +1,10 @@
-// Messages of neighbouring sequences in one buffer, as records one behind the other, found by their numbers. It knows the
-// layout of a record; which messages there are, and how subjects hang together, its store knows.
+// Stores messages with nearby sequences as consecutive records in one buffer, and finds them by sequence. It defines the record
+// layout; the store decides which messages exist and maintains the links between those of a subject.
 //
 // record  previous | next | time low | time high, restNanos << 21, expires << 31 | body length | lengths of subject and
 //         headers, 16 bits each | [expiry low | high] | subject, headers, body
 //
-// Previous and next tell how far away the messages of the same subject are. All in words of 32 bits.
+// The fields are 32-bit words. `previous` and `next` are the distances to the neighbouring messages with the same subject.
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -12,7 +12,7 @@ import { isOfSlab } from "./block-slabs.ts";
 import type { NewMessage } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
-/** A neighbour too far away to be written down. */
+/** The link value for a neighbour that is unknown or too far away to encode. */
 export const farAway: number = 0xffff_ffff;
 
 const fixedWords = 6;
@@ -26,24 +26,26 @@ const twoTo32 = 2 ** 32;
 const noPlace = 0xffff_ffff;
 const fewestPlaces = 16;
 const fewestBytes = 1024;
-/** Below this, a loop is cheaper than a call. */
+/** Up to this length, a loop is cheaper than a call to the copy function. */
 const shortCopy = 16;
 
 export class MemoryBlock {
   readonly first: number;
   #words: Uint32Array<ArrayBuffer>;
   #bytes: Uint8Array<ArrayBuffer>;
-  /** In words. */
+  /** The end of the records, in words. */
   #end = 0;
   #deadWords = 0;
   #live = 0;
-  /** Of each sequence from `first` on the word where its record begins; of a sparse block, of each that is there. */
+  /**
+   * The word offset of each record. A dense block has one slot per sequence from `first` on, and a sparse block one per record.
+   */
   #places: Uint32Array;
-  /** How far from `first` the records of a sparse block are; null when every sequence has a place. */
+  /** In a sparse block, each record's sequence minus `first`. Null in a dense block. */
   #distances: Uint32Array | null = null;
   #count = 0;
 
-  /** `words` are zeros, and the block's from now on. */
+  /** `words` must be zeroed, and the block takes ownership of it. */
   constructor(first: number, words: Uint32Array<ArrayBuffer>) {
     this.first = first;
     this.#words = words;
@@ -51,12 +53,12 @@ export class MemoryBlock {
     this.#places = new Uint32Array(fewestPlaces);
   }
 
-  /** Bytes that the message takes here. */
+  /** The size of the message's record in a block. */
   static recordBytes(message: NewMessage): number {
     return recordWords(message) * 4;
   }
 
-  /** The buffer that it was made with, or a longer one. */
+  /** The current buffer, which is replaced when the block is resized. */
   get words(): Uint32Array {
     return this.#words;
   }
@@ -77,25 +79,25 @@ export class MemoryBlock {
     return this.#live;
   }
 
-  /** The sequence behind the last one it has a place for. */
+  /** The sequence after the last one that has a slot. */
   get end(): number {
     const last = this.#count - 1;
     return this.first + (this.#distances === null ? last : (this.#distances[last] ?? 0)) + 1;
   }
 
-  /** Bytes beside the records. */
+  /** The block's memory use in addition to its record buffer. */
   get overheadBytes(): number {
     return 256 + this.#places.byteLength + (this.#distances?.byteLength ?? 0);
   }
 
-  /** False: there is no room for so many bytes, even in a buffer of `most`. */
+  /** Grows the buffer, up to `max` bytes, to fit `bytes` more. Returns false if they do not fit. */
   makeRoom(bytes: number, max: number): boolean {
     return this.usedBytes + bytes <= this.#bytes.length || this.#grow(this.usedBytes + bytes, max);
   }
 
   /**
-   * There is room. `previous` is the last message of the same subject, 0 for none, -1 when it is not known; `next` is how far
-   * away the next one will be, 0 when that is not known.
+   * Appends a message, for which there must be space. `previous` is the previous sequence on its subject: 0 if none, -1 if
+   * unknown. `next` is the distance to the next one, or 0 if unknown.
    */
   append(message: NewMessage, previous: number, next: number, copy: CopyBytes): void {
     const { sequence, subject, headerLength, bodyBytes, bodyStart, bodyLength } = message;
@@ -140,7 +142,7 @@ export class MemoryBlock {
     this.#end = (start + bodyLength + 3) >>> 2;
   }
 
-  /** The word where the record begins; -1 when there is none. */
+  /** Returns the word offset of the message's record, or -1 if there is none. */
   find(sequence: number): number {
     const slot = sequence - this.first;
     const place = this.#distances === null ? this.#places[slot] : this.#sparsePlace(slot);
@@ -171,7 +173,7 @@ export class MemoryBlock {
     return (words[at + 2] ?? 0) + ((words[at + 3] ?? 0) & highMask) * twoTo32;
   }
 
-  /** How far before it the message of the same subject is: 0 for none, farAway when that is not known. */
+  /** The distance to the previous message with the same subject: 0 if there is none, `farAway` if unknown. */
   previousAt(at: number): number {
     return this.#words[at] ?? 0;
   }
@@ -188,7 +190,7 @@ export class MemoryBlock {
     this.#words[at + 1] = Math.min(distance, farAway);
   }
 
-  /** Takes the record out of the block; with `erases` its bytes are overwritten. */
+  /** Removes a record. If `erases` is set, its bytes are zeroed. */
   drop(sequence: number, at: number, erases: boolean): void {
     const size = this.#sizeAt(at);
     const slot = sequence - this.first;
@@ -201,12 +203,12 @@ export class MemoryBlock {
     this.#live--;
   }
 
-  /** Whether what is left lies in one piece at the end: a block that is emptied from its head needs no copy. */
+  /** True if the remaining records are contiguous at the end. A block that is emptied from the front needs no compaction. */
   isTail(firstPresent: number): boolean {
     return this.#distances === null && this.#live === this.end - firstPresent;
   }
 
-  /** A block of what is there, in this one and in the one behind it, without holes. */
+  /** Returns a new block with the live records of this block and, if given, the next one. */
   compacted(behind: MemoryBlock | null): MemoryBlock {
     const liveBytes = this.usedBytes - this.deadBytes;
     const moreBytes = behind === null ? 0 : behind.usedBytes - behind.deadBytes;
@@ -222,7 +224,7 @@ export class MemoryBlock {
     return made;
   }
 
-  /** Gives back what was reserved for more messages. */
+  /** Releases the space that was reserved for further messages. */
   seal(): void {
     const isLoose = this.#end < this.#words.length - (this.#words.length >>> 4);
     if (isLoose && !isOfSlab(this.#words)) {
@@ -264,7 +266,7 @@ export class MemoryBlock {
     this.#live++;
   }
 
-  /** A place for every sequence, when that is not longer than naming those that are there. */
+  /** Converts a sparse block to one slot per sequence, if that takes no more memory. */
   #densify(): void {
     const distances = this.#distances;
     const slots = this.#count === 0 ? 0 : (distances?.[this.#count - 1] ?? 0) + 1;
@@ -318,7 +320,7 @@ export class MemoryBlock {
     }
   }
 
-  /** It doubles until it is long enough, or as long as it gets. */
+  /** Doubles the buffer until it has `min` bytes or reaches `max`. Returns whether it has `min` bytes. */
   #grow(min: number, max: number): boolean {
     let length = this.#bytes.length;
     while (length < min && length < max) {

@@ -1,5 +1,5 @@
-// The blocks of a memory store: in order of sequences, made as messages come, given back as they go. It finds a record; it
-// does not know which messages are wanted, nor what they cost.
+// Manages the blocks of a memory store in sequence order: allocates them as messages arrive, and compacts or releases them as
+// messages are removed. It locates records; the store does the filtering and accounting.
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -8,22 +8,22 @@ import { MemoryBlock } from "./memory-block.ts";
 import type { NewMessage } from "./message-store.ts";
 
 const blockBytes: number = fullBlockBytes;
-/** The first one begins small: most streams are. */
+/** The first block starts small, because most streams are small. */
 const firstBlockBytes = 1024;
-/** A message this large gets a block of its own. */
+/** A message of this size always starts a new block. */
 const largeMessageBytes = blockBytes / 4;
-/** Places that a block may spend on sequences left out. */
+/** A gap of this many sequences starts a new block, since each skipped sequence takes a slot. */
 const maxSkippedSequences = 64;
-/** Holes smaller than this are left alone. */
+/** A block with no more dead bytes than this is not compacted. */
 const smallHoles = 4096;
-/** How far apart sequences of one block may lie. */
+/** The maximum sequence range of one block. */
 const maxDistance = 2 ** 31;
 
 export class MemoryBlocks {
   readonly #copyBytes: CopyBytes;
   readonly #slabs: BlockSlabs;
   #blocks: MemoryBlock[] = [];
-  /** The block that was found last, and its index. */
+  /** The index of the block that was found last. */
   #hint = 0;
 
   constructor(copyBytes: CopyBytes, slabs: BlockSlabs) {
@@ -35,7 +35,7 @@ export class MemoryBlocks {
     return this.#blocks.length;
   }
 
-  /** Bytes beside the records that are there. */
+  /** The memory use in addition to the live records. */
   get overheadBytes(): number {
     let bytes = 64;
     for (const block of this.#blocks) {
@@ -44,12 +44,12 @@ export class MemoryBlocks {
     return bytes;
   }
 
-  /** Previous and next: see MemoryBlock.append. */
+  /** See `MemoryBlock.append` for `previous` and `next`. */
   append(message: NewMessage, previous: number, next: number): void {
     this.#blockFor(message).append(message, previous, next, this.#copyBytes);
   }
 
-  /** The block that has the sequence's record; null when there is none. */
+  /** Returns the only block that can contain the sequence, or null if there is none. */
   blockOf(sequence: number): MemoryBlock | null {
     const hinted = this.#blocks[this.#hint];
     if (hinted !== undefined && sequence >= hinted.first && sequence < hinted.end) {
@@ -64,7 +64,7 @@ export class MemoryBlocks {
     return block;
   }
 
-  /** `firstPresent` is the first message of the store once this one is gone. */
+  /** Removes a record. `firstPresent` is the store's first sequence after the removal. */
   drop(sequence: number, erases: boolean, firstPresent: number): void {
     const block = this.blockOf(sequence);
     const at = block?.find(sequence) ?? -1;
@@ -88,12 +88,12 @@ export class MemoryBlocks {
     this.#hint = 0;
   }
 
-  /** The turn is over. */
+  /** Called at the end of the turn to release the memory of dropped blocks. */
   settle(): void {
     this.#slabs.settle();
   }
 
-  /** A full block that is emptied from its head is gone soon, and needs no copy. */
+  /** A full block that is being emptied from the front will soon be dropped, and needs no compaction. */
   #isEmptiedFromHead(index: number, block: MemoryBlock, firstPresent: number): boolean {
     return index === 0 && this.#blocks.length > 1 && block.isTail(firstPresent);
   }
@@ -132,7 +132,7 @@ export class MemoryBlocks {
     }
   }
 
-  /** Copies what is left of a block, together with a neighbour when both are small. */
+  /** Copies a block's live records to a new block, merging it with a neighbour if both are small. */
   #compact(index: number): void {
     const block = this.#blocks[index];
     if (block === undefined) {
@@ -148,7 +148,9 @@ export class MemoryBlocks {
     this.#hint = 0;
   }
 
-  /** Whether the block and the one behind it make one small block. The last one is still written to. */
+  /**
+   * Whether this block and the next one fit into one small block. The last block is excluded, because it is still being written.
+   */
   #isJoinable(index: number): boolean {
     const block = this.#blocks[index];
     const behind = this.#blocks[index + 1];
@@ -159,7 +161,7 @@ export class MemoryBlocks {
     return bytes < blockBytes / 2 && behind.end - block.first < maxDistance;
   }
 
-  /** Index of the last block that begins at the sequence or before it. */
+  /** Returns the index of the last block that starts at or before the sequence. */
   #indexOf(sequence: number): number {
     let low = 0;
     let high = this.#blocks.length;

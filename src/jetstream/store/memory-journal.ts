@@ -1,13 +1,13 @@
-// The journal of a state that need not outlive the process. It may keep what is written, so that whoever opens it again
-// finds it; else it only counts.
+// Implements a state journal in memory. It can keep its contents, so that reopening it recovers them; otherwise it only counts
+// tickets.
 
 import type { RecoveredState, StateJournal } from "./state-journal.ts";
 
 export interface MemoryJournalOptions {
-  /** Keeps what is written for `takeRecovered` of the next opening. */
+  /** Whether to keep the contents for `takeRecovered` after reopening. */
   readonly keeps: boolean;
   readonly recovered: RecoveredState | null;
-  /** Something was written: `settle` is wanted at the end of this turn. */
+  /** Requests a `settle` call at the end of this turn, after a write. */
   readonly onWritten: (journal: MemoryJournal) => void;
 }
 
@@ -41,12 +41,12 @@ export class MemoryJournal implements StateJournal {
     return this.#durable;
   }
 
-  /** Nothing grows when nothing is kept. */
+  /** Stays 0 if the contents are not kept. */
   get changeBytes(): number {
     return this.#changeBytes;
   }
 
-  /** What the next opening recovers. */
+  /** The state that reopening would recover. */
   get contents(): RecoveredState | null {
     return this.#snapshot === null && this.#changes.length === 0
       ? null
@@ -77,10 +77,10 @@ export class MemoryJournal implements StateJournal {
   }
 
   wantDurable(): void {
-    // The end of the turn makes all durable.
+    // Every write becomes durable at the end of the turn.
   }
 
-  /** End of turn: what was written is durable. */
+  /** Called at the end of the turn to mark all writes as durable. */
   settle(): void {
     if (this.#durable < this.#written) {
       this.#durable = this.#written;
@@ -102,5 +102,5 @@ export class MemoryJournal implements StateJournal {
 }
 
 function ignore(): void {
-  // Nobody listens yet.
+  // The default callback, until the owner sets its own.
 }

@@ -1,5 +1,5 @@
-// A stream's messages in memory. What was written is durable at the end of the turn: whoever made the store calls
-// `settle`. It keeps no object per message; the records lie in blocks, and those of one subject know their neighbours.
+// Stores a stream's messages in memory. Changes count as durable at the end of the turn, when the store's creator calls `settle`.
+// There is no object per message: records are packed in blocks, and those of one subject are linked to each other.
 
 import { type CopyBytes, copyBytes } from "../../base/bytes.ts";
 import { BlockSlabs, type Pages } from "./block-slabs.ts";
@@ -20,19 +20,19 @@ import type { SubjectFilter } from "./subject-filter.ts";
 
 export interface MemoryStoreOptions {
   readonly firstSequence: number;
-  /** What a message counts: a store in memory may stand in for one in files. */
+  /** How message sizes are accounted. A memory store can stand in for a file store. */
   readonly cost: "file" | "memory";
-  /** The cheapest way there is. */
+  /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;
-  /** Host.memory, where there is one. */
+  /** The host's page control (`Host.memory`), if it has one. */
   readonly pages?: Pages | null;
-  /** Something was written: `settle` is wanted at the end of this turn. */
+  /** Requests a `settle` call at the end of this turn, after a write. */
   readonly onWritten: (store: MemoryStore) => void;
 }
 
-/** Messages looked at before the index is asked whether there is any point. */
+/** The number of messages that are scanned before the index is used to skip ahead. */
 const scanLimit = 2048;
-/** Steps back from the last message of a subject to find the next one: who waits is seldom far behind. */
+/** Limits the back links followed from a subject's last message to find the next one. A waiting consumer is rarely far behind. */
 const stepsBack = 16;
 
 export class MemoryStore implements MessageStore {
@@ -44,7 +44,7 @@ export class MemoryStore implements MessageStore {
   readonly #index: MessageIndex;
   readonly #blocks: MemoryBlocks;
   readonly #options: MemoryStoreOptions;
-  /** For the store's own reading. */
+  /** A scratch view for internal reads. */
   readonly #own: MessageView = new MessageView();
   readonly #waiting: (() => void)[] = [];
   #written = 0;
@@ -78,7 +78,7 @@ export class MemoryStore implements MessageStore {
     this.#options.onWritten(this);
   }
 
-  /** End of turn: what was written is durable. */
+  /** Called at the end of the turn to mark all changes as durable. */
   settle(): void {
     if (this.#durable < this.#written) {
       this.#durable = this.#written;
@@ -297,7 +297,7 @@ export class MemoryStore implements MessageStore {
     return Promise.resolve();
   }
 
-  // --- what the index asks
+  // --- used by the index
 
   firstOf(subject: string, from: number, to: number): number {
     for (let at = this.#index.nextPresent(from); at <= to; at = this.#index.nextPresent(at + 1)) {
@@ -349,7 +349,7 @@ export class MemoryStore implements MessageStore {
     return -1;
   }
 
-  /** Tells the message before of the next one of its subject. */
+  /** Links the previous message of a subject to the new one. */
   #link(previous: number, sequence: number): void {
     const block = this.#blocks.blockOf(previous);
     block?.setNext(block.find(previous), sequence - previous);
@@ -401,7 +401,7 @@ export class MemoryStore implements MessageStore {
     }
   }
 
-  /** The messages of the same subject before and behind a message that goes now follow each other. */
+  /** Links the neighbours of a removed message on its subject to each other. */
   #joinNeighbours(previous: number, next: number): void {
     const areKnown = previous !== unknownNeighbour && next !== unknownNeighbour;
     const between = areKnown && previous > 0 && next > 0 ? next - previous : 0;
@@ -412,7 +412,7 @@ export class MemoryStore implements MessageStore {
     behind?.setPrevious(behind.find(next), distance);
   }
 
-  /** The first message of the subject from `from` on; 0 when there is none, unknownNeighbour when it must be searched. */
+  /** Returns the subject's first message at or after `from`: 0 if there is none, or `unknownNeighbour` if a scan is needed. */
   #nextOfSubject(subject: string, from: number, into: MessageView): number {
     const index = this.#index;
     const last = index.lastOf(subject);
@@ -433,7 +433,7 @@ export class MemoryStore implements MessageStore {
     return first >= from ? first : this.#backFrom(last, from);
   }
 
-  /** From the last message of a subject to the first one from `from` on, when that is not far. */
+  /** Follows the links from a subject's last message back to its first one at or after `from`, for at most `stepsBack` steps. */
   #backFrom(last: number, from: number): number {
     let sequence = last;
     for (let left = stepsBack; left > 0; left--) {
@@ -452,5 +452,5 @@ export class MemoryStore implements MessageStore {
 }
 
 function ignore(): void {
-  // Nobody listens yet.
+  // The default callback, until the owner sets its own.
 }

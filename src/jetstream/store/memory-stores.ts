@@ -1,5 +1,5 @@
-// Stores that live in memory: for a server's memory streams, for embedding without a disk, and for tests. As a disk would,
-// it keeps what is of file storage when a store is closed and opened again; what is of memory storage is gone then.
+// Implements `Stores` in memory, for a server's memory streams, for embedding without a disk, and for tests. Like a disk, it
+// keeps assets with file storage when their stores are closed and reopened; those with memory storage are discarded.
 
 import { type CopyBytes, copyBytes } from "../../base/bytes.ts";
 import { Histogram } from "../../base/histogram.ts";
@@ -20,17 +20,17 @@ import type {
 } from "./stores.ts";
 
 export interface MemoryStoresOptions {
-  /** Host.memory.copy, where there is one. */
+  /** The host's fast byte copy (`Host.memory.copy`), if it has one. */
   readonly copyBytes?: CopyBytes;
-  /** Host.memory, where there is one. */
+  /** The host's page control (`Host.memory`), if it has one. */
   readonly pages?: Pages;
-  /** Asks for a commitTurn() at the end of this turn. */
+  /** Requests a `commitTurn` call at the end of this turn. */
   readonly wake: () => void;
 }
 
 interface KeptConsumer {
   description: Uint8Array | null;
-  /** The last one opened: it has what the next one recovers. */
+  /** The most recently opened journal, whose contents the next one recovers. */
   journal: MemoryJournal | null;
 }
 

@@ -1,17 +1,17 @@
-// What a message counts in a stream's bytes and limits, as the reference counts it, so that limits and reports mean the
-// same. It is not what the message takes here on disk or in memory.
+// Computes the size that a message contributes to a stream's byte count and limits. It matches nats-server, so that limits and
+// reports mean the same, and is not the message's actual size on disk or in memory.
 
 import type { MessageRun } from "./message-store.ts";
 
-/** Length, sequence, time, length of the subject, and checksum of a record. */
+/** The overhead of a nats-server file record: length, sequence, time, subject length and checksum. */
 const fileRecordBytes = 30;
 const fileHeaderLengthBytes = 4;
-/** Sequence and time. */
+/** The overhead of a message in memory storage: sequence and time. */
 const memoryRecordBytes = 16;
 
 export type CostKind = "file" | "memory";
 
-/** Lengths in bytes. */
+/** All lengths are in bytes. */
 export function messageCost(
   kind: CostKind,
   subjectLength: number,
@@ -25,7 +25,7 @@ export function messageCost(
   return fileRecordBytes + (headerLength > 0 ? fileHeaderLengthBytes : 0) + content;
 }
 
-/** Of all messages of a run together. */
+/** The total cost of the messages in a run. */
 export function runCost(kind: CostKind, run: MessageRun): number {
   const minHeaders = run.hasHeaders ? 1 : 0;
   return (messageCost(kind, 0, minHeaders, 0) - minHeaders) * run.count + run.contentBytes;

@@ -1,5 +1,5 @@
-// What a store knows of its messages without reading them: the state, the totals of each subject, what was deleted, what
-// expires, what bears a tag. Both stores have one. It holds no message; where one must be looked at it asks the store.
+// Indexes a store's messages: the stream state, per-subject totals, deleted sequences, expiry times and tags. Both the file store
+// and the memory store use it. It holds no messages, and asks the store when one must be read.
 
 import { assert } from "../../base/assert.ts";
 import { DeadlineQueue } from "../../base/deadline-queue.ts";
@@ -19,9 +19,9 @@ import { countBetween, firstPossible, lastPossible } from "./subject-bounds.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 import { VisitedTotals } from "./visited-totals.ts";
 
-/** Going back by one message costs as much as looking at so many that follow each other. */
+/** Following one back link costs as much as scanning this many consecutive messages. */
 const hopCost = 5;
-/** Messages of a subject that are gone and may stand in the way, when there are few others. */
+/** The extra steps allowed for removed messages when following a subject's back links. */
 const maxRemoved = 64;
 
 type VisitEntry = (entry: number, subject: { readonly text: string }) => boolean;
@@ -33,32 +33,37 @@ export interface CountedIndex {
   readonly eachEntry: (filter: SubjectFilter, visit: VisitEntry) => void;
   readonly lastOf: (subject: string) => number;
   readonly memory: CountCache;
-  /** Messages ever removed that were not the first one. */
+  /** The number of interior deletes and restored messages so far. */
   readonly gaps: number;
-  /** Messages from there on, of whatever subject. */
+  /** Counts all messages from `from` on, regardless of subject. */
   readonly presentFrom: (from: number) => number;
 }
 
-/** What the index asks of its store. */
+/** The queries that the index makes to its store. */
 export interface IndexedStore {
-  /** The first message with the subject from `from` to `to`; 0 when there is none. A literal in byte text. */
+  /** The first message on a literal subject (a byte string) from `from` to `to`; 0 if there is none. */
   firstOf(subject: string, from: number, to: number): number;
-  /** The last message with the subject from `from` to `to`; 0 when there is none. */
+  /** The last message on a literal subject from `from` to `to`; 0 if there is none. */
   lastOf(subject: string, from: number, to: number): number;
-  /** How many messages from `from` to `to` the filter wants. */
+  /** Counts the messages from `from` to `to` that match the filter. */
   countOf(filter: SubjectFilter, from: number, to: number): number;
-  /** How many from `from` to `last`, the subject's last one, in so many steps; -1 is not known. */
+  /**
+   * Counts a subject's messages from `from` to its last one, `last`, by following at most `max` back links. Returns -1 if that
+   * fails.
+   */
   countFrom(subject: string, last: number, from: number, max: number): number;
 }
 
-/** A neighbour of the same subject that the store does not know. */
+/** Stands for a neighbouring message on the same subject whose sequence the store does not know. */
 export const unknownNeighbour: number = -1;
 
 const tags: readonly number[] = Object.values(messageTag);
 
 export class MessageIndex {
   readonly state: IndexState;
-  /** A second index that is being built from the stored messages (index-recount.ts). Reset when it can no longer be right. */
+  /**
+   * A second index that is being built from the stored messages (index-recount.ts). It is discarded when a change invalidates it.
+   */
   recount: MessageIndex | null = null;
   /** Messages that became unreadable after they were counted. The subject totals and the byte count still include them. */
   readonly miscounted: SequenceSet = new SequenceSet();
@@ -66,10 +71,10 @@ export class MessageIndex {
   #deletes: SequenceSet = new SequenceSet();
   #subjects: SubjectTree = new SubjectTree();
   #counted: CountCache | null = null;
-  /** Messages removed that were not the first one. */
+  /** The number of interior deletes and restored messages so far. */
   #gaps = 0;
   readonly #expiry: DeadlineQueue = new DeadlineQueue((sequence) => this.isPresent(sequence));
-  /** Of each tag, in the order of `tags`. */
+  /** The messages with each tag, in the order of `tags`. */
   #tagged: SequenceSet[] = tags.map(() => new SequenceSet());
 
   constructor(store: IndexedStore, firstSequence: number) {
@@ -87,13 +92,13 @@ export class MessageIndex {
     return sequence >= firstSequence && sequence <= lastSequence && !this.#deletes.has(sequence);
   }
 
-  /** The first message from `from` on; above lastSequence when there is none. */
+  /** The first message at or after `from`; above `lastSequence` if there is none. */
   nextPresent(from: number): number {
     const start = Math.max(from, this.state.firstSequence);
     return this.#deletes.size === 0 ? start : this.#deletes.nextAbsent(start);
   }
 
-  /** The first sequence from `from` on that holds no message. */
+  /** The first sequence at or after `from` that holds no message. */
   nextAbsent(from: number): number {
     if (!this.isPresent(from)) {
       return from;
@@ -102,7 +107,7 @@ export class MessageIndex {
     return gap < 0 ? this.state.lastSequence + 1 : gap;
   }
 
-  /** The last message up to `upTo`; below firstSequence when there is none. */
+  /** The last message at or before `upTo`; below `firstSequence` if there is none. */
   previousPresent(upTo: number): number {
     const start = Math.min(upTo, this.state.lastSequence);
     return this.#deletes.size === 0 ? start : this.#deletes.previousAbsent(start);
@@ -114,7 +119,10 @@ export class MessageIndex {
 
   // --- changes
 
-  /** The first of a run of `count`, which cost that together. Gives the last message of its subject before, 0 for none. */
+  /**
+   * Adds a run of `count` messages that starts with `message` and costs `cost` in total. Returns the previous sequence on its
+   * subject: 0 if there is none, or `unknownNeighbour`.
+   */
   added(message: NewMessage, cost: number, count = 1): number {
     const { state } = this;
     const { sequence } = message;
@@ -138,7 +146,7 @@ export class MessageIndex {
     return this.#count(message.subject, sequence, count);
   }
 
-  /** The next message gets at least `next`. */
+  /** Ensures that the next message has a sequence of at least `next`. */
   skipTo(next: number): void {
     const { state } = this;
     if (next <= state.lastSequence + 1) {
@@ -154,9 +162,9 @@ export class MessageIndex {
   }
 
   /**
-   * The message in the view, which was there, is gone. Neighbours are the messages of the same subject next to it, 0 for
-   * none; the previous one may be gone too. True: the first message is another one now, and `setFirstTime` must be called
-   * before the state is read.
+   * Removes the message in the view. `previous` and `next` are its neighbours on the same subject, or 0 for none; `previous` may
+   * already be removed. Returns true if the first message changed, in which case `setFirstTime` must be called before the state
+   * is read.
    */
   removed(
     view: MessageView,
@@ -180,8 +188,8 @@ export class MessageIndex {
   }
 
   /**
-   * A message is gone and nothing of it can be read: the totals of its subject, and what it cost, stay as they were. True:
-   * as with `removed`.
+   * Removes an unreadable message. Its subject and size are unknown, so the subject totals and the byte count stay unchanged. The
+   * result is as for `removed`.
    */
   vanished(sequence: number): boolean {
     assert(this.isPresent(sequence), "the message reported as missing is not in the index");
@@ -192,7 +200,7 @@ export class MessageIndex {
     return this.#leaveGap(sequence);
   }
 
-  /** A lost message is present again. */
+  /** Adds a lost message back to the index. */
   restored(message: NewMessage, cost: number): void {
     const { state } = this;
     const { sequence, timeMicros, restNanos, expiresMicros } = message;
@@ -240,7 +248,7 @@ export class MessageIndex {
     this.state.firstRestNanos = restNanos;
   }
 
-  /** Everything is gone, and what comes has at least `next`. */
+  /** Removes all messages. The next one has a sequence of at least `next`. */
   clear(next: number): void {
     this.state.messages = 0;
     this.#emptied(Math.max(next, this.state.lastSequence + 1));
@@ -248,13 +256,13 @@ export class MessageIndex {
 
   // --- subjects
 
-  /** Null when no message has the subject. */
+  /** Returns null if no message has the subject. */
   totals(subject: string): SubjectTotals | null {
     const entry = this.#subjects.find(subject);
     return entry === 0 ? null : this.#exactTotals(entry, subject);
   }
 
-  /** As `totals(...).last`, 0 when no message has it; makes no object. */
+  /** Like `totals(...).last` without allocating; 0 if no message has the subject. */
   lastOf(subject: string): number {
     const entry = this.#subjects.find(subject);
     if (entry === 0) {
@@ -264,13 +272,13 @@ export class MessageIndex {
     return this.#subjects.last(entry);
   }
 
-  /** As `totals(...).messages`, 0 when no message has it; makes no object. */
+  /** Like `totals(...).messages` without allocating; 0 if no message has the subject. */
   messagesOf(subject: string): number {
     const entry = this.#subjects.find(subject);
     return entry === 0 ? 0 : this.#subjects.messages(entry);
   }
 
-  /** Its first message when the subject has more than `most`, else 0; makes no object. */
+  /** Returns the subject's first sequence if it has more than `max` messages, and otherwise 0. Does not allocate. */
   firstAbove(subject: string, max: number): number {
     const entry = this.#subjects.find(subject);
     if (entry === 0 || this.#subjects.messages(entry) <= max) {
@@ -290,19 +298,19 @@ export class MessageIndex {
   }
 
   /**
-   * Where a search for the filter from `from` on may begin: no wanted message lies before. 0: there is none at all. It
-   * costs more than looking at a few messages, and is for filters that are not all.
+   * Returns a lower bound for the first match at or after `from`, or 0 if there is no match. It costs more than scanning a few
+   * messages, and is meant for filters that do not match everything.
    */
   firstPossible(filter: SubjectFilter, from: number): number {
     return firstPossible(this.#subjects, (visit) => this.#eachEntry(filter, visit), from);
   }
 
-  /** As firstPossible, backwards: no wanted message lies behind it, up to `upTo`. */
+  /** Like `firstPossible`, backwards: returns an upper bound for the last match at or before `upTo`. */
   lastPossible(filter: SubjectFilter, upTo: number): number {
     return lastPossible(this.#subjects, (visit) => this.#eachEntry(filter, visit), upTo);
   }
 
-  /** How many messages from `from` on the filter wants; of each subject only its last when `lastOnly`. */
+  /** Counts the matching messages from `from` on. With `lastOnly`, only the last message of each subject counts. */
   count(filter: SubjectFilter, from: number, lastOnly: boolean): number {
     const { state } = this;
     const start = Math.max(from, state.firstSequence);
@@ -341,7 +349,7 @@ export class MessageIndex {
     return this.#expiry.due(nowMicros, max);
   }
 
-  /** Messages that bear the tag, from `from` on, in order. */
+  /** Visits the messages with the tag in order, from `from` on. */
   eachTagged(tag: number, from: number, visit: (sequence: number) => boolean | undefined): void {
     this.#tagged[tags.indexOf(tag)]?.eachRun((first, last) => {
       for (let sequence = Math.max(first, from); sequence <= last; sequence++) {
@@ -353,9 +361,9 @@ export class MessageIndex {
     }, from);
   }
 
-  // --- on disk
+  // --- serialization
 
-  /** All of it as bytes: views, to be written before the next change. */
+  /** Serializes the index. The results are views, which must be written before the index changes. */
   dump(): readonly Uint8Array[] {
     return writeIndex({
       state: this.state.dump(),
@@ -366,7 +374,10 @@ export class MessageIndex {
     });
   }
 
-  /** Replaces all. False when the bytes cannot be those of `dump`: it is empty then. Their checksum is the caller's. */
+  /**
+   * Replaces the index with a serialized one. Returns false, leaving it empty, if the bytes are invalid. The caller verifies
+   * checksums.
+   */
   load(source: IndexSource): boolean {
     const parts = readIndex(source, tags.length);
     const deletes = parts === null ? null : SequenceSet.load(parts.deletes);
@@ -399,7 +410,10 @@ export class MessageIndex {
     }
   }
 
-  /** True: another message is the first one now. Cutting a bitmap counts it anew: only where something is to go. */
+  /**
+   * Records a removal and returns true if the first message changed. Trimming the bitmap recounts it, so that is done only when
+   * needed.
+   */
   #leaveGap(sequence: number): boolean {
     const { state } = this;
     if (state.messages === 0) {
@@ -447,7 +461,7 @@ export class MessageIndex {
     }
   }
 
-  /** Gives the last message of the subject before; unknownNeighbour when that is doubtful. */
+  /** Updates a subject's totals. Returns its previous last sequence, or `unknownNeighbour` if that was stale. */
   #count(subject: string, sequence: number, count: number): number {
     const subjects = this.#subjects;
     const entry = subjects.insert(subject);
@@ -509,7 +523,9 @@ export class MessageIndex {
     };
   }
 
-  /** A doubtful first is a bound from below, a doubtful last one from above: the store finds the message. */
+  /**
+   * Makes a subject's stale first and last sequences exact. They are lower and upper bounds, so the store searches between them.
+   */
   #settle(entry: number, subject: string): void {
     const subjects = this.#subjects;
     const isFirstStale = subjects.isFirstStale(entry);
@@ -557,7 +573,7 @@ export class MessageIndex {
   }
 }
 
-/** `from` lies between the first and the last message. */
+/** Counts the matching messages from `from` on, by the cheapest method. `from` must lie between the first and last sequence. */
 function countMatching(index: CountedIndex, filter: SubjectFilter, from: number): number {
   const { state, subjects, store } = index;
   const { firstSequence, lastSequence, messages } = state;
@@ -606,7 +622,7 @@ function countMatching(index: CountedIndex, filter: SubjectFilter, from: number)
   return count;
 }
 
-/** -1: the way back is lost. */
+/** Counts the messages of these subjects by following their back links. Returns -1 if a chain is broken or too long. */
 function countFollowed(index: CountedIndex, followed: readonly string[], from: number): number {
   let count = 0;
   for (const subject of followed) {

@@ -1,5 +1,5 @@
-// Reads messages for clients and other replicas, which must never take a message that cannot be read now for one that does not exist.
-// Nothing here allocates, except `attemptRead`.
+// Reads messages for clients and other replicas, which must never mistake a temporarily unreadable message for one that does not
+// exist. Only `attemptRead` allocates.
 
 import type { MessageStore } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
@@ -21,8 +21,8 @@ export function readMessage(store: MessageStore, sequence: number, into: Message
 }
 
 /**
- * The first matching message from `from` to `upTo`. A caller that knows that no readable message matches before `searchFrom` can say so;
- * the subject of a lost message is unknown, so those count from `from` on.
+ * Reads the first matching message from `from` to `upTo`. A caller that knows that no readable message matches before
+ * `searchFrom` can start there. Lost messages are still considered from `from` on, because their subjects are unknown.
  */
 export function readNext(
   store: MessageStore,

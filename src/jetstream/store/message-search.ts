@@ -1,4 +1,4 @@
-// Finding messages by subject and time over an index and something that reads single messages. It holds nothing.
+// Searches a store's messages by subject and time, using the index and a source that reads single messages. It holds no messages.
 
 import type { MessageIndex } from "./message-index.ts";
 import type { MessageView } from "./message-view.ts";
@@ -6,22 +6,25 @@ import type { SubjectFilter } from "./subject-filter.ts";
 import { SubjectPositions } from "./subject-positions.ts";
 
 export interface MessageSource {
-  /** Fills the view with a message that the index has; false when it cannot be read, and then the index lacks it. */
+  /** Fills the view with a message that is in the index. Returns false if it is unreadable, which removes it from the index. */
   readPresent(sequence: number, into: MessageView): boolean;
-  /** The first message of a subject from `from` on, sought from its last one in so many steps; 0 is not known. */
+  /**
+   * Finds a subject's first message at or after `from` by following at most `max` back links from `last`. Returns 0 if that
+   * fails.
+   */
   firstFrom(subject: string, last: number, from: number, max: number): number;
-  /** The first messages of a subject from `from` to its last one, ascending, sought in so many steps; null: not known. */
+  /** Like `firstFrom`, but returns the subject's first sequences from `from` on in ascending order, or null if that fails. */
   positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null;
 }
 
-/** Messages looked at before the index is asked whether there is any point; then twice as many, up to the most. */
+/** The number of messages that are scanned before the index is used to skip ahead. It doubles each time, up to `maxScanLimit`. */
 const scanLimit = 64;
 const maxScanLimit = 4096;
-/** Fewer where it can be known where the next message of a subject is. */
+/** The lower scan limit for a literal subject, whose next message can be located directly. */
 const singleSubjectScanLimit = 16;
-/** Messages of a subject that are gone, and may stand in the way, when there are few others. */
+/** The extra steps allowed for removed messages when following a subject's back links. */
 const maxRemoved = 64;
-/** Subjects, and steps along their messages, that are followed to skip what no filter wants. */
+/** Limits on the subjects and back links that are followed to skip non-matching messages. */
 const maxSubjects = 64;
 const maxSteps = 512;
 
@@ -71,7 +74,7 @@ export class MessageSearch {
     const { state } = index;
     let sequence = index.previousPresent(upTo);
     if (filter.literal !== null) {
-      // The index does not know the subject of one that was lost, and may still name it.
+      // The index does not know a lost message's subject, and may still list it as the subject's last.
       sequence = index.previousPresent(Math.min(sequence, index.lastOf(filter.literal)));
     }
     for (let left = scanLimit; sequence >= state.firstSequence && state.messages > 0; left--) {
@@ -91,7 +94,7 @@ export class MessageSearch {
     return false;
   }
 
-  /** The first sequence whose message is not older; lastSequence + 1 when there is none. */
+  /** Returns the first sequence stored at or after `timeMicros`, or `lastSequence` + 1 if there is none. */
   sequenceAt(timeMicros: number, view: MessageView): number {
     const index = this.#index;
     const { state } = index;
@@ -145,7 +148,7 @@ export class MessageSearch {
     return 0;
   }
 
-  /** The messages of a subject lie between two that the index knows, and some may have been found before. */
+  /** Returns where to start searching for a literal subject, using its bounds in the index and any cached positions. */
   #startOf(filter: SubjectFilter, subject: string, from: number): number {
     const possible = this.#index.firstPossible(filter, from);
     if (possible === 0) {
@@ -154,7 +157,7 @@ export class MessageSearch {
     return Math.max(possible, this.#places.next(subject, possible));
   }
 
-  /** Where the next wanted message may be at the earliest; 0 when there is none. */
+  /** Returns a lower bound for the next matching message, or 0 if there is none. */
   #firstPossible(filter: SubjectFilter, from: number): number {
     const possible = this.#index.firstPossible(filter, from);
     if (possible !== from) {
@@ -166,7 +169,7 @@ export class MessageSearch {
       : Math.max(from, this.#placeFrom(filter, literal, from));
   }
 
-  /** 0 is not known. */
+  /** Returns the subject's next cached position, loading the positions if that is worthwhile. Returns 0 if it is unknown. */
   #placeFrom(filter: SubjectFilter, subject: string, from: number): number {
     const index = this.#index;
     const known = this.#places.next(subject, from);
@@ -182,7 +185,7 @@ export class MessageSearch {
     return places === null ? 0 : this.#places.learn(subject, from, places);
   }
 
-  /** With few wanted messages left, it is known where the next one is. */
+  /** Finds the next match through back links if few matching messages remain. Otherwise returns `from`. */
   #nextOfFew(filter: SubjectFilter, from: number): number {
     let lowest = Number.MAX_SAFE_INTEGER;
     let subjects = maxSubjects;

@@ -1,18 +1,18 @@
-// The contract of what keeps a stream's messages: in memory or in files. A store knows sequences, subjects, times and
-// bytes; it knows no rule of a stream, no consumer, no account. All calls are synchronous; only being durable comes
-// later, and is told through tickets.
+// Defines the interface of a stream's message store, in memory or in files. A store handles sequences, subjects, times and bytes,
+// but no stream rules, consumers or accounts. All calls are synchronous; only durability comes later, and is reported through
+// tickets.
 
 import type { MessageView } from "./message-view.ts";
 import type { StoreIntegrity } from "./store-integrity.ts";
 import type { SubjectFilter } from "./subject-filter.ts";
 
-/** Mutable and reused by the writer: nothing of it is kept, all bytes are copied. */
+/** A message to be stored. The caller reuses the object and its buffers, so the store copies the bytes and keeps no reference. */
 export interface NewMessage {
-  /** Above the last one. Numbers left out count as deleted. */
+  /** Must be above the store's last sequence. Skipped sequences count as deleted. */
   sequence: number;
   timeMicros: number;
   restNanos: number;
-  /** Byte text. */
+  /** A byte string, with one byte per character. */
   subject: string;
   headerBytes: Uint8Array;
   headerStart: number;
@@ -20,31 +20,31 @@ export interface NewMessage {
   bodyBytes: Uint8Array;
   bodyStart: number;
   bodyLength: number;
-  /** 0 is never. */
+  /** The expiry time from a per-message TTL; 0 means never. */
   expiresMicros: number;
-  /** Sum of messageTag: what a recovery must find again without reading every message. */
+  /** A bit set of `messageTag` values, which let recovery find these messages without reading all others. */
   tags: number;
 }
 
 /**
- * Messages on one subject, one behind the other: numbers and times count up by one, and nothing else differs but headers and
- * bodies. Either all have headers or none has.
+ * Consecutive messages on one subject. Their sequences and timestamps increase by one, and otherwise only their headers and
+ * bodies differ. Either all of them have headers or none does.
  */
 export interface MessageRun {
-  /** At least one. */
+  /** The number of messages; at least one. */
   readonly count: number;
   readonly subject: string;
   readonly firstSequence: number;
   readonly hasHeaders: boolean;
-  /** Of all subjects, headers and bodies together. */
+  /** The total size of all subjects, headers and bodies. */
   readonly contentBytes: number;
-  /** Valid until the next call. */
+  /** Returns one message of the run, valid until the next call. */
   select(index: number): NewMessage;
 }
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** To be filled by its writer. */
+/** Creates a blank message for the caller to fill in. */
 export function emptyMessage(): NewMessage {
   return {
     sequence: 0,
@@ -63,29 +63,28 @@ export function emptyMessage(): NewMessage {
 }
 
 export const messageTag = {
-  /** Has Nats-Msg-Id: wanted for the window of duplicates. */
+  /** The message has `Nats-Msg-Id`, which is needed to rebuild the duplicate window. */
   messageId: 1,
-  /** Has Nats-Schedule. */
+  /** The message has `Nats-Schedule`. */
   schedule: 2,
-  /** Has Nats-Stream-Source, wanted to find where a source stands. */
+  /** The message has `Nats-Stream-Source`, which is needed to recover a source's position. */
   sourced: 4,
   /**
-   * The atomic batch goes on with the next message that is appended; the last one of a batch does not bear it. A
-   * recovery that finds the log ending inside a batch cuts it before the batch's first message, as if nothing of what
-   * stands behind that had been written.
+   * The atomic batch continues with the next message; every message of a batch but the last has this tag. If the log ends inside
+   * a batch, recovery truncates it before the batch's first message.
    */
   batchGoesOn: 8,
 } as const;
 
 /**
- * Kept up to date in place: hold the object, read its fields. The first time is 0 when there is no message; the last one
- * is that of the last message stored, also when it is gone, as the reference reports it.
+ * A store's state, which is updated in place, so a reference always shows current values. The first time is 0 if there are no
+ * messages. The last time is that of the last message stored, even if it was removed, as in nats-server.
  */
 export interface StoreState {
   readonly messages: number;
-  /** What the messages cost: `messageCost` of each, as the reference counts file or memory storage. */
+  /** The sum of `messageCost` over all messages, which matches nats-server's accounting for file or memory storage. */
   readonly bytes: number;
-  /** Of an empty store, lastSequence + 1. */
+  /** In an empty store, this is `lastSequence` + 1. */
   readonly firstSequence: number;
   readonly lastSequence: number;
   readonly firstTimeMicros: number;
@@ -93,7 +92,7 @@ export interface StoreState {
   readonly lastTimeMicros: number;
   readonly lastRestNanos: number;
   readonly subjects: number;
-  /** Sequences between first and last that hold no message. */
+  /** The number of sequences between the first and the last that hold no message. */
   readonly deleted: number;
 }
 
@@ -105,7 +104,7 @@ export interface SubjectTotals {
 
 /** Messages that were stored and never removed, and that this store cannot read. */
 export interface LostMessages {
-  /** The lowest 65,536 of them. */
+  /** The lowest 65,536 lost sequences. */
   readonly sequences: readonly number[];
   readonly bytes: number;
 }
@@ -116,74 +115,76 @@ export interface MessageStore {
   /** Absent for a store in memory, which cannot be damaged. */
   readonly integrity?: StoreIntegrity;
 
-  // --- writing. Every change takes a ticket; `written` is the last one taken.
+  // --- writing. Every change gets a ticket, and `written` is the latest one.
   append(message: NewMessage): void;
-  /** As append for each, with one ticket for all. */
+  /** Like `append` for each message, with one ticket for the whole run. */
   appendRun(run: MessageRun): void;
-  /** The next message gets at least `next`: all numbers between count as deleted. */
+  /** Ensures that the next message has a sequence of at least `next`. The skipped sequences count as deleted. */
   skipTo(next: number): void;
-  /** Gives false when there is no such message. `erases` overwrites its bytes. */
+  /** Returns false if there is no such message. If `erases` is set, its bytes are overwritten. */
   remove(sequence: number, erases: boolean): boolean;
-  /** Puts back a lost message. Returns false if it is not lost, or cannot be taken now. */
+  /** Restores a lost message. Returns false if it is not lost, or cannot be accepted now. */
   restore?(message: NewMessage): boolean;
-  /** Removes all below `first`; gives how many messages that were. */
+  /** Removes all messages below `first`, and returns their number. */
   removeBelow(first: number): number;
-  /** Removes everything; the next sequence stays. Gives how many messages that were. */
+  /** Removes all messages and returns their number. The next sequence is unchanged. */
   removeAll(): number;
   readonly written: number;
-  /** All changes up to this ticket survive a loss of power. */
+  /** All changes up to this ticket are durable: synced or, with a sync interval or async persistence, written. */
   readonly durable: number;
-  /** When all that is written by now survives a loss of power, whatever `durable` promises; never when the disk fails before. */
+  /**
+   * Calls `onDone` once all changes so far are synced, regardless of the sync mode. It is never called if the disk fails first.
+   */
   whenSynced(onDone: () => void): void;
-  /** Called when `durable` has moved. Never inside a call of this store. One listener, set once. */
+  /** Called when `durable` has advanced, but never from within a call to this store. There is one listener, which is set once. */
   onDurable: () => void;
-  /** Called once, when writing or syncing failed: the store takes no more changes, nothing gets durable. */
+  /** Called once, when a write or sync has failed. The store then accepts no more changes, and none becomes durable. */
   onFailed: (reason: string) => void;
   readonly failure: string | null;
 
-  // --- reading. A view is filled and true given, or false and the view is spoilt.
+  // --- reading. A read fills the view and returns true, or returns false and leaves the view's contents undefined.
   /**
    * Counts the calls that could not read existing data because the disk failed. Such a call returns the same as when nothing is there,
    * and a removal removes nothing. Readers use message-reads.ts, which tells the two apart. Code that changes the stream compares the
    * count before and after its work, and retries.
    */
   readonly failedReads: number;
-  /** Whether there is such a message, by the index alone. */
+  /** Whether the message exists according to the index. Does not read from disk. */
   isPresent(sequence: number): boolean;
   read(sequence: number, into: MessageView): boolean;
-  /** The first message from `from` on, in order of sequence, that the filter wants. */
+  /** Reads the first matching message at or after `from`. */
   next(filter: SubjectFilter, from: number, into: MessageView): boolean;
-  /** The last message up to `upTo`, that the filter wants. */
+  /** Reads the last matching message at or before `upTo`. */
   previous(filter: SubjectFilter, upTo: number, into: MessageView): boolean;
-  /** The first sequence whose message is not older; lastSequence + 1 when there is none. */
+  /** Returns the first sequence stored at or after `timeMicros`, or `lastSequence` + 1 if there is none. */
   sequenceAt(timeMicros: number): number;
-  /** Null when no message has it. `subject` is a literal. */
+  /** Returns null if no message has the literal subject. */
   subjectTotals(subject: string): SubjectTotals | null;
-  /** Its first message when the subject has more than `most`, else 0. `subject` is a literal. */
+  /** Returns the literal subject's first sequence if it has more than `max` messages, and otherwise 0. */
   firstAbove(subject: string, max: number): number;
   /**
-   * In order of subject (bytes), from behind `after` on if it is given; ends when `visit` gives false. The totals are good until
-   * it returns.
+   * Visits the matching subjects in byte order, starting after `after` if it is given, until `visit` returns false. The totals
+   * are valid only during that call.
    */
   eachSubject(
     filter: SubjectFilter,
     visit: (subject: string, totals: SubjectTotals) => boolean | undefined,
     after?: string,
   ): void;
-  /** How many messages from `from` on the filter wants; of each subject only its last when `lastOnly`. */
+  /** Counts the matching messages from `from` on. With `lastOnly`, only the last message of each subject counts. */
   count(filter: SubjectFilter, from: number, lastOnly: boolean): number;
-  /** Deleted sequences between first and last, as runs, in order. */
+  /** Visits the ranges of deleted sequences between the first and the last, in order. */
   eachGap(visit: (first: number, last: number) => boolean | undefined): void;
-  /** Messages that bear the tag, from `from` on, in order: what recovery asks. */
+  /** Visits the messages with the tag in order, from `from` on. Used during recovery. */
   eachTagged(tag: number, from: number, visit: (message: MessageView) => boolean | undefined): void;
-  /** When the next message expires by its own request; 0 is never. */
+  /** The earliest expiry time from a per-message TTL; 0 if there is none. */
   readonly nextExpiryMicros: number;
-  /** Sequences expired by then, at most `max`, the earliest first; they are still there until removed. */
+  /** Returns at most `max` sequences whose TTL has expired, earliest first. They stay in the store until they are removed. */
   expired(nowMicros: number, max: number): readonly number[];
 
-  // --- life
-  /** Its bytes go to the system; what is durable stays. Resolves when all that was written is durable or failed. */
+  // --- lifecycle
+  /** Releases the store's resources; durable data stays. Resolves when all changes are durable or the store has failed. */
   close(): Promise<void>;
-  /** Memory it holds beside the messages themselves, for status pages. */
+  /** The store's memory use excluding the messages themselves, for the monitoring endpoints. */
   readonly memoryBytes: number;
 }

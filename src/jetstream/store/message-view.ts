@@ -1,5 +1,5 @@
-// One stored message as a reader sees it, where it lies. One view serves many reads: whoever holds on to it after the
-// next read sees another message.
+// Gives a reader access to a stored message without copying it. A view is reused, so after the next read it shows a different
+// message.
 
 import { byteTextAt } from "../../base/byte-text.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
@@ -7,23 +7,23 @@ import { bigNanosPerMicro } from "../../base/time-units.ts";
 const noBytes: Uint8Array = new Uint8Array(0);
 
 export class MessageView {
-  /** 0 is none was read. */
+  /** 0 if no message was read. */
   sequence = 0;
-  /** Microseconds since 1970, whole; what is finer stands in restNanos (0 to 999). */
+  /** Whole microseconds since 1970. The remaining nanoseconds (0 to 999) are in `restNanos`. */
   timeMicros = 0;
   restNanos = 0;
   bytes: Uint8Array = noBytes;
   subjectStart = 0;
   subjectLength = 0;
-  /** The whole header block; length 0 is none. */
+  /** The whole header block. A length of 0 means that there are no headers. */
   headerStart = 0;
   headerLength = 0;
   bodyStart = 0;
   bodyLength = 0;
-  /** When the message expires by its own request; 0 is never. */
+  /** The expiry time from a per-message TTL; 0 means never. */
   expiresMicros = 0;
 
-  /** Byte text, as the fabric takes it. */
+  /** The subject as a byte string, the form that the fabric takes. */
   get subject(): string {
     return byteTextAt(this.bytes, this.subjectStart, this.subjectLength);
   }

@@ -1,4 +1,4 @@
-// A record of the log as the message it is.
+// Decodes a log record as a message.
 
 import { byteTextAt } from "../../base/byte-text.ts";
 import {
@@ -12,7 +12,9 @@ import { unknownNeighbour } from "./message-index.ts";
 import type { NewMessage } from "./message-store.ts";
 import type { MessageView } from "./message-view.ts";
 
-/** A checked record, whose lengths have no sign: so the runtime reads them as whole numbers. */
+/**
+ * Fills a view from a verified record. Its lengths are below 2^31, and are read as signed so that the JIT keeps them as integers.
+ */
 export function fillView(into: MessageView, bytes: Uint8Array, view: DataView, at: number): void {
   const subjectLength = view.getUint16(at + fieldOffset.subjectLength, true);
   const headerLength = view.getInt32(at + fieldOffset.headerLength, true);
@@ -31,7 +33,10 @@ export function fillView(into: MessageView, bytes: Uint8Array, view: DataView, a
   into.expiresMicros = readUint64(view, at + fieldOffset.expiresMicros);
 }
 
-/** The message of the same subject before it, when it was stored; 0 is none, unknownNeighbour too far away. */
+/**
+ * Returns the previous sequence on the subject when the record was written: 0 if none, `unknownNeighbour` if unknown or too far
+ * away.
+ */
 export function backPointer(view: DataView, at: number, sequence: number): number {
   const back = view.getInt32(at + fieldOffset.back, true);
   return back === backUnknown
@@ -39,7 +44,7 @@ export function backPointer(view: DataView, at: number, sequence: number): numbe
     : back && sequence - (back < 0 ? back >>> 0 : back);
 }
 
-/** What an index wants to know of a recovered message; its bytes stay where they are. */
+/** The fields of a recovered message that the index needs. Its headers and body are not copied. */
 export class RecoveredMessage implements NewMessage {
   sequence = 0;
   timeMicros = 0;

@@ -1,5 +1,6 @@
-// Reads the segment files of all open streams in the background and verifies their checksums, so that damage is found before a client
-// needs the message. It reads at a limited rate, in small steps, past the block cache, and resumes a pass after a restart.
+// Reads the segment files of all open streams in the background and verifies their checksums, so that damage is found before a
+// client needs the message. It reads at a limited rate, in small steps, bypassing the block cache, and resumes a pass after a
+// restart.
 
 import { failureOf } from "../../base/server-error.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
@@ -13,7 +14,7 @@ const maxTimeShare = 0.01;
 /** A slow step, for example while the process was not scheduled, delays the next one by at most this. */
 const maxBackoffMillis = 1000;
 const stepBytes = 256 * 1024;
-/** What opening a file counts as, however little is read from it. */
+/** Each file counts as at least this many bytes, to account for the cost of opening it. */
 const minFileBytes = 32 * 1024;
 const firstPassMillis = 3000;
 /** The pause after a pass grows with the square of its duration: a small store is checked often, a large one a few times a day. */
@@ -73,7 +74,10 @@ export class Scrubber {
     return { [Symbol.dispose]: (): void => void this.#targets.delete(target) };
   }
 
-  /** Books reading for a replica comparison. Returns the milliseconds until all booked reading is paid for. */
+  /**
+   * Charges a replica comparison's reads against the rate limit. Returns the milliseconds to wait until all charged reads are
+   * within it.
+   */
   reserve(bytes: number): number {
     const now = this.#deps.clock.monotonicMillis();
     const millis = bytes / (this.#bytesPerMilli * comparisonShare);
@@ -132,7 +136,7 @@ export class Scrubber {
 
   *#scrub(target: ScrubTarget, from: number): Generator<number, void> {
     const { log } = target;
-    // Segments that are begun during the pass are left for the next one, or a busy stream would never let it end.
+    // Segments that are created during the pass are left for the next one; otherwise a busy stream would never let it end.
     for (const segment of log.list.segments.filter(({ lastNumber }) => lastNumber >= from)) {
       this.#position = { directory: log.directory, segment: segment.number };
       const work = this.#scrubSegment(target, segment);

@@ -1,8 +1,8 @@
-// A journal that has been given its first contents: whoever opens it recovers them, as if they had been found.
+// Wraps a state journal with initial contents, which its user recovers as if they had been found on disk.
 
 import type { RecoveredState, StateJournal } from "./state-journal.ts";
 
-/** Writes the snapshot down, and gives it to be recovered. */
+/** Writes `snapshot` to the journal, and returns a journal whose `takeRecovered` yields it. */
 export function seeded(journal: StateJournal, snapshot: Uint8Array): StateJournal {
   journal.takeRecovered();
   journal.replace(snapshot);

@@ -1,27 +1,29 @@
-// The contract of a small state that changes often, a consumer's: a snapshot and the changes since. What the bytes mean
-// its owner knows.
+// Defines the interface of a journal for a small, frequently changing state, such as a consumer's. It holds a snapshot followed
+// by changes, and only the owner interprets the bytes.
 
 export interface StateJournal {
-  /** As found when it was opened; null is new. Read once, then dropped. */
+  /** Returns the state found on opening, or null for a new journal. Later calls return null. */
   takeRecovered(): RecoveredState | null;
-  /** Not all that was written could be read again, or nothing: what was recovered may be older than what was durable. */
+  /**
+   * True if some or all of the stored state was unreadable, so that the recovered state may be older than the last durable one.
+   */
   readonly isDamaged: boolean;
-  /** Writes a change down; durable with a later ticket. */
+  /** Appends a change, which becomes durable later under its ticket. */
   append(change: Uint8Array): void;
-  /** How many bytes of changes stand behind the snapshot: the owner then decides to write a new one. */
+  /** The total size of the changes after the snapshot, by which the owner decides when to write a new one. */
   readonly changeBytes: number;
-  /** Replaces all that was written, in one step. */
+  /** Atomically replaces the journal's contents with a snapshot. */
   replace(snapshot: Uint8Array): void;
   readonly written: number;
   readonly durable: number;
   /**
-   * What is written may stay unsynced for a while: only when this was called is a sync made for all up to `written`.
-   * Costs one sync together with all others of the turn.
+   * Requests a sync of all changes up to `written`; without this call they may stay unsynced for a while. All requests of one
+   * turn share a sync.
    */
   wantDurable(): void;
   onDurable: () => void;
   onFailed: (reason: string) => void;
-  /** Why it keeps nothing any more, or could not be read when it was opened; null is well. */
+  /** The reason why the journal could not be read or can no longer be written; null if it is healthy. */
   readonly failure: string | null;
   close(): Promise<void>;
 }

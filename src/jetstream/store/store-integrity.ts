@@ -25,7 +25,7 @@ export interface StoreIntegrity {
   /** The lost messages that another replica may still have. Always empty for an unreplicated stream. */
   readonly awaited: SequenceView;
   readonly counts: IntegrityCounts;
-  /** Damage was found since the store was opened, so tombstones may be missing too. */
+  /** True if damage was found since the store was opened, so that tombstones may be missing too. */
   readonly hasSeenDamage: boolean;
 
   /** Whether readers have to wait for a lost message in this range. If so, the store counts it as a failed read. */
@@ -40,17 +40,17 @@ export interface StoreIntegrity {
   peek(sequence: number, into: MessageView): boolean;
   /** A 32-bit hash of the message's time, subject, headers and body. It is the same on every replica. */
   hashOf(message: MessageView): number;
-  /** Books background reading against the server's budget. Returns the milliseconds to wait before reading more. */
+  /** Charges background reads against the server's rate limit. Returns the milliseconds to wait before reading more. */
   reserve(bytes: number): number;
 
   /** Marks absent sequences, none above the last one, as lost and awaited. */
   markLost(first: number, last: number): void;
   /** Drops a present message whose content differs from that of the other replicas, and marks it as lost. */
   discard(sequence: number): void;
-  /** Any lost messages in this range are now known to be removed. Present messages are not affected. */
+  /** Records that any lost messages in this range were removed. Present messages are not affected. */
   removeLost(first: number, last: number): void;
-  /** No replica has these messages. They stay lost, and readers no longer wait for them. */
+  /** Records that no replica has these messages. They stay lost, and readers no longer wait for them. */
   giveUp(first: number, last: number): void;
-  /** A replica that may have an awaited message has not replied yet, so readers keep waiting. */
+  /** Keeps readers waiting, because a replica that may have an awaited message has not replied yet. */
   keepWaiting(): void;
 }

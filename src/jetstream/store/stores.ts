@@ -1,6 +1,6 @@
-// The contract of where assets live: opens the stores of streams and consumers, keeps their descriptions, finds them
-// again after a restart. One implementation in memory, one on disk; the file one also serves memory streams of a server
-// (their descriptions are not kept).
+// Defines the interface for storing assets: it opens the stores of streams and consumers, keeps their configurations, and finds
+// them after a restart. There is one implementation in memory and one on disk. The latter also serves a server's memory streams,
+// whose configurations are not persisted.
 
 import type { HistogramView } from "../../base/histogram.ts";
 import type { SyncWaits } from "../../storage/file/sync-gate.ts";
@@ -9,7 +9,7 @@ import type { MessageStore } from "./message-store.ts";
 import type { ScrubStatus } from "./scrubber.ts";
 import type { StateJournal } from "./state-journal.ts";
 
-/** Replicas whose stream's own folder is taken have their files below a name that no account has. */
+/** A replica whose stream's directory is already in use keeps its files under this name, which no account can have. */
 export const replicaFiles = "$REPLICAS";
 
 export interface StreamLocation {
@@ -22,48 +22,53 @@ export interface StreamStoreOptions {
   readonly compression: "none" | "s2";
   /** The first sequence of a new stream. */
   readonly firstSequence: number;
-  /** Acknowledged before it is synced: `persist_mode: async`. */
+  /** True if messages are acknowledged before they are synced (`persist_mode: async`). */
   readonly isAsync: boolean;
-  /** What is lost with the power is told again by the log of its replicas. */
+  /** True if messages lost in a power failure are replayed from the Raft log. */
   readonly isReplayable?: boolean;
-  /** A new stream, to be described next: it takes changes already, and none gets durable before its description is. */
+  /**
+   * True for a new stream, before `describeStream`. The store accepts changes, but none becomes durable before the configuration
+   * does.
+   */
   readonly isNew?: boolean;
-  /** How messages are counted; left out: as the storage does. */
+  /** How message sizes are accounted; by default, according to `storage`. */
   readonly cost?: CostKind;
 }
 
-/** Which replica of a cluster's stream the files are. */
+/** Identifies the replica of a clustered stream that a directory belongs to. */
 export interface ReplicaMarker {
   readonly id: string;
-  /** Other servers have replicas, too: what is in the files is only right with their log. */
+  /** True if other servers have replicas too, so that the files are valid only together with the Raft log. */
   readonly isShared: boolean;
 }
 
 export interface FoundConsumer {
   readonly name: string;
-  /** The description as it was written; null when it could not be read. */
+  /** The stored configuration, or null if it is unreadable. */
   readonly description: Uint8Array | null;
 }
 
-/** What is in it may be read anew each time that it is asked for. */
+/** A stream found in storage. Its properties may be read from disk on every access. */
 export interface FoundStream {
   readonly place: StreamLocation;
-  /** Null when it could not be read: the asset is damaged, stays on disk, and is reported. */
+  /** The stored configuration. Null means that it is unreadable: the stream is damaged, stays on disk and is reported. */
   readonly description: Uint8Array | null;
   readonly consumers: readonly FoundConsumer[];
-  /** Null: it was made by a server alone. */
+  /** Null if the stream was created by a standalone server. */
   readonly replica: ReplicaMarker | null;
 }
 
 export interface Stores {
   /**
-   * Everything on disk, or all of one account, sorted by account and name. A damaged one never hides another. What a
-   * creation left unfinished goes: nobody may be creating something there.
+   * Lists all stored streams, or those of one account, sorted by account and name. A damaged stream never hides another.
+   * Unfinished creations are deleted, so no asset may be in the process of being created.
    */
   find(account?: string): readonly FoundStream[];
-  /** Durable when onDone is called with null; else the reason. Replaces a former one. */
+  /** Stores or replaces a stream's configuration. `onDone` gets null once it is durable, or the reason for a failure. */
   describeStream(place: StreamLocation, description: Uint8Array, onDone: OnDone): void;
-  /** Durable when onDone is called with null, and not later than a description that is given after it. */
+  /**
+   * Stores the replica marker. It is durable when `onDone` gets null, and no later than a configuration that is stored after it.
+   */
   markReplica(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void;
   describeConsumer(
     place: StreamLocation,
@@ -73,10 +78,12 @@ export interface Stores {
   ): void;
   openMessages(place: StreamLocation, options: StreamStoreOptions): MessageStore;
   openConsumer(place: StreamLocation, name: string, storage: "file" | "memory"): StateJournal;
-  /** Where a stream stands in its mirror's or sources' origins. Goes with the stream. */
+  /** Opens the journal of a stream's mirror or source positions. It is deleted with the stream. */
   openOrigins(place: StreamLocation, storage: "file" | "memory"): StateJournal;
-  /** The stores must be closed. Durable when onDone is called. */
-  /** Ids of messages that are gone. Goes with the stream. Null: nothing was written yet, and it is not wanted. */
+  /**
+   * Opens the journal of removed messages' IDs, which is deleted with the stream. Returns null if there is none and `isWanted` is
+   * false.
+   */
   openIds(
     place: StreamLocation,
     storage: "file" | "memory",
@@ -84,16 +91,18 @@ export interface Stores {
   ): StateJournal | null;
   removeStream(place: StreamLocation, onDone: OnDone): void;
   removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void;
-  /** The stores must be closed. Its files go to another folder, below which a server alone finds them as its own. */
+  /** Moves a stream's files to `directory`, in the layout that a standalone server expects. Its stores must be closed. */
   setAside(place: StreamLocation, directory: string, onDone: OnDone): void;
   /**
-   * After stores were opened and before anything in them is used: what was found there and may not be on disk is made
-   * durable. Calls onDone when that is done, maybe at once; stores whose files cannot be synced have failed then.
+   * Syncs recovered data that may not be on disk. Must be called after the stores are opened and before their contents are used.
+   * `onDone` may be called immediately; by then, any store whose files could not be synced has failed.
    */
   syncFound(onDone: () => void): void;
-  /** End of turn: writes what was changed and starts the syncs. */
+  /** Called at the end of the turn to write the changes and start the syncs. */
   commitTurn(): void;
-  /** In the middle of a long turn: what is promised without a sync is written and told now. */
+  /**
+   * Called in the middle of a long turn to write and report the changes that need no sync, and to start syncs for large batches.
+   */
   commitPart(): void;
   readonly status: StoresStatus;
   close(): Promise<void>;
@@ -102,13 +111,13 @@ export interface Stores {
 export type OnDone = (failure: string | null) => void;
 
 export interface StoresStatus {
-  /** Null: files work. Else why JetStream's files do not. */
+  /** The reason why JetStream's file storage is not working, or null if it is. */
   readonly failure: string | null;
   readonly syncs: number;
-  /** Syncs that had to wait for others. */
+  /** Statistics on syncs that had to wait for others. */
   readonly waits: SyncWaits;
-  /** In milliseconds. */
+  /** The durations of syncs, in milliseconds. */
   readonly syncTimes: HistogramView;
-  /** Null or absent: there is no scrubber. */
+  /** Null or absent if there is no scrubber. */
   readonly scrub?: Readonly<ScrubStatus> | null;
 }

@@ -1,13 +1,13 @@
-// What first and last messages of subjects say of a search, and how one that was lost comes between them.
+// Uses the first and last sequences of subjects to narrow a search, and updates them when a lost message is restored.
 
 import type { SubjectTree } from "../../subjects/subject-tree.ts";
 
-/** Subjects looked at before a search cannot be narrowed. */
+/** After this many subjects, the attempt to narrow a search is abandoned. */
 const maxBounds = 4096;
 
 type EachEntry = (visit: (entry: number) => boolean) => void;
 
-/** The lowest sequence from `from` on that one of the subjects may have; 0 when there is none. */
+/** Returns the lowest sequence at or after `from` that one of the subjects may have, or 0 if there is none. */
 export function firstPossible(subjects: SubjectTree, each: EachEntry, from: number): number {
   let lowest = 0;
   let left = maxBounds;
@@ -25,7 +25,7 @@ export function firstPossible(subjects: SubjectTree, each: EachEntry, from: numb
   return lowest;
 }
 
-/** The highest one up to `upTo`. */
+/** Returns the highest sequence at or before `upTo` that one of the subjects may have, or 0 if there is none. */
 export function lastPossible(subjects: SubjectTree, each: EachEntry, upTo: number): number {
   let highest = 0;
   let left = maxBounds;
@@ -53,7 +53,7 @@ export function countBetween(
   const messages = subjects.messages(entry);
   const first = messages === 0 ? sequence : subjects.first(entry);
   const last = messages === 0 ? sequence : subjects.last(entry);
-  // A doubtful one is a bound: outside of it there is no doubt any more.
+  // A stale value is only a bound, so a sequence beyond it is exact.
   const isFirstStale = messages > 0 && subjects.isFirstStale(entry) && sequence >= first;
   const isLastStale = messages > 0 && subjects.isLastStale(entry) && sequence <= last;
   subjects.set(entry, messages + added, Math.min(first, sequence), Math.max(last, sequence));

@@ -1,5 +1,5 @@
-// Each stored message tells how far before it the last one of its subject was stored: this follows those chains back. Those
-// removed since still show the way while their records are there; where the way is lost, the caller has to search.
+// Follows the back links in stored records, each of which points to the previous message with the same subject. Removed messages
+// still link the chain while their records exist. If the chain is broken, the caller has to scan.
 
 import { byteTextAt } from "../../base/byte-text.ts";
 import type { Block } from "../../storage/block/block.ts";
@@ -8,21 +8,21 @@ import { backPointer } from "./record-view.ts";
 import { PositionRing } from "./subject-positions.ts";
 
 export interface ChainSource {
-  /** Null when it cannot be had. */
+  /** Returns null if no block can contain the sequence. */
   blockOf(sequence: number): Block | null;
   isPresent(sequence: number): boolean;
 }
 
 export class SubjectChains {
   readonly #source: ChainSource;
-  /** The message that the last step came to, and where the chain goes on: 0 is the end, below is lost. */
+  /** The back link of the last visited record: 0 at the end of the chain, negative if unknown. */
   #back = 0;
 
   constructor(source: ChainSource) {
     this.#source = source;
   }
 
-  /** The message `count` before `last`; 0 when the way is lost. */
+  /** Returns the message that is `count` messages before `last` on the subject, or 0 if the chain is broken. */
   before(subject: string, last: number, count: number): number {
     let sequence = last;
     for (let left = count; left > 0; ) {
@@ -35,7 +35,9 @@ export class SubjectChains {
     return this.#look(subject, sequence) ? sequence : 0;
   }
 
-  /** The first message from `from` on, seen from `last`, at most `most` steps away; 0 when the way is lost. */
+  /**
+   * Returns the subject's first message at or after `from`, or 0 if the chain from `last` is broken or longer than `max` steps.
+   */
   firstFrom(subject: string, last: number, from: number, max: number): number {
     let found = last;
     let sequence = last;
@@ -52,7 +54,9 @@ export class SubjectChains {
     return 0;
   }
 
-  /** The messages from `from` to `last`, the first ones of them, ascending; null when the way is lost, or too long. */
+  /**
+   * Returns the subject's lowest sequences from `from` to `last` in ascending order, or null if the chain is broken or too long.
+   */
   positionsFrom(subject: string, last: number, from: number, max: number): Float64Array | null {
     const ring = new PositionRing();
     let left = max;
@@ -68,7 +72,7 @@ export class SubjectChains {
     return ring.places;
   }
 
-  /** How many messages there are from `from` to `last`; -1 when the way is lost, or too long. */
+  /** Counts the subject's messages from `from` to `last`. Returns -1 if the chain is broken or too long. */
   countFrom(subject: string, last: number, from: number, max: number): number {
     let left = max;
     let count = 0;
@@ -82,7 +86,7 @@ export class SubjectChains {
     return count;
   }
 
-  /** False when there is no record of that subject. */
+  /** Loads a record's back link into `#back`. Returns false if the record is missing or has another subject. */
   #look(subject: string, sequence: number): boolean {
     const block = this.#source.blockOf(sequence);
     const at = block?.find(sequence) ?? -1;

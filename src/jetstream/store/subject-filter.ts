@@ -1,4 +1,4 @@
-// Which subjects a reader of a stream wants: all, or those that one of its patterns matches.
+// Selects the subjects that a reader of a stream wants: all of them, or those that match one of its patterns.
 
 import { matches } from "../../subjects/overlap.ts";
 import { PatternSteps } from "../../subjects/pattern-steps.ts";
@@ -6,12 +6,12 @@ import { hasWildcard } from "../../subjects/subject.ts";
 
 export class SubjectFilter {
   static readonly all: SubjectFilter = new SubjectFilter([]);
-  /** Empty is all. */
+  /** An empty list matches all subjects. */
   readonly patterns: readonly string[];
   readonly isAll: boolean;
-  /** The one subject it wants, when it is that narrow; else null. */
+  /** The subject, if the filter is a single literal; otherwise null. */
   readonly literal: string | null;
-  /** What all that begins so is wanted: of `a.b.>` it is `a.b.`; null where more is asked of a subject. */
+  /** The literal prefix, if the filter matches exactly the subjects that start with it (`a.b.` for `a.b.>`); otherwise null. */
   readonly prefix: string | null;
   #steps: PatternSteps | null = null;
 
@@ -28,7 +28,7 @@ export class SubjectFilter {
     return this.isAll || this.patterns.some((pattern) => matches(pattern, subject));
   }
 
-  /** As `matches`, for a subject where it lies in bytes: makes no string. */
+  /** Like `matches`, for a subject in a byte array. Does not create a string. */
   matchesAt(bytes: Uint8Array, start: number, length: number): boolean {
     if (this.isAll) {
       return true;

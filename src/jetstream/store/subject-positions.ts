@@ -1,27 +1,28 @@
-// Where the next messages of a subject lie, for readers that want little of much: found once by going back from its last
-// one, and kept for a bounded number of subjects. It reads no message; what is gone since, its user has to notice.
+// Caches the next sequences of a subject, for readers that want a few messages from a large stream. They are found once by
+// following the subject's back links, and kept for a bounded number of subjects. The caller must check for messages that were
+// removed since.
 
-/** Places kept of a subject: the first ones. */
+/** The number of sequences cached per subject. The lowest ones are kept. */
 export const maxPositions = 1024;
-/** Subjects whose places are kept. */
+/** The number of subjects whose sequences are cached. */
 const maxSubjects = 256;
-/** Going back by one message costs as much as looking at so many that follow each other. */
+/** Following one back link costs as much as scanning this many consecutive messages. */
 const hopCost = 5;
 
 interface Known {
-  /** All messages of the subject from here to the last place were there when it was learned. */
+  /** `places` lists every message that the subject had from this sequence up to the list's last element. */
   readonly from: number;
-  /** Ascending. */
+  /** The sequences, in ascending order. */
   readonly places: Float64Array;
 }
 
 const nothing: Float64Array = new Float64Array(0);
 
 export class SubjectPositions {
-  /** Null until something is learned: most streams never need it. */
+  /** Null until first used, because most streams never need it. */
   #known: Map<string, Known> | null = null;
 
-  /** The first place from `from` on, at or behind which no message was left out; 0 is not known. */
+  /** Returns the subject's first cached sequence at or after `from`, or 0 if the cache does not cover `from`. */
   next(subject: string, from: number): number {
     const known = this.#known?.get(subject);
     if (known === undefined || from < known.from) {
@@ -41,12 +42,14 @@ export class SubjectPositions {
     return places[low] ?? 0;
   }
 
-  /** Whether going back over all `messages` of a subject is worth it, where they lie `gap` apart. */
+  /**
+   * Whether following all `messages` back links of a subject is cheaper than scanning, if its messages are `gap` sequences apart.
+   */
   isWorthIt(messages: number, gap: number): boolean {
     return messages <= maxPositions || (messages / maxPositions) * hopCost < gap;
   }
 
-  /** Gives the first one. */
+  /** Caches a subject's sequences and returns the first one. */
   learn(subject: string, from: number, places: Float64Array): number {
     this.#known ??= new Map();
     this.#known.delete(subject);
@@ -61,7 +64,7 @@ export class SubjectPositions {
   }
 }
 
-/** Takes in places from the last one back, and keeps the first ones. */
+/** Collects sequences in descending order, and keeps the lowest `maxPositions` of them. */
 export class PositionRing {
   #ring: Float64Array = nothing;
   #count = 0;
@@ -76,7 +79,7 @@ export class PositionRing {
     this.#count++;
   }
 
-  /** Ascending. */
+  /** The kept sequences, in ascending order. */
   get places(): Float64Array {
     const { length } = this.#ring;
     const places = new Float64Array(Math.min(this.#count, length));

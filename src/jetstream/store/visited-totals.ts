@@ -1,4 +1,4 @@
-// The totals of a subject while it is visited: where its first and last messages lie is looked up only when it is asked.
+// Provides a subject's totals during an iteration. Stale first and last sequences are resolved only when they are accessed.
 
 import type { SubjectTree } from "../../subjects/subject-tree.ts";
 import type { SubjectTotals } from "./message-store.ts";

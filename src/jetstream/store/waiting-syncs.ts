@@ -1,4 +1,4 @@
-// Who waits for a sync of messages that were promised without one.
+// Tracks the callers that wait for a sync of messages that were acknowledged without one.
 
 import type { Timers } from "../../ports/timers.ts";
 
@@ -22,14 +22,14 @@ export class WaitingSyncs {
     this.#timers = timers;
   }
 
-  /** `onDone` when all that is written by now survives a loss of power; never when the disk fails before. */
+  /** Calls `onDone` once all changes so far are synced. It is never called if the disk fails first. */
   add(log: SyncedLog, onDone: () => void): void {
     this.#all.push({ ticket: log.written, onDone });
     log.flush();
     this.goOn(log);
   }
 
-  /** Something was written, or synced. */
+  /** Called after each write or sync. Completes the satisfied waiters, and starts a sync if any remain. */
   goOn(log: SyncedLog): void {
     const done = this.#all.filter(({ ticket }) => ticket <= log.synced);
     if (done.length > 0) {

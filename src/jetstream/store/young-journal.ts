@@ -1,15 +1,15 @@
-// The journal of a consumer that may never do anything: its first state is a small file, which is durable together with all
-// others of a turn. A journal with files of its own begins with the first change.
+// Implements a consumer's state journal that defers creating its files, since the consumer may never be used. The initial state
+// is a small file that shares one sync with all others of the turn. The real journal starts with the first change.
 
 import type { OnReplaced } from "../../storage/file/atomic-file.ts";
 import type { JournalFile } from "../../storage/file/journal-file.ts";
 import type { RecoveredState, StateJournal } from "./state-journal.ts";
 
-/** A longer state gets a journal at once. */
+/** A larger initial state goes directly to the journal. */
 const smallBytes = 4096;
 
 export interface FirstState {
-  /** Null when there is none, or it cannot be read. */
+  /** Returns null if the state is missing or unreadable. */
   read(): Uint8Array | null;
   write(state: Uint8Array, onDone: OnReplaced): void;
 }
@@ -20,7 +20,7 @@ export class YoungJournal implements StateJournal {
   readonly #journal: JournalFile;
   readonly #first: FirstState;
   #recovered: RecoveredState | null;
-  /** Null: the journal has begun, and tells all. */
+  /** The initial state. Null if there is none, or once the journal has taken it over. */
   #state: Uint8Array | null = null;
   #failure: string | null = null;
   #written = 0;
@@ -86,7 +86,7 @@ export class YoungJournal implements StateJournal {
     this.#first.write(snapshot, (failure) => this.#onWritten(ticket, failure));
   }
 
-  /** The first state is on its way as soon as it is written. */
+  /** The initial state needs no request, because writing it already schedules a sync. */
   wantDurable(): void {
     if (this.#isBegun) {
       this.#journal.wantDurable();
@@ -115,7 +115,7 @@ export class YoungJournal implements StateJournal {
     }
   }
 
-  /** What the first state said stands before the first change. */
+  /** Starts the journal, with the initial state as its snapshot. */
   #begin(): void {
     if (this.#isBegun) {
       return;
@@ -125,7 +125,7 @@ export class YoungJournal implements StateJournal {
     journal.durable = this.#durable;
     journal.written = this.#written;
     if (this.#state !== null) {
-      // It is no change: it has its ticket.
+      // The initial state already has a ticket, so it must not take a new one.
       journal.written--;
       journal.replace(this.#state);
       this.#state = null;
@@ -134,5 +134,5 @@ export class YoungJournal implements StateJournal {
 }
 
 function ignore(): void {
-  // Nobody listens yet.
+  // The default callback, until the owner sets its own.
 }
