@@ -89,6 +89,7 @@ export interface Stores {
     storage: "file" | "memory",
     isWanted: boolean,
   ): StateJournal | null;
+  /** Deletes a stream, whose stores must be closed. The deletion is durable when `onDone` gets null. */
   removeStream(place: StreamLocation, onDone: OnDone): void;
   removeConsumer(place: StreamLocation, name: string, onDone: OnDone): void;
   /** Moves a stream's files to `directory`, in the layout that a standalone server expects. Its stores must be closed. */
