@@ -136,7 +136,7 @@ export class AssetSealer implements Sealer {
   }
 }
 
-/** Opens what a sealer without a key has sealed. Throws SealError for what is encrypted. */
+/** Opens a frame that was sealed without a key. Throws SealError for an encrypted one. */
 export function openUnencrypted(bytes: Uint8Array): Uint8Array {
   const marks = bytes[0] ?? -1;
   if (marks !== 0 && marks !== compressedMark) {
@@ -146,7 +146,7 @@ export function openUnencrypted(bytes: Uint8Array): Uint8Array {
   return marks === 0 ? content : decompressed(content);
 }
 
-/** Marks, zeros and the count: marks that were changed on disk do not open. */
+/** The nonce consists of the frame's flags, zeros and its counter, so a frame with altered flags fails authentication. */
 function nonceOf(head: Uint8Array): Uint8Array {
   const nonce = new Uint8Array(nonceBytes);
   nonce[0] = head[0] ?? 0;
