@@ -61,7 +61,7 @@ export function recoverSnapshot(
 ): number | null {
   const resume = readSnapshot(consumer.ledger, snapshot, consumer);
   if (resume === null) {
-    report("its stored state cannot be read; it restarts from the beginning of the stream");
+    report("its stored state cannot be read");
     consumer.ledger.startAt(1);
   }
   return resume;
