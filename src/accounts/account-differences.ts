@@ -1,5 +1,5 @@
-// What must be compiled when definitions of accounts change: themselves where they differ, and the imports of all who
-// import from them. What did not change keeps its objects.
+// Determines what must be recompiled when account definitions change: the parts of each account that differ, and the imports of
+// every account that imports from them. Unchanged parts keep their compiled objects.
 
 import type { Gradual } from "../base/gradual.ts";
 import { sameValue } from "../config/diff/same-value.ts";
@@ -8,13 +8,13 @@ import type { CompiledAccount } from "./account.ts";
 import type { AccountToCompile } from "./compile-accounts.ts";
 import type { Importers } from "./importers.ts";
 
-/** The accounts that there are. */
+/** The accounts that currently exist. */
 export interface KnownAccounts {
   readonly importers: Importers;
   compiledOf(name: string): CompiledAccount | undefined;
 }
 
-/** What may become of accounts; those that are not named stay as they are. */
+/** The proposed changes. Accounts that are in neither collection keep their definitions. */
 export interface NextAccounts {
   readonly definitions: ReadonlyMap<string, AccountOptions>;
   readonly removed: ReadonlySet<string>;
@@ -22,7 +22,7 @@ export interface NextAccounts {
 
 export interface Differences {
   readonly toCompile: readonly AccountToCompile[];
-  /** Other definitions, of which nothing must be compiled. */
+  /** Accounts whose definition changed in a way that needs no compilation. */
   readonly alike: readonly CompiledAccount[];
 }
 
@@ -30,7 +30,7 @@ interface Difference extends AccountToCompile {
   readonly hasSameImportsAndExports: boolean;
 }
 
-/** In the order of the definitions, behind importers that are not among them. */
+/** The result lists affected importers that have no new definition first, then the accounts in definition order. */
 export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradual<Differences> {
   const { definitions, removed } = next;
   const differing = new Map<string, Difference>();
@@ -65,7 +65,7 @@ export function* differencesOf(known: KnownAccounts, next: NextAccounts): Gradua
   return { toCompile, alike };
 }
 
-/** Those of them that stay as they are defined. */
+/** Returns the names that are neither redefined nor removed. */
 function* unnamed(
   names: Iterable<string>,
   { definitions, removed }: NextAccounts,
@@ -80,7 +80,7 @@ function* unnamed(
   return found;
 }
 
-/** Its definition stands; what it imports is asked for again. */
+/** Keeps the definition, mappings and exports of an account, and has only its imports resolved again. */
 export function withOtherImports({
   options,
   mappings,
@@ -89,7 +89,7 @@ export function withOtherImports({
   return { options, mappings, exports: importsAndExports };
 }
 
-/** Null when nothing differs. */
+/** Returns null if nothing differs. */
 function differenceOf(
   before: CompiledAccount | null,
   options: AccountOptions,

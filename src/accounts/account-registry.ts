@@ -1,5 +1,5 @@
-// All accounts of the server. Those of the configuration are checked as a whole: what one imports must be offered by
-// another. One account can come, change and go at run time. Only what a change touches is compiled again.
+// Holds all accounts of the server. Configured accounts are validated together: every import must match an export. Single
+// accounts can also be added, changed and removed at run time. Only the accounts that a change affects are recompiled.
 
 import { assert } from "../base/assert.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
@@ -22,26 +22,26 @@ import { Importers } from "./importers.ts";
 export const globalAccountName = "$G";
 export const defaultSystemAccountName = "$SYS";
 
-/** What became of the accounts. */
+/** The effect of a committed update on the accounts. */
 export interface AccountChanges {
   readonly added: readonly Account[];
-  /** They take no new connections; whoever opened them closes them. */
+  /** These accept no new connections. The caller that opened them must close them. */
   readonly removed: readonly Account[];
-  /** Their definition differs in anything but their users. */
+  /** Accounts whose definition changed in something other than their users. */
   readonly changed: readonly Account[];
-  /** What they map, offer or import was compiled again: what was made of it must be made anew. */
+  /** Accounts whose mappings, exports or imports were recompiled. State derived from those must be rebuilt. */
   readonly rerouted: readonly Account[];
-  /** Whose stream imports differ: shadow subscriptions of standing subscriptions must be renewed. */
+  /** Accounts whose stream imports changed. The shadow subscriptions of their existing subscriptions must be re-created. */
   readonly withOtherStreamImports: readonly Account[];
-  /** Why accounts that came at run time lack imports, which begin when somebody offers them. For the log. */
+  /** Log texts for unresolved imports of run-time accounts. Such an import takes effect once a matching export exists. */
   readonly lackedImports: readonly string[];
 }
 
-/** Accounts that nothing can refuse any more. */
+/** An update that has passed validation, so that committing it cannot fail. */
 export interface PreparedAccounts {
-  /** False when accounts came, changed or went since: it must not be committed any more. */
+  /** False if the accounts have changed since the update was prepared. It must then not be committed. */
   readonly isCurrent: boolean;
-  /** Short, however many accounts there are. */
+  /** Takes little time, regardless of the number of accounts. */
   commit(): AccountChanges;
 }
 
@@ -51,7 +51,7 @@ export class AccountRegistry {
     importers: new Importers(),
     compiledOf: (name) => this.#accounts.get(name)?.compiled,
   };
-  /** Those that came by put(): a reload leaves them alone, unless the configuration names them. */
+  /** The accounts added by put(). A reload leaves them alone unless the configuration defines them. */
   readonly #atRuntime: Set<string> = new Set();
   readonly #random: Random;
   #systemName: string | null = null;
@@ -62,20 +62,20 @@ export class AccountRegistry {
     this.#random = random;
   }
 
-  /** The refusal lists the faults as texts for the operator, worst first. */
+  /** On failure, returns error messages for the operator, the most serious first. */
   static build(options: Options, random: Random): Result<AccountRegistry, readonly string[]> {
     const registry = new AccountRegistry(random);
     const built = registry.replace(options);
     return built.ok ? accepted(registry) : built;
   }
 
-  /** All or nothing: when the options are refused, everything stays as it was. */
+  /** Atomic: if the options are rejected, nothing changes. */
   replace(options: Options): Result<AccountChanges, readonly string[]> {
     const prepared = atOnce(this.prepare(options));
     return prepared.ok ? accepted(prepared.value.commit()) : prepared;
   }
 
-  /** Works out what the options make of the accounts, and changes nothing yet. */
+  /** Validates the options and computes the resulting accounts without applying them. */
   *prepare(options: Options): Gradual<Result<PreparedAccounts, readonly string[]>> {
     const revision = this.#revision;
     const errors: string[] = [];
@@ -95,7 +95,8 @@ export class AccountRegistry {
     let differences = yield* differencesOf(this.#known, { definitions, removed });
     let compiled = yield* compileAccounts(differences.toCompile, others, this.#random);
     if (errors.length > 0 || errorsOf(compiled, atRuntime).length > 0) {
-      // A circle may be seen from one import and not from another: a reload refuses what a start would refuse.
+      // A cycle may be detectable from one import but not from another. Compile everything, so that a reload reports the same
+      // errors as a start.
       differences = { toCompile: this.#everything(definitions, atRuntime), alike: [] };
       compiled = yield* compileAccounts(differences.toCompile, others, this.#random);
       errors.push(...errorsOf(compiled, atRuntime));
@@ -123,8 +124,8 @@ export class AccountRegistry {
   }
 
   /**
-   * An account comes at run time, or takes the place of the one of its name. Refused when its mappings or exports are
-   * wrong. What it imports need not be offered yet, and who imported what it offered before may have to do without.
+   * Adds an account at run time, or replaces the account of the same name. Fails if its mappings or exports are invalid. Its
+   * imports need not be exported yet, and other accounts lose their imports of anything it no longer exports.
    */
   put(options: AccountOptions): Result<AccountChanges, readonly string[]> {
     const { name } = options;
@@ -143,7 +144,10 @@ export class AccountRegistry {
     return accepted(this.#carryOut(atOnce(this.#plan(compiled, differences, next.removed))));
   }
 
-  /** An account goes at run time; who imported from it does without. Null when there is none that could go. */
+  /**
+   * Removes an account at run time; its importers lose those imports. Returns null for an unknown account, the global account and
+   * the system account.
+   */
   remove(name: string): AccountChanges | null {
     if (!this.#accounts.has(name) || name === globalAccountName || name === this.#systemName) {
       return null;
@@ -167,12 +171,12 @@ export class AccountRegistry {
     return this.#accounts.get(name) ?? null;
   }
 
-  /** Where users without an account of their own live. */
+  /** The account of users that are not assigned to any other. */
   get global(): Account {
     return this.#named(globalAccountName);
   }
 
-  /** Null when the configuration wants none. */
+  /** Null if the configuration disables the system account. */
   get system(): Account | null {
     return this.#systemName === null ? null : this.#named(this.#systemName);
   }
@@ -189,7 +193,10 @@ export class AccountRegistry {
     return account;
   }
 
-  /** All wanted accounts, as at a start; those that came at run time were checked when they came. */
+  /**
+   * Lists all accounts for compilation, as at startup. Run-time accounts were validated when added, so only their imports are
+   * resolved again.
+   */
   #everything(
     definitions: ReadonlyMap<string, AccountOptions>,
     atRuntime: ReadonlySet<string>,
@@ -201,7 +208,7 @@ export class AccountRegistry {
     );
   }
 
-  /** An export may name accounts that are still to come. */
+  /** At run time, an export may name accounts that do not exist yet. */
   #compileAtRuntime({ toCompile }: Differences, { removed }: NextAccounts): CompiledAccounts {
     const others: OtherAccounts = {
       isAccount: () => true,
@@ -212,7 +219,7 @@ export class AccountRegistry {
     return atOnce(compileAccounts(toCompile, others, this.#random));
   }
 
-  /** All that can be known before: what is left to do is short. */
+  /** Does as much work as possible in advance, so that the commit is short. */
   *#plan(
     { accounts, importErrors }: CompiledAccounts,
     { alike }: Differences,
@@ -299,8 +306,8 @@ function isReroutedBetween(before: CompiledAccount, after: CompiledAccount): boo
 }
 
 /**
- * What says all of the stream imports of an account: how they are defined, which of them there are, and the mappings that
- * may give them other subjects.
+ * Returns the values that determine the stream imports of an account: their definitions, the ones that were resolved, and the
+ * mappings that may change their subjects.
  */
 function streams({ options, importsAndExports }: CompiledAccount): readonly unknown[] {
   const defined = options.imports.filter(({ kind }) => kind === "stream");
@@ -312,7 +319,7 @@ function streams({ options, importsAndExports }: CompiledAccount): readonly unkn
   return defined.length === 0 ? [] : [defined, found, options.mappings];
 }
 
-/** Imports may be lacking only where an account came at run time. */
+/** Unresolved imports are errors, except in accounts that were added at run time. */
 function errorsOf(
   { errors, importErrors }: CompiledAccounts,
   mayLack: ReadonlySet<string>,
@@ -325,7 +332,7 @@ function reservedName(name: string): string {
   return `${JSON.stringify(name)} is a Reserved Account`;
 }
 
-/** The configured accounts, and those that exist without being configured. */
+/** Returns the configured accounts and the implicit global account. */
 function* definitionsOf(options: Options, errors: string[]): Gradual<Map<string, AccountOptions>> {
   const accounts = new Map<string, AccountOptions>();
   const global = emptyAccount(globalAccountName);

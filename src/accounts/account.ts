@@ -1,5 +1,5 @@
-// One tenant: its definition, what it trades, and how many connections it has now. The object outlives reloads, so that
-// connections may hold it; only the definition is exchanged. It knows neither connections nor other accounts.
+// Represents one account: its definition, its imports and exports, and its connection counts. The object survives reloads, so
+// connections can keep a reference to it; only the definition is replaced. It does not refer to connections or to other accounts.
 
 import { assert } from "../base/assert.ts";
 import type { Brand } from "../base/brand.ts";
@@ -13,17 +13,17 @@ import { isLimitReached } from "./limits.ts";
 import { mappedImports } from "./mapped-imports.ts";
 import type { Mappings } from "./mappings.ts";
 
-/** The account inside the fabric. */
+/** The index of an account in the fabric (the WASM core). */
 export type AccountNumber = Brand<number, "AccountIndex">;
 
-/** A definition with everything that can be worked out beforehand. */
+/** An account definition with its compiled imports, exports and mappings. */
 export interface CompiledAccount {
   readonly options: AccountOptions;
   readonly importsAndExports: ImportsAndExports;
   readonly mappings: Mappings;
 }
 
-/** How many of an account are connected to another server. */
+/** The connection counts of an account on one other server. */
 interface Elsewhere {
   readonly clients: number;
   readonly leafnodes: number;
@@ -32,12 +32,12 @@ interface Elsewhere {
 export class Account {
   readonly name: string;
   #compiled: CompiledAccount;
-  /** Null until somebody asks: there may be very many accounts. */
+  /** Computed on first use, because there may be very many accounts. */
   #streamImports: readonly StreamImport[] | null = null;
   #index: AccountNumber | null = null;
   #connections = 0;
   #connectionsEver = 0;
-  /** On other servers, by their ids. */
+  /** Connection counts on other servers, by server ID. */
   #elsewhere: Map<string, Elsewhere> | null = null;
 
   constructor(compiled: CompiledAccount) {
@@ -69,7 +69,7 @@ export class Account {
     return this.#compiled.importsAndExports;
   }
 
-  /** As subscribers meet them: under the subjects that the account's own mappings give. */
+  /** The stream imports as subscribers see them, with the account's own mappings applied to their subjects. */
   get streamImports(): readonly StreamImport[] {
     const { importsAndExports, mappings } = this.#compiled;
     this.#streamImports ??= mappedImports(importsAndExports.streamImports, mappings);
@@ -80,7 +80,7 @@ export class Account {
     return this.#compiled.mappings;
   }
 
-  /** Given by the broker when it opens the account in the fabric. */
+  /** Assigned by the broker when it opens the account in the fabric. */
   get index(): AccountNumber {
     assert(this.#index !== null, `account ${this.name} is not open`);
     return this.#index;
@@ -98,17 +98,17 @@ export class Account {
     this.#index = null;
   }
 
-  /** Clients connected now. */
+  /** The number of clients currently connected to this server. */
   get connections(): number {
     return this.#connections;
   }
 
-  /** Clients that ever were connected. */
+  /** The total number of clients that have connected to this server. */
   get connectionsEver(): number {
     return this.#connectionsEver;
   }
 
-  /** The same for the other servers of the system, as far as they told. */
+  /** The number of clients connected to other servers, as last reported by those servers. */
   get clientsElsewhere(): number {
     return this.#sumElsewhere(({ clients }) => clients);
   }
@@ -146,7 +146,7 @@ export class Account {
     this.#connections -= 1;
   }
 
-  /** For the registry alone. */
+  /** Only the account registry may call this. */
   redefine(compiled: CompiledAccount): void {
     assert(
       compiled.options.name === this.name,

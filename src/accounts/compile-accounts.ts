@@ -1,5 +1,5 @@
-// Compiles definitions of accounts: their mappings, what they offer, what they take from each other and from accounts that
-// are compiled already. Which accounts must be compiled together, and what a fault means, others decide.
+// Compiles account definitions: their mappings, their exports, and their imports from each other and from accounts that are
+// already compiled. The caller decides which accounts to compile together and how to treat errors.
 
 import type { Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
@@ -22,7 +22,7 @@ import {
 } from "./imports.ts";
 import { Mappings } from "./mappings.ts";
 
-/** Parts that are not null still hold, being defined as they were: their objects are kept. */
+/** Non-null parts are unchanged, so their compiled objects are reused. */
 export interface AccountToCompile {
   readonly options: AccountOptions;
   readonly mappings: Mappings | null;
@@ -31,7 +31,7 @@ export interface AccountToCompile {
 
 export interface OtherAccounts {
   isAccount(name: string): boolean;
-  /** Undefined for one that does not exist, or is among those to compile. */
+  /** Undefined for an account that does not exist or is among those being compiled. */
   importsAndExportsOf(name: string): ImportsAndExports | undefined;
   readonly hasSystemAccount: boolean;
 }
@@ -43,13 +43,13 @@ export interface ImportProblem {
 
 export interface CompiledAccounts {
   readonly accounts: ReadonlyMap<string, CompiledAccount>;
-  /** Texts for the operator, of mappings and exports; what is refused is left out. */
+  /** Error messages for invalid mappings and exports, which are left out of the result. */
   readonly errors: readonly string[];
-  /** The same of imports. */
+  /** Error messages for invalid imports, which are also left out. */
   readonly importErrors: readonly ImportProblem[];
 }
 
-/** A trade while it is being put together. */
+/** The imports and exports of an account while they are being compiled. */
 interface OpenImportsAndExports extends ImportsAndExports {
   readonly streamExports: StreamExport[];
   readonly serviceExports: ServiceExport[];
@@ -61,7 +61,7 @@ interface OpenAccount extends AccountToCompile {
   readonly importsAndExports: OpenImportsAndExports;
 }
 
-/** Everywhere all exports are compiled first, so that imports find them whatever the order of the accounts. */
+/** Compiles the exports of all accounts before any import, so that the order of the accounts does not matter. */
 export function* compileAccounts(
   accounts: readonly AccountToCompile[],
   others: OtherAccounts,
@@ -176,7 +176,7 @@ function* compileExports(
   }
 }
 
-/** A second export of the same subject takes the place of the first. */
+/** A second export of the same subject replaces the first. */
 function addExport(importsAndExports: OpenImportsAndExports, offer: Export): void {
   if (offer.kind === "stream") {
     replaceBySubject(importsAndExports.streamExports, offer);

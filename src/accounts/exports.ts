@@ -1,4 +1,4 @@
-// What an account offers to others: compiled exports, and the rule who may import them. It does not know imports.
+// Compiles the exports of an account and decides which accounts may import them.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import type {
@@ -12,16 +12,16 @@ import { PatternSet } from "../subjects/pattern-set.ts";
 import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
 import { anyToken, tokenAt } from "../subjects/tokens.ts";
 
-/** How long a responder has when the export does not say. */
+/** The time a responder has to reply if the export sets no response threshold. */
 export const defaultResponseThresholdMillis: number = 2 * 60 * 1000;
 
 interface Offer {
   readonly subject: string;
-  /** Null is public. */
+  /** The accounts that may import. Null for a public export. */
   readonly approved: ReadonlySet<string> | null;
-  /** From 1; 0 is none. */
+  /** The 1-based position of the subject token that must name the importer; 0 if there is none. */
   readonly accountTokenPosition: number;
-  /** Null asks for no activation. */
+  /** Null if importers need no activation JWT. */
   readonly activationRules?: ActivationRules | null;
 }
 
@@ -34,21 +34,21 @@ export interface ServiceExport extends Offer {
   readonly responseType: ExportOptions["responseType"];
   readonly thresholdMillis: number;
   readonly latency: LatencyOptions | null;
-  /** Traces may follow requests into the exporting account. */
+  /** Whether message traces may follow requests into the exporting account. */
   readonly allowsTrace: boolean;
 }
 
 export type Export = StreamExport | ServiceExport;
 
-/** What the rules must know beside the export itself. */
+/** The context needed to validate an export. */
 export interface ExportDeps {
   isAccount(name: string): boolean;
   readonly hasSystemAccount: boolean;
-  /** Whether a subject is served by an export that the account already has. */
+  /** Whether an existing service export of the account covers the subject. */
   isService(subject: string): boolean;
 }
 
-/** The refusal is the text for the operator. */
+/** On failure, returns an error message for the operator. */
 export function compileExport(option: ExportOptions, deps: ExportDeps): Result<Export, string> {
   const quoted = JSON.stringify(option.subject);
   const stranger = option.accounts.find((name) => !deps.isAccount(name));
@@ -101,7 +101,7 @@ function latencyError(option: ExportOptions, deps: ExportDeps): string | null {
   return option.responseType === "single" ? null : `${on}bad service response type`;
 }
 
-/** The export that offers a subject or pattern: the same one, or else the first that covers it. */
+/** Finds the export for a subject or pattern: an exact match, or else the first export that covers it. */
 export function findExport<Kind extends Export>(
   exports: readonly Kind[],
   subject: string,
@@ -118,7 +118,10 @@ interface ExportIndex {
 
 const indexes: WeakMap<readonly Export[], ExportIndex> = new WeakMap();
 
-/** By subject, the places in the list. A list only grows, or has an export exchanged for one of the same subject. */
+/**
+ * Maps subjects to positions in the list. The index is cached, which is safe because a list only grows or has an export replaced
+ * by one with the same subject.
+ */
 function indexOf(exports: readonly Export[]): PatternSet<number> {
   let index = indexes.get(exports);
   if (index === undefined) {
@@ -132,7 +135,9 @@ function indexOf(exports: readonly Export[]): PatternSet<number> {
   return index.places;
 }
 
-/** Whether an account may import `subject`, which the export offers; `activation` is what it shows for that. */
+/**
+ * Whether an account may import `subject`, which the export covers. `activation` is the activation that the importer presents.
+ */
 export function mayImport(
   offer: Export,
   importer: string,
@@ -140,7 +145,7 @@ export function mayImport(
   activation: ActivationOptions | null = null,
 ): boolean {
   if (offer.accountTokenPosition > 0) {
-    // The whole pattern speaks of every account at once, so nobody may have it.
+    // The pattern itself covers the subjects of all accounts, so no account may import it.
     return offer.subject !== subject && tokenAt(subject, offer.accountTokenPosition) === importer;
   }
   const { activationRules: rules = null } = offer;

@@ -1,4 +1,5 @@
-// Who imports from whom, by name, whether it may or not: which accounts must be looked at again when others change.
+// Records which accounts declare imports from which others, whether or not the imports are authorized. This determines the
+// accounts to recompile when an exporter changes.
 
 import type { Gradual } from "../base/gradual.ts";
 import type { AccountOptions } from "../config/options/options.ts";
@@ -27,10 +28,10 @@ export class Importers {
     }
   }
 
-  /** These accounts and all that import from them, be it through others. */
+  /** Returns these accounts and all that import from them, directly or indirectly. */
   *withImportersOf(names: Iterable<string>): Gradual<Set<string>> {
     const found = new Set(names);
-    // What is added meanwhile is looked at too.
+    // The iteration also visits names that are added during the loop.
     for (const name of found) {
       for (const importer of this.#byExporter.get(name) ?? []) {
         found.add(importer);

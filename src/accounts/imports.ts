@@ -1,5 +1,5 @@
-// What an account takes from others: compiled imports, whether the exporter allows them, and the rules against circles.
-// It knows accounts by name and what they trade, nothing else of them.
+// Compiles the imports of an account, checks that the exporter authorizes them, and detects import cycles. It sees only the
+// names, imports and exports of accounts.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { ActivationOptions, ImportOptions } from "../config/options/options.ts";
@@ -8,7 +8,7 @@ import { hasWildcard, isValidSubject } from "../subjects/subject.ts";
 import { SubjectTransform, withoutPlaceholders, withPlaceholders } from "../subjects/transform.ts";
 import { findExport, mayImport, type ServiceExport, type StreamExport } from "./exports.ts";
 
-/** How many accounts a circle may be looked for in. */
+/** The maximum length, in accounts, of a path that the cycle search follows. */
 const circleSearchDepth = 1024;
 
 const notAuthorized = {
@@ -23,30 +23,30 @@ export interface StreamImport {
   readonly exporter: string;
   /** The pattern in the exporting account. */
   readonly from: string;
-  /** The pattern under which the importing account sees it. */
+  /** The pattern in the importing account. */
   readonly to: string;
-  /** From the exporter's subjects to the importer's; null when they are the same, or one literal stands for another. */
+  /** Maps the exporter's subjects to the importer's. Null if they are identical or both are literal. */
   readonly transform: SubjectTransform | null;
-  /** Traces may follow messages into the importing account. */
+  /** Whether message traces may follow messages into the importing account. */
   readonly allowsTrace: boolean;
 }
 
 export interface ServiceImport {
   readonly exporter: string;
-  /** What the importing account publishes to. */
+  /** The subject or pattern that the importing account publishes to. */
   readonly from: string;
-  /** What the exporting account sees, or a pattern of it. */
+  /** The subject or pattern in the exporting account. */
   readonly to: string;
-  /** From the importer's subject to the exporter's; null when it becomes `to`, or stays as it is. */
+  /** Maps the importer's subject to the exporter's. Null if the subject simply becomes `to` or stays unchanged. */
   readonly transform: SubjectTransform | null;
   readonly keepsSubject: boolean;
-  /** Whether the responder learns who asks. */
+  /** Whether details of the requester are shared with the responder. */
   readonly share: boolean;
-  /** Null for the services of the system, which need no export. */
+  /** Null for system services, which need no export. */
   readonly offer: ServiceExport | null;
 }
 
-/** What one account trades; imports are added to it one by one, in the order they are checked. */
+/** The imports and exports of one account. Imports are added one at a time, in the order in which they are validated. */
 export interface ImportsAndExports {
   readonly name: string;
   readonly streamExports: readonly StreamExport[];
@@ -55,10 +55,10 @@ export interface ImportsAndExports {
   readonly serviceImports: readonly ServiceImport[];
 }
 
-/** Undefined where no such account exists. */
+/** Looks up an account by name; undefined if it does not exist. */
 export type AllImportsAndExports = Pick<ReadonlyMap<string, ImportsAndExports>, "get">;
 
-/** The refusal is the text for the operator. */
+/** On failure, returns an error message for the operator. */
 export function compileStreamImport(
   option: ImportOptions,
   importer: ImportsAndExports,
@@ -117,7 +117,7 @@ function targetOf({ subject, prefix, to }: ImportOptions): string {
   return to === null || to === "" ? subject : to;
 }
 
-/** The refusal is the text for the operator. */
+/** On failure, returns an error message for the operator. */
 export function compileServiceImport(
   option: ImportOptions,
   importer: ImportsAndExports,
@@ -142,7 +142,7 @@ export function compileServiceImport(
   if (!isOfferedTo(exporter.serviceExports, importer.name, to, option.activation)) {
     return serviceError(to, notAuthorized.service);
   }
-  // Compared as the pattern that the finished import will have.
+  // The cycle search uses the pattern that the compiled import will have.
   const pattern = hasWildcard(to) ? withoutPlaceholders(from).subject : from;
   const circle = circleError(importer, exporter, pattern, allImportsAndExports, serviceSteps);
   if (circle !== null) {
@@ -153,7 +153,10 @@ export function compileServiceImport(
   return compiled.ok ? compiled : serviceError(to, compiled.refusal);
 }
 
-/** The path alone, unchecked: for what the server itself lets accounts import. */
+/**
+ * Compiles only the subject translation, without authorization or cycle checks. Used directly for imports that the server adds
+ * itself.
+ */
 export function compileSystemServiceImport(
   exporter: string,
   from: string,
@@ -201,7 +204,7 @@ function isOfferedTo(
   return offer !== null && mayImport(offer, importer, subject, activation);
 }
 
-/** One import as the search for circles sees it: where it may continue a path, and under which subject. */
+/** An import as an edge in the cycle search: it applies to subjects that overlap `meets`, and continues with `becomes`. */
 interface Step {
   readonly exporter: string;
   readonly meets: string;
@@ -210,7 +213,7 @@ interface Step {
 
 type StepsOf = (importsAndExports: ImportsAndExports, wanted: string) => readonly Step[];
 
-/** Streams end where they are not exported again. */
+/** A stream path continues only through accounts that export the subject again. */
 const streamSteps: StepsOf = (importsAndExports, wanted) =>
   importsAndExports.streamImports.length > 0 &&
   importsAndExports.streamExports.some((offer) => isSubset(wanted, offer.subject))
@@ -231,13 +234,13 @@ const serviceSteps: StepsOf = (importsAndExports) =>
 interface Search {
   readonly allImportsAndExports: AllImportsAndExports;
   readonly stepsOf: StepsOf;
-  /** The accounts between the import and where the search is. */
+  /** The accounts on the path from the importer to the current position. */
   readonly path: Set<string>;
-  /** Accounts and subjects from where nothing leads back: several ways may come to one place. */
+  /** Pairs of account and subject known to lead to no cycle. Several paths may reach the same pair. */
   readonly done: Set<string>;
 }
 
-/** Follows what the exporter itself imports under subjects that `subject` touches; null when nothing leads back. */
+/** Follows the exporter's own imports whose subjects overlap `subject`. Returns null if there is no cycle. */
 function circleError(
   importer: ImportsAndExports,
   exporter: ImportsAndExports,

@@ -1,16 +1,16 @@
-// What an account may have at once: pure rules over the configured numbers. It counts nothing itself.
+// Evaluates account limits. These are pure functions of the configured values; callers do the counting.
 
 import type { AccountLimits } from "../config/options/options.ts";
 
-/** In configured limits, no limit at all. */
+/** The configured value that means no limit. */
 export const unlimited = -1;
 
-/** Whether `count` of something already stands at the limit, so that one more would be too many. */
+/** Whether `count` has reached the limit, so that one more would exceed it. */
 export function isLimitReached(limit: number, count: number): boolean {
   return limit !== unlimited && count >= limit;
 }
 
-/** What both allow: the account, and the token of a user of it. */
+/** Combines the limits of an account with those of a user JWT; the lower of each applies. */
 export function narrowedLimits(
   limits: AccountLimits,
   user: Pick<AccountLimits, "maxPayload" | "maxSubscriptions"> | null,
@@ -31,7 +31,7 @@ function lowerLimit(one: number, other: number): number {
   return Math.min(one, other);
 }
 
-/** The lower of the server's and the account's limit of payload bytes. */
+/** The lower of the server's and the account's maximum payload, in bytes. */
 export function payloadLimit(serverMax: number, limits: AccountLimits): number {
   return limits.maxPayload === unlimited ? serverMax : Math.min(serverMax, limits.maxPayload);
 }
@@ -45,8 +45,8 @@ export function subscriptionLimit(serverMax: number, limits: AccountLimits): num
 }
 
 /**
- * Whether a connection with `count` subscriptions has more than it may have. Where none are allowed, no connection is:
- * to the limit of a connection 0 would be none at all.
+ * Whether a connection with `count` subscriptions exceeds its limit. An account limit of 0 rejects every connection, because a
+ * per-connection limit of 0 would mean unlimited.
  */
 export function hasTooManySubscriptions(
   serverMax: number,

@@ -1,5 +1,5 @@
-// Stream imports under the subjects that the importing account's own mappings give them. Only a mapping that does the same to
-// all that an import brings counts: messages go to subscribers as the import says, nobody looks at each.
+// Applies the importing account's own mappings to the subjects of its stream imports. A mapping applies only if it treats all
+// subjects of the import alike, because imported messages are not mapped one by one.
 
 import { parseMappingFunction } from "../subjects/mapping-function.ts";
 import { hasWildcard } from "../subjects/subject.ts";
@@ -33,7 +33,7 @@ function mappedImport(one: StreamImport, mappings: Mappings): StreamImport {
   return transform.ok ? { ...one, to, transform: transform.value } : one;
 }
 
-/** Whether it only moves tokens: what subscribers ask for must be found again in the exporter's subjects. */
+/** Whether the mapping only rearranges tokens reversibly. Subscriptions must be translated back to the exporter's subjects. */
 function keepsAll(mapping: SubjectTransform): boolean {
   const isPlain = tokensOf(mapping.destination).every((token) => {
     const step = parseMappingFunction(token);

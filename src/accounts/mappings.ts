@@ -1,5 +1,5 @@
-// Account-wide mapping of published subjects, with weights: which destination a subject gets this time. It does not
-// deliver, and it gets chance and the cluster's name from outside.
+// Implements an account's weighted subject mappings: it selects the destination subject for each publish. The caller delivers the
+// message and supplies the random source and the cluster name.
 
 import { accepted, type Result, refused } from "../base/result.ts";
 import type { MappingDestination, MappingOptions } from "../config/options/options.ts";
@@ -11,12 +11,12 @@ import { SubjectTransform, withPlaceholders } from "../subjects/transform.ts";
 
 const wholeWeight = 100;
 
-/** A message that a mapping loses on purpose. */
+/** The result for a message that a mapping drops on purpose. */
 export const lost: unique symbol = Symbol("lost");
 
 interface Choice {
   readonly transform: SubjectTransform;
-  /** The share of this choice and of those before it. */
+  /** The cumulative weight of this choice and those before it. */
   readonly below: number;
 }
 
@@ -28,7 +28,9 @@ interface Mapping {
 
 export class Mappings {
   readonly #mappings: readonly Mapping[];
-  /** By source, their places in the list: however many there are, a publish costs its own tokens. */
+  /**
+   * Maps sources to positions in the list, so that lookup cost depends on the subject's tokens, not on the number of mappings.
+   */
   readonly #places: PatternSet<number> = new PatternSet();
   readonly #random: Random;
 
@@ -40,7 +42,7 @@ export class Mappings {
     }
   }
 
-  /** The refusal is the text for the operator. Of two mappings of one source the later one holds. */
+  /** On failure, returns an error message for the operator. Of two mappings with the same source, the later one wins. */
   static compile(options: readonly MappingOptions[], random: Random): Result<Mappings, string> {
     const bySource = new Map<string, Mapping>();
     for (const option of options) {
@@ -57,26 +59,26 @@ export class Mappings {
     return this.#mappings.length === 0;
   }
 
-  /** The patterns of which a publish must be asked about. */
+  /** The source patterns. A publish that matches one must go through `select`. */
   get sources(): readonly string[] {
     return this.#mappings.map((mapping) => mapping.source);
   }
 
-  /** Whether a mapping decides where this subject goes, be it to itself. */
+  /** Whether any mapping matches the subject, even one that maps it to itself. */
   maps(subject: string): boolean {
     return this.#places.matchesAny(subject);
   }
 
   /** The subject to publish to instead, the same subject when no mapping matches, or `lost`. */
   select(subject: string, cluster = ""): string | typeof lost {
-    // Of several the first that was configured decides.
+    // If several mappings match, the first one configured wins.
     const mapping = this.#mappings[Math.min(...this.#places.match(subject))];
     return mapping === undefined
       ? subject
       : this.#choose(mapping.inCluster.get(cluster) ?? mapping.everywhere, subject);
   }
 
-  /** What happens to every subject of the pattern; null when nothing does, or not always the same. */
+  /** Returns the transform that always applies to every subject of the pattern, or null if there is no such single transform. */
   onlyWayOf(pattern: string): SubjectTransform | null {
     const first = this.#mappings.find(({ source }) => collide(source, pattern));
     if (first === undefined || !isSubset(pattern, first.source) || first.inCluster.size > 0) {
@@ -125,7 +127,9 @@ function compileMapping(option: MappingOptions, random: Random): Result<Mapping,
   return accepted({ source, everywhere, inCluster });
 }
 
-/** A single destination with all the weight is how the short form `source: destination` arrives. */
+/**
+ * Returns the prefix of an error message. The short form `source: destination` arrives as a single destination with weight 100.
+ */
 function introduction({ source, destinations }: MappingOptions): string {
   const [only, ...more] = destinations;
   const isShort = more.length === 0 && only?.weight === wholeWeight && only.cluster === null;
@@ -154,8 +158,8 @@ function weightError(destinations: readonly MappingDestination[]): string | null
 }
 
 /**
- * What is missing to the whole keeps the source, unless the source stands among the destinations (of any cluster): then
- * less than the whole is meant, and the rest is lost.
+ * If the weights add up to less than 100, the remainder keeps the source subject. If the source is itself listed as a destination
+ * (for any cluster), the remainder is dropped instead.
  */
 function choicesOf(
   source: string,

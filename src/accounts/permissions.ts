@@ -1,12 +1,12 @@
-// What one identity may publish and subscribe to, compiled from its options. It answers for subscriptions itself; for
-// publishing it only writes the lists that the fast path matches.
+// Compiles the publish and subscribe permissions of one identity. Subscriptions are checked here; for publishes it produces the
+// lists that the fast path enforces.
 
 import type { PermissionOptions } from "../config/options/options.ts";
 import { matches } from "../subjects/overlap.ts";
 import { isValidSubject } from "../subjects/subject.ts";
 import { parseQueuePattern, SubscribeRules } from "../subjects/subscribe-rules.ts";
 
-/** The part that the fast path enforces; the shape is the fabric's. */
+/** The permissions that the fast path enforces, in the form that the fabric expects. */
 export interface PermissionLists {
   /** Null allows everything that is not denied. */
   readonly publishAllow: readonly string[] | null;
@@ -34,7 +34,7 @@ export class Permissions {
     return this.#subscribe.needsDenyFilter(subject, queue);
   }
 
-  /** What a queue subscription is denied beyond what all are: denials that name its queue. */
+  /** The additional deny patterns for a queue subscription: those from entries that name its queue group. */
   deniedToQueue(queue: string): readonly string[] {
     if (queue === "") {
       return [];
@@ -43,14 +43,14 @@ export class Permissions {
     return this.#subscribe.deniedFor(queue).filter((pattern) => !all.has(pattern));
   }
 
-  /** Whether the lists alone let it publish on this literal subject; a reply it may answer to is not asked for. */
+  /** Whether the allow and deny lists permit publishing to this literal subject. Response permissions are not considered. */
   mayPublish(subject: string): boolean {
     const { publishAllow: allow, publishDeny } = this.spec();
     const isAllowed = allow === null || allow.some((pattern) => matches(pattern, subject));
     return isAllowed && !publishDeny.some((pattern) => matches(pattern, subject));
   }
 
-  /** Whether a message on this literal subject is kept from a subscription that was allowed. */
+  /** Whether a message on this literal subject must be withheld from an otherwise permitted subscription. */
   deniesDelivery(subject: string, queue: string): boolean {
     return this.#subscribe.deniedFor(queue).some((pattern) => matches(pattern, subject));
   }
@@ -66,7 +66,7 @@ export class Permissions {
   }
 }
 
-/** Who may answer but names no subjects to publish to may do nothing but answer. */
+/** A user with response permissions and no publish allow list may publish only responses. */
 function publishAllow(options: PermissionOptions): readonly string[] | null {
   const allow = options.publish.allow;
   if (allow === null) {
@@ -75,7 +75,7 @@ function publishAllow(options: PermissionOptions): readonly string[] | null {
   return allow.filter(isValidSubject);
 }
 
-/** A queue has no meaning for publishing: the denial holds for the subject. */
+/** Queue groups do not apply to publishing, so a deny entry that names one denies its subject. */
 function subjectOf(entry: string): readonly string[] {
   const parsed = parseQueuePattern(entry);
   return parsed.ok ? [parsed.value.subject] : [];

@@ -1,12 +1,12 @@
-// Whether a configuration keeps out nobody but those who want to watch the server.
+// Decides whether clients without credentials may join the global account although the system account has users.
 
 import type { Options } from "../config/options/options.ts";
 
 const defaultSystemAccount = "$SYS";
 
 /**
- * Whoever only gives the system account users wants to watch the server, not to lock everybody else out. Any
- * authorization block, any other account or a no_auth_user says otherwise.
+ * A configuration that only gives the system account users is meant to enable monitoring, not to lock out other clients. This
+ * does not apply if there is an authorization block, another account or a no_auth_user.
  */
 export function allowsAnonymousGlobal(options: Options): boolean {
   const { user, password, token, users, defaultPermissions, timeoutMillis, callout } =

@@ -1,4 +1,4 @@
-// What is answered to who wants in: who it is, or why not. What it says for the log holds no secret.
+// Defines the result of authentication: an identity, or the reason for rejection. Its log texts contain no secrets.
 
 import { type Result, refused } from "../base/result.ts";
 import type { ConnectOptions } from "../protocol/connect-options.ts";
@@ -11,7 +11,7 @@ export interface AuthRefusal {
   readonly violation: ClosingViolation;
   /** For the log: `authentication error - User "a"`. */
   readonly logText: string;
-  /** For debug lines. */
+  /** The reason, for the debug log. */
   readonly detail: string;
 }
 
@@ -29,7 +29,9 @@ export function refusal(
   return refused({ violation: sent, logText: `${failed}${claimant}`, detail });
 }
 
-/** Who came the wrong way is told the same as anybody, and pages say why. */
+/**
+ * A client that bypassed a required proxy receives the ordinary authorization error; only monitoring endpoints show the reason.
+ */
 export function violationOf(detail: string): ClosingViolation {
   return detail === proxyRequired ? violation.proxyRequired : violation.authorization;
 }

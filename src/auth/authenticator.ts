@@ -26,7 +26,7 @@ export interface AuthenticatorDeps {
   warn(text: string): void;
 }
 
-/** What a listener asks of new connections. */
+/** The authentication that a listener requires of new connections. */
 export interface LoginRequirements {
   /** Nothing but CONNECT is accepted before authentication. */
   readonly isRequired: boolean;

@@ -1,5 +1,5 @@
-// Which configured user a client is by its certificate: by an address, a host name or a URI in it, else by the name of its
-// owner. The first that fits counts.
+// Maps a client certificate to a configured user: by an email address, DNS name or URI among its subject alternative names, or
+// else by its subject. The first match wins.
 
 import { compareNames, domainText, parseName, standardText } from "../base/distinguished-name.ts";
 import type { PeerCertificate } from "../ports/tls.ts";
@@ -10,7 +10,7 @@ interface Named {
   readonly name: string;
 }
 
-/** `users` are those who may come in this way, by their names. */
+/** `users` holds the users allowed for this connection type, by name. */
 export function userOfCertificate<User extends Named>(
   certificate: PeerCertificate,
   users: ReadonlyMap<string, User>,
@@ -44,7 +44,7 @@ function userOfSubject<User extends Named>(
   return reordered ?? users.get(`${text},${domainText(subject)}`) ?? users.get(text) ?? null;
 }
 
-/** "DNS:a.example, email:ann@example.com"; a name with unusual signs stands in quotes, as JSON. */
+/** Parses a list such as "DNS:a.example, email:ann@example.com". A name with special characters is quoted as a JSON string. */
 export function alternativeNames(text: string): readonly (readonly [string, string])[] {
   const found = text.matchAll(/(?:^|, )([A-Za-z ]+):("(?:[^"\\]|\\.)*"|[^,]*)/g);
   return Array.from(found, ([, kind = "", name = ""]) => [kind, unquoted(name)] as const);

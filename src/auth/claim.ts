@@ -1,11 +1,12 @@
-// Whom a client says it is, before or without proof, and how that is shown. A token is never shown, nor any secret.
+// Represents the identity that a client claims, verified or not, and formats it for display. Tokens and other secrets are never
+// displayed.
 
 import type { ConnectOptions } from "../protocol/connect-options.ts";
 import { goQuote } from "../protocol/go-quote.ts";
 
 export interface Claim {
   readonly kind: "none" | "user" | "nkey" | "jwt" | "token";
-  /** The user's name or public key; "" otherwise, and for a JWT that was not believed. */
+  /** The user name or public key. "" for other kinds, and for a JWT that was not accepted. */
   readonly name: string;
 }
 
@@ -24,12 +25,12 @@ export function claimOf(request: ConnectOptions): Claim {
   return { kind: request.token === "" ? "none" : "token", name: "" };
 }
 
-/** As monitoring and events show it. */
+/** The form used in monitoring and events. */
 export function displayUser(claim: Claim): string {
   return claim.kind === "token" ? redacted : claim.name;
 }
 
-/** As log lines tell it: `User "a"`. */
+/** The form used in log messages: `User "a"`. */
 export function claimText(claim: Claim): string {
   switch (claim.kind) {
     case "nkey":
@@ -45,7 +46,7 @@ export function claimText(claim: Claim): string {
   }
 }
 
-/** As it stands in the name of a connection in log lines: `user:a`, or "" without a claim. */
+/** The form used in a connection's log label: `user:a`, or "" without a claim. */
 export function claimLabel(claim: Claim): string {
   switch (claim.kind) {
     case "nkey":

@@ -1,5 +1,4 @@
-// The users of a configuration, listed and their secrets hashed before they are asked for: that takes long where there are very
-// many.
+// Builds the user list of a configuration and hashes its passwords ahead of use, because that is slow with very many users.
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Options } from "../config/options/options.ts";

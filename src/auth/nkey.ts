@@ -1,5 +1,5 @@
-// Nkeys: ed25519 and x25519 keys as text that tells their role by its first letter. Base32 over a prefix byte, the key
-// and a checksum. It computes no signatures itself; the Crypto port does.
+// Encodes and decodes nkeys: ed25519 and x25519 keys as text whose first letter gives the role. The text is base32 over a prefix
+// byte, the key and a checksum. Signature operations are delegated to the Crypto port.
 
 import type { Crypto } from "../ports/crypto.ts";
 
@@ -18,7 +18,7 @@ export interface NkeySeed {
 const keyLength = 32;
 const checksumLength = 2;
 
-/** The first five bits make the first letter: A, C, X, O, N, U. */
+/** The first five bits determine the first letter: A, C, X, O, N, U. */
 const prefixes: Readonly<Record<NkeyRole, number>> = {
   account: 0,
   cluster: 2 << 3,
@@ -37,9 +37,9 @@ const roles: ReadonlyMap<number, NkeyRole> = new Map([
   [prefixes.user, "user"],
 ]);
 
-/** S */
+/** Encodes as the letter S. */
 const seedPrefix = 18 << 3;
-/** P */
+/** Encodes as the letter P. */
 const privatePrefix = 15 << 3;
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -52,7 +52,7 @@ export function encodePublicNkey(role: NkeyRole, key: Uint8Array): string {
   return encode(Uint8Array.of(prefixes[role], ...key));
 }
 
-/** Null when the text is no public key. */
+/** Returns null if the text is not a public nkey. */
 export function decodePublicNkey(text: string): PublicNkey | null {
   const raw = decode(text);
   const role = raw === null ? null : roleOf(raw[0] ?? -1);
@@ -71,7 +71,7 @@ export function encodeNkeySeed(role: NkeyRole, seed: Uint8Array): string {
   return encode(Uint8Array.of(seedPrefix | (prefix >> 5), (prefix & 31) << 3, ...seed));
 }
 
-/** Null when the text is no seed. */
+/** Returns null if the text is not a seed. */
 export function decodeNkeySeed(text: string): NkeySeed | null {
   const raw = decode(text);
   const [first = 0, second = 0] = raw ?? [];
@@ -84,12 +84,12 @@ export function decodeNkeySeed(text: string): NkeySeed | null {
     : { role, seed: raw.subarray(2) };
 }
 
-/** The private key text of a seed, P...: seed and public key together. */
+/** Encodes the private key (P...) for a seed: the seed followed by the public key. */
 export function encodePrivateNkey(seed: Uint8Array, crypto: Crypto): string {
   return encode(Uint8Array.of(privatePrefix, ...seed, ...crypto.ed25519PublicKey(seed)));
 }
 
-/** Why a signature over the nonce does not prove the key; null when it does. */
+/** Verifies a signature over the nonce. Returns the reason for failure, or null if it is valid. */
 export function signatureError(
   crypto: Crypto,
   publicKey: string,
@@ -99,7 +99,8 @@ export function signatureError(
   if (signature === "") {
     return "Signature missing";
   }
-  // Greeted before there were keys: what is signed then is the same every time, and proves nothing.
+  // The client received INFO before any nkeys were configured. A signature over an empty nonce could be replayed, so it proves
+  // nothing.
   if (nonce === "") {
     return "Nonce missing";
   }
@@ -116,13 +117,13 @@ export function signatureError(
   return isVerified ? null : "Signature not verified";
 }
 
-/** Unpadded base64url, or else plain base64. */
+/** Accepts unpadded base64url or standard base64. */
 function bytesOfBase64(text: string): Uint8Array | null {
   for (const variant of ["base64url", "base64"] as const) {
     try {
       return Uint8Array.fromBase64(text, { alphabet: variant });
     } catch {
-      // Perhaps the other alphabet.
+      // Try the other alphabet.
     }
   }
   return null;
@@ -137,7 +138,7 @@ function encode(payload: Uint8Array): string {
   return base32(Uint8Array.of(...payload, checksum & 255, checksum >> 8));
 }
 
-/** Prefix and key without the checksum; null when the text is damaged. */
+/** Returns the prefix and key without the checksum, or null if the encoding or checksum is invalid. */
 function decode(text: string): Uint8Array | null {
   const raw = bytesOfBase32(text);
   if (raw === null || raw.length < 2 + checksumLength) {
@@ -148,7 +149,7 @@ function decode(text: string): Uint8Array | null {
   return crc16(payload) === (low | (high << 8)) ? payload : null;
 }
 
-/** CRC-16 of XMODEM: polynomial 0x1021, start 0. */
+/** CRC-16/XMODEM: polynomial 0x1021, initial value 0. */
 function crc16(bytes: Uint8Array): number {
   let crc = 0;
   for (const byte of bytes) {
@@ -190,7 +191,7 @@ function bytesOfBase32(text: string): Uint8Array | null {
       bytes.push((buffer >> bits) & 255);
     }
   }
-  // What is left over fills up the last letter and is nothing.
+  // Leftover bits only pad the last character and must be zero.
   const isWhole = bits < 5 && (buffer & ((1 << bits) - 1)) === 0;
   return isWhole ? Uint8Array.from(bytes) : null;
 }

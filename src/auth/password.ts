@@ -1,5 +1,5 @@
-// One configured secret, plain or bcrypt, and the check of what a client gave. Once made it gives the secret away to
-// nobody, and a plain check takes the same time whatever differs.
+// Holds one configured secret, plaintext or bcrypt, and checks client input against it. The secret cannot be read back, and
+// plaintext secrets are compared in constant time.
 
 import type { Crypto } from "../ports/crypto.ts";
 
@@ -9,9 +9,9 @@ const encoder: TextEncoder = new TextEncoder();
 export class Password {
   readonly isBcrypt: boolean;
   readonly #crypto: Crypto;
-  /** The bcrypt text; "" for a plain secret. */
+  /** The bcrypt hash; "" for a plaintext secret. */
   readonly #hash: string;
-  /** SHA-256 of a plain secret: comparing digests tells nothing of lengths either. */
+  /** SHA-256 of the configured text. Comparing digests also hides the length of the secret. */
   readonly #digest: Uint8Array;
 
   constructor(secret: string, crypto: Crypto) {
@@ -21,12 +21,12 @@ export class Password {
     this.#digest = digestOf(secret, crypto);
   }
 
-  /** Whether both were made from the same configured text. */
+  /** Whether both were created from the same configured text. */
   isSame(other: Password): boolean {
     return this.#crypto.equalInConstantTime(this.#digest, other.#digest);
   }
 
-  /** When `signal` says that nobody waits any more, a check that takes time may end with false. */
+  /** If `signal` is aborted, a bcrypt check may end early with false. */
   matches(given: string, signal?: AbortSignal): boolean | Promise<boolean> {
     return this.isBcrypt
       ? this.#crypto.verifyBcrypt(encoder.encode(given), this.#hash, signal)
@@ -34,7 +34,7 @@ export class Password {
   }
 }
 
-/** In the same time whatever differs, their lengths included. */
+/** Compares in constant time, even if the lengths differ. */
 export function isSameText(one: string, other: string, crypto: Crypto): boolean {
   return crypto.equalInConstantTime(digestOf(one, crypto), digestOf(other, crypto));
 }

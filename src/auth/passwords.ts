@@ -1,4 +1,4 @@
-// The secrets of configured users, each hashed once, however often the configuration is read again.
+// Caches the passwords of configured users, so that each is hashed once and not again on every reload.
 
 import type { UserOptions } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";

@@ -1,11 +1,11 @@
-// The key by which a server is known: a fresh one at every start, its public half being the server's id.
+// Generates the server's nkey. It is new at every start, and its public key is the server ID.
 
 import type { Crypto } from "../ports/crypto.ts";
 import type { Random } from "../ports/random.ts";
 import { encodePublicNkey } from "./nkey.ts";
 
 export interface ServerIdentity {
-  /** N... */
+  /** The public key (N...). */
   readonly id: string;
   readonly seed: Uint8Array;
 }

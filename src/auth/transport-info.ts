@@ -1,4 +1,4 @@
-// What the server knows about a connection apart from its credentials. Every kind of session supplies the same facts.
+// Describes a connection apart from its credentials. Every kind of session supplies the same fields for authentication.
 
 import type { ConnectionType } from "../config/options/options.ts";
 import type { PeerCertificate, TlsSession } from "../ports/tls.ts";

@@ -1,9 +1,9 @@
-// Proxies that are trusted prove by a signature over the server's nonce that a client came through them (ADR-55).
+// Verifies that a client connected through a trusted proxy, which proves this by signing the server's nonce (ADR-55).
 
 import type { Crypto } from "../ports/crypto.ts";
 import { signatureError } from "./nkey.ts";
 
-/** For debug lines: of a user who may only come through one of them. */
+/** The rejection reason, for the debug log, when a user that requires a trusted proxy connects without one. */
 export const proxyRequired = "proxy connection required";
 
 export class TrustedProxies {
@@ -23,7 +23,10 @@ export class TrustedProxies {
     return this.#keys.includes(key);
   }
 
-  /** Whose signature it is: "" when there is none, or nobody to trust; null when none of them signed it. */
+  /**
+   * Returns the key of the proxy that signed, "" if there is no signature or no trusted proxy, and null if no trusted key
+   * matches.
+   */
   signerOf(signature: string, nonce: string): string | null {
     if (signature === "" || !this.areThere) {
       return "";

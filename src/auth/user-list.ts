@@ -108,7 +108,7 @@ function* collectUsers(
 export class UserList {
   readonly #byName: ReadonlyMap<string, ConfiguredUser>;
   readonly #byKey: ReadonlyMap<string, ConfiguredUser>;
-  /** Whose check an unknown user costs; the dearest kind there is. */
+  /** The password checked for unknown users to equalize timing. It is a bcrypt hash if any user has one. */
   readonly decoy: Password;
   readonly hasPlainPasswords: boolean;
 
@@ -132,7 +132,7 @@ export class UserList {
     return this.#byKey.size > 0;
   }
 
-  /** By name, those who may come in by this type of connection. */
+  /** The users that may use this connection type, by name. */
   allowedBy(type: ConnectionType): ReadonlyMap<string, ConfiguredUser> {
     return new Map(
       [...this.#byName].filter(([, user]) =>
@@ -167,7 +167,9 @@ function configuredUser(
   };
 }
 
-/** Who may answer may publish nothing else unless that is allowed by name; 0 stands for the default limits. */
+/**
+ * A user with response permissions may otherwise publish only to explicitly allowed subjects. A limit of 0 selects the default.
+ */
 function withResponseRules(permissions: PermissionOptions | null): PermissionOptions | null {
   if (permissions === null || permissions.responses === null) {
     return permissions;

@@ -1,4 +1,4 @@
-// Tokens that others keep: whoever knows an account is asked once, and the answer is good for a while.
+// Implements the cache resolver, which requests account JWTs from other servers and keeps each for a limited time.
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import type { ResolverOptions } from "../config/options/operator-mode-options.ts";
@@ -13,7 +13,7 @@ export class CacheResolver implements AccountResolver {
   readonly #options: CacheOptions;
   readonly #others: Pick<ResolverDeps, "ask" | "isGood">;
   readonly #clock: Pick<Clock, "monotonicMillis">;
-  /** When each was had, the one longest unused first. What was there at the start counts as new. */
+  /** The time each JWT was fetched, least recently used first. JWTs found at startup count as just fetched. */
   readonly #had: Map<string, number>;
 
   constructor(

@@ -1,11 +1,12 @@
-// default_js_domain: accounts without streams here whose clients mean those of another domain when they name none.
+// Implements default_js_domain: for an account without local JetStream, API requests that name no domain go to the configured
+// domain.
 
 import type { AccountOptions, MappingOptions, Options } from "../config/options/options.ts";
 import { domainNames } from "../jetstream/account/account-domain.ts";
 
 const globalAccount = "$G";
 
-/** What such clients publish gets the name of the domain; a mapping of the configuration goes before. */
+/** Adds mappings that insert the domain into JetStream API subjects. A configured mapping of the same subject overrides them. */
 export function withDefaultDomains(options: Options): Options {
   const domains = options.defaultJetStreamDomains;
   if (Object.keys(domains).length === 0) {

@@ -1,4 +1,5 @@
-// A folder with the tokens of all accounts. One that is not there may have come to another server just now.
+// Implements the full resolver, which stores all account JWTs in a directory. A missing JWT is requested from other servers,
+// because it may have just been pushed to one of them.
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";

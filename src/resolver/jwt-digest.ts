@@ -1,5 +1,5 @@
-// What tells two servers that they have the same tokens: the digests of all, each bit set by an odd number of them, so that
-// their order does not matter and one is taken out as it was put in.
+// Computes the digest with which servers compare their sets of JWTs. It is the XOR of the SHA-256 of each JWT, so order does not
+// matter and removing a JWT is the same operation as adding it.
 
 import type { Crypto } from "../ports/crypto.ts";
 
@@ -15,12 +15,12 @@ export class JwtDigest {
     this.#crypto = crypto;
   }
 
-  /** All zero without tokens. */
+  /** All zeros if there are no JWTs. */
   get value(): Uint8Array {
     return this.#mixed.slice();
   }
 
-  /** The token of an account is this one now; null: it has none. */
+  /** Records the current JWT of an account; null removes it. */
   set(account: string, jwt: string | null): void {
     this.#mix(this.#digests.get(account));
     this.#digests.delete(account);

@@ -1,5 +1,5 @@
-// The folder of a resolver: one file for each account, `A....jwt`, as other tools and servers keep them. A token is
-// durable before whoever pushed it is told so.
+// Manages a resolver's directory, with one file per account (`A....jwt`), the layout that nats-server and its tools use. A JWT is
+// synced to disk before its push is acknowledged.
 
 import type { AccountResolver } from "../auth/jwt/account-resolver.ts";
 import { decodeJwt, issueTimeOf } from "../auth/jwt/jwt.ts";
@@ -12,12 +12,12 @@ import { JwtDigest } from "./jwt-digest.ts";
 export type JwtDirectoryOptions = Extract<ResolverOptions, { readonly kind: "full" | "cache" }>;
 
 const ending = ".jwt";
-/** Behind the name of an account's file: the token that it had when it was deleted, and the request that deleted it. */
+/** Suffixes added to an account's file name, for the JWT it had when deleted and for the request that deleted it. */
 const deletedEnding = ".deleted";
 const requestEnding = ".deletion";
-/** So long after a deletion other servers may still have the token. */
+/** How long after a deletion other servers may still hold the JWT. */
 const deletionMillis = 10_000;
-/** Owner and group read it. */
+/** Readable by owner and group. */
 const fileMode = 0o640;
 
 export class JwtDirectory implements AccountResolver {
@@ -26,12 +26,12 @@ export class JwtDirectory implements AccountResolver {
   readonly #crypto: Host["crypto"];
   readonly #clock: Host["clock"];
   #digest: JwtDigest;
-  /** When accounts were deleted, the first ones first; not for long. */
+  /** The times of recent deletions, oldest first. */
   readonly #deleted: Map<string, number> = new Map();
-  /** One change after the other. */
+  /** Serializes changes to the directory. */
   #changes: Promise<unknown> = Promise.resolve();
   #count = 0;
-  /** What was saved before the folder is open; null since then. */
+  /** JWTs saved before the directory was opened. Null once it is open. */
   #early: Map<string, string> | null = new Map();
 
   constructor(
@@ -45,7 +45,7 @@ export class JwtDirectory implements AccountResolver {
     this.#digest = new JwtDigest(crypto);
   }
 
-  /** Nothing is written before, so that checking a configuration leaves nothing behind. Throws DiskError. */
+  /** Nothing is written before this call, so that a configuration check leaves no files behind. Throws DiskError. */
   open(): void {
     const { directory } = this.#options;
     const early = this.#early ?? [];
@@ -59,7 +59,7 @@ export class JwtDirectory implements AccountResolver {
     }
   }
 
-  /** Files may have been put there or taken away by hand. Throws DiskError. */
+  /** Rescans the directory, because files may have been added or removed by hand. Throws DiskError. */
   recount(): void {
     const names = this.names();
     this.#count = names.length;
@@ -73,17 +73,17 @@ export class JwtDirectory implements AccountResolver {
     return this.#options.kind === "cache" || this.#options.deletion !== "refused";
   }
 
-  /** Of all that is in it. */
+  /** The digest of all JWTs in the directory. */
   get digest(): Uint8Array {
     return this.#digest.value;
   }
 
-  /** How often others are asked for what is newer there; 0 is never. */
+  /** The interval at which newer JWTs are requested from other servers; 0 means never. */
   get catchUpMillis(): number {
     return this.#options.kind === "full" ? this.#options.intervalMillis : 0;
   }
 
-  /** An account that is not there does not exist; else others may know it. */
+  /** Whether the directory is meant to hold all accounts (full resolver) rather than a cached subset. */
   get isComplete(): boolean {
     return this.#options.kind === "full";
   }
@@ -109,12 +109,14 @@ export class JwtDirectory implements AccountResolver {
       : null;
   }
 
-  /** Rejects when it could not be written, or when there are as many as there may be. */
+  /** Rejects if the write fails or the directory has reached its limit. */
   save(publicKey: string, jwt: string): Promise<void> {
     return this.#inTurn(() => this.#write(publicKey, jwt));
   }
 
-  /** What another server has, unless there is one by now. Gives the one that is there; null: it was deleted. */
+  /**
+   * Stores a JWT from another server unless one is already stored. Returns the stored JWT, or null if the account was deleted.
+   */
   async add(publicKey: string, jwt: string): Promise<string | null> {
     await this.#inTurn(async () => {
       const isDeleted = this.wasJustDeleted(publicKey) || this.isDeleted(publicKey, jwt);
@@ -125,7 +127,7 @@ export class JwtDirectory implements AccountResolver {
     return this.fetch(publicKey);
   }
 
-  /** Whether the account is gone by a deletion that is no older than this token. Throws DiskError. */
+  /** Whether the account was deleted and this JWT is not newer than the deletion. Throws DiskError. */
   isDeleted(publicKey: string, jwt: string): boolean {
     if (!isPublicNkey(publicKey, "account") || this.fetch(publicKey) !== null) {
       return false;
@@ -138,14 +140,17 @@ export class JwtDirectory implements AccountResolver {
     return deletedAt >= 0 && issueTimeOf(jwt, this.#crypto) <= deletedAt;
   }
 
-  /** Of a token of any kind, for other servers keep the request in place of the deleted token; -1 where there is none. */
+  /**
+   * Returns the issue time of the JWT in a file, or -1. Any kind is accepted, because other servers store the delete request in
+   * place of the deleted JWT.
+   */
   #issueTimeIn(path: string): number {
     const text = this.#disk.exists(path) ? this.#disk.readText(path).trim() : "";
     const jwt = decodeJwt(text, this.#crypto);
     return jwt.ok ? jwt.value.issuedAt : -1;
   }
 
-  /** What other servers say of it may be older than that. */
+  /** Whether the account was deleted so recently that a JWT from another server may predate the deletion. */
   wasJustDeleted(publicKey: string): boolean {
     const now = this.#clock.monotonicMillis();
     for (const [name, at] of this.#deleted) {
@@ -157,7 +162,7 @@ export class JwtDirectory implements AccountResolver {
     return this.#deleted.has(publicKey);
   }
 
-  /** The same at once, for what the configuration brings. Throws DiskError. */
+  /** Saves a JWT synchronously; used for JWTs preloaded in the configuration. Throws DiskError. */
   saveNow(publicKey: string, jwt: string): void {
     if (this.#early !== null) {
       this.#early.set(publicKey, jwt);
@@ -177,14 +182,14 @@ export class JwtDirectory implements AccountResolver {
     this.#disk.syncDirectoryNow(this.#options.directory);
   }
 
-  /** For good, whatever other servers say of it in the next moments. */
+  /** Deletes the account and, for `deletionMillis`, ignores copies of its JWT from other servers. */
   delete(publicKey: string): Promise<void> {
     this.#deleted.delete(publicKey);
     this.#deleted.set(publicKey, this.#clock.monotonicMillis());
     return this.remove(publicKey);
   }
 
-  /** The request that deleted an account, unless a later one is there or files are to go. */
+  /** Stores the request that deleted an account, unless a later one is stored or the resolver does not keep deleted files. */
   keepDeletion(publicKey: string, request: string, issuedAt: number): Promise<void> {
     return this.#inTurn(async () => {
       const path = `${this.#pathOf(publicKey)}${requestEnding}`;
@@ -199,7 +204,7 @@ export class JwtDirectory implements AccountResolver {
     return this.#options.kind === "full" && this.#options.deletion === "renames";
   }
 
-  /** From this folder alone. */
+  /** Removes the JWT from this directory without marking the account as recently deleted. */
   remove(publicKey: string): Promise<void> {
     return this.#inTurn(async () => {
       const path = this.#pathOf(publicKey);

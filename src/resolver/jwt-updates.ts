@@ -1,4 +1,4 @@
-// Judges the tokens of accounts that are pushed and deleted over the system account, and answers for what became of them.
+// Validates and applies account JWT updates and deletions received through the system account, and produces the responses.
 
 import { decodeJwt, decodeJwtOf, issueTimeOf, type Jwt } from "../auth/jwt/jwt.ts";
 import { isPublicNkey } from "../auth/nkey.ts";
@@ -9,10 +9,10 @@ import type { Host } from "../ports/host.ts";
 import type { ClaimsResponse, ClaimsStore } from "../system/claims-requests.ts";
 import type { JwtDirectory } from "./jwt-directory.ts";
 
-/** The accounts that tokens define. */
+/** The JWT-defined accounts to which updates are applied. */
 export interface PushTarget {
   readonly systemAccount: string;
-  /** Null where tokens are not kept. */
+  /** Null if the resolver does not store JWTs. */
   readonly directory: JwtDirectory | null;
   trusts(issuer: string): boolean;
   /** Whether the account is in use. */
@@ -22,18 +22,18 @@ export interface PushTarget {
   drop(publicKey: string): Promise<void>;
 }
 
-/** What the operator asks for, and when it did, in seconds. */
+/** The accounts that the operator asks to delete, and the issue time of the request in seconds. */
 interface Removal {
   readonly names: readonly string[];
   readonly issuedAt: number;
 }
 
-/** An older token would undo what was revoked since. */
+/** Accepting an older JWT would undo later revocations. */
 export const olderJwtError = "jwt is older than the stored jwt, it must be re-issued";
 const deletedJwtError = "jwt was deleted, it must be re-issued";
 const olderRemovalError = "jwt was re-issued after the delete";
 
-/** Tokens of other servers that wait to be taken; what is more comes again at the next time. */
+/** The maximum number of JWTs from other servers waiting to be merged. Any excess is received again at the next sync. */
 const maxMerges = 10_000;
 
 export class JwtUpdates implements ClaimsStore {
@@ -72,7 +72,7 @@ export class JwtUpdates implements ClaimsStore {
     return this.#tolerating([], () => this.#target.directory?.names() ?? []);
   }
 
-  /** A folder that cannot be read any more ends nothing but the request. */
+  /** An unreadable directory affects only the current request. */
   #tolerating<T>(otherwise: T, read: () => T): T {
     try {
       return read();
@@ -122,7 +122,7 @@ export class JwtUpdates implements ClaimsStore {
     }
   }
 
-  /** Of two from the same second all servers keep the same one. */
+  /** If two JWTs were issued in the same second, their text breaks the tie, so that all servers keep the same one. */
   #isNewer(text: string, there: string | null): boolean {
     const { crypto } = this.#host;
     const later = there === null ? 1 : issueTimeOf(text, crypto) - issueTimeOf(there, crypto);
@@ -133,7 +133,7 @@ export class JwtUpdates implements ClaimsStore {
     return this.#tolerating(false, () => this.#target.directory?.isDeleted(account, text) ?? false);
   }
 
-  /** One that nobody believes any more stands in nobody's way; one that ran out does. */
+  /** Whether the stored JWT was issued later. It counts even if expired, but not if its issuer is no longer trusted. */
   #keepsLater(account: string, issuedAt: number): boolean {
     const kept = decodeJwtOf("account", this.lookup(account) ?? "", this.#host.crypto);
     return kept.ok && kept.value.issuedAt > issuedAt && this.#target.trusts(kept.value.issuer);
@@ -146,7 +146,7 @@ export class JwtUpdates implements ClaimsStore {
     return this.#isDeleted(subject, text) ? deletedJwtError : null;
   }
 
-  /** The token that came last is the one in force, and the one on disk. */
+  /** Serializes updates, so that the last JWT accepted is both in effect and on disk. */
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const answer = this.#last.then(work);
     this.#last = answer.catch(() => undefined);
@@ -217,7 +217,7 @@ export class JwtUpdates implements ClaimsStore {
         };
   }
 
-  /** Only the operator may ask for it, by a token of its own. */
+  /** A delete request must be a JWT self-signed by a trusted operator key. */
   #readRemoval(request: string): Result<Removal, string> {
     const { directory, systemAccount } = this.#target;
     if (directory?.mayDelete !== true) {

@@ -1,5 +1,5 @@
-// Accounts that are defined by tokens: fetched when somebody needs them, checked, and put among the accounts of the server.
-// Whoever logs in is judged by JwtUsers, which asks here for the account.
+// Manages accounts defined by JWTs: it fetches them on demand, validates them and adds them to the account registry. JwtUsers
+// authenticates clients and looks up their accounts here.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
@@ -24,20 +24,20 @@ import { olderJwtError, type PushTarget } from "./jwt-updates.ts";
 import { operatorTrustOf, trustContextOf } from "./operator-trust.ts";
 import { Resolvers } from "./resolvers.ts";
 
-/** What a changed account must reach. */
+/** The parts of the server to which account changes are applied. */
 export interface AccountTarget {
   readonly accounts: AccountRegistry;
-  /** Resolves when the account serves, its streams included. */
+  /** Resolves when the account is operational, including its streams. */
   carryOut(changes: AccountChanges): Promise<void>;
-  /** Its token is another, or ran out. */
+  /** Revalidates the account's connections after its JWT changed or expired. */
   renewUsers(account: Account): void;
-  /** Whether others know its token: asked in the system account. Null when nobody can be asked. */
+  /** Requests the account's JWT from other servers through the system account. Null if no request can be sent. */
   ask(publicKey: string, timeoutMillis: number): Promise<string | null> | null;
 }
 
 interface KnownAccount extends TrustedAccount {
   readonly text: string;
-  /** For its expiry. */
+  /** The key of the account in `#expiries`. */
   readonly number: number;
 }
 
@@ -85,7 +85,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#expiries = new Expiries({ ...host, onDue: (number) => this.#onDue(number) });
   }
 
-  /** Null when the configuration defines accounts itself. The refusal is for whoever wrote it. */
+  /** Returns null if the configuration does not use operator mode. On failure, returns a configuration error. */
   static open(
     options: Options,
     host: Host,
@@ -106,7 +106,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return error === null ? accepted(mode) : refused(`error resolving system account: ${error}`);
   }
 
-  /** With the system account, which must be there from the start, as its token defines it. */
+  /** Adds the system account, as defined by its JWT, to the options. That account must exist from startup. */
   withSystemAccount(options: Options): Options {
     const name = this.#systemAccount;
     const known = this.#known.get(name);
@@ -131,17 +131,17 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return this.#sources.directory;
   }
 
-  /** The token of who brings none. */
+  /** The JWT used for clients that present none. */
   get defaultSentinel(): string | null {
     return this.#options.defaultSentinel;
   }
 
-  // --- for those who log in
+  // --- Account lookup for logins
 
-  /** How often somebody came of an account that is not pinned. */
+  /** The number of lookups rejected because the account is not pinned. */
   pinnedFailures = 0;
 
-  /** Whether users of this account may come in at all. */
+  /** Whether the list of pinned accounts, if there is one, allows this account. */
   isPinned(publicKey: string): boolean {
     const { pinnedAccounts } = this.#options;
     return (
@@ -151,7 +151,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     );
   }
 
-  /** Without `issuer`: whether all operators have run out. */
+  /** Without `issuer`, returns an error only if all operators have expired. */
   expiryError(issuer: string | null = null): string | null {
     return this.#trust.expiryError(this.#nowSeconds, issuer);
   }
@@ -171,13 +171,13 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return this.#known.get(publicKey) ?? null;
   }
 
-  /** One that is to be in force when this resolves. Null: it is. */
+  /** Loads an account, which is in effect once the promise resolves successfully. Returns null if it is already loaded. */
   fetch(publicKey: string): Promise<Lookup> | null {
     const isKnown = this.#known.has(publicKey);
     return this.#loading.get(publicKey) ?? (isKnown ? null : this.#load(publicKey));
   }
 
-  /** What could not be had at once when the server was made. The refusal is for whoever starts it. Rejects with DiskError. */
+  /** Does the setup that had to wait until after construction. Returns a startup error or null. Rejects with DiskError. */
   async start(): Promise<string | null> {
     this.directory?.open();
     const name = this.#systemAccount;
@@ -185,7 +185,10 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return system?.ok === false ? `error resolving system account: ${system.refusal}` : null;
   }
 
-  /** Those that have something here, as streams, before anybody logs in. Other work goes on between them. */
+  /**
+   * Loads accounts that have local state, such as streams, without waiting for a login. Yields to the event loop between
+   * accounts.
+   */
   async loadAll(names: Iterable<string>): Promise<void> {
     const { timers } = this.#host;
     for (const name of names) {
@@ -199,7 +202,9 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
   }
 
-  /** By a reload: gives what puts the operators' tokens in force. The refusal is for whoever wrote the configuration. */
+  /**
+   * Validates the operator JWTs of a reload and returns a function that applies them. On failure, returns a configuration error.
+   */
   prepareTrust({ operators }: OperatorModeOptions): Result<() => void, string> {
     const renewed = this.#trust.renewed(operators, trustContextOf(this.#host));
     if (!renewed.ok) {
@@ -210,7 +215,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     });
   }
 
-  /** By a reload: who may come, and what the configuration itself says of accounts. */
+  /** Applies reloaded options, such as pinned accounts and preloaded JWTs, and refreshes all loaded accounts. */
   applyOptions(options: OperatorModeOptions): Promise<void> {
     this.#options = options;
     this.#jwts = this.#sources.jwtsWith(options.preload);
@@ -249,7 +254,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
   }
 
-  // --- for those who push tokens
+  // --- JWT updates
 
   get systemAccount(): string {
     return this.#systemAccount;
@@ -263,13 +268,13 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return this.#known.has(publicKey);
   }
 
-  /** Why a token would not do; null when it would. */
+  /** Returns the reason why an account JWT is unacceptable, or null. */
   errorOf(publicKey: string, text: string): string | null {
     const claims = this.#read(publicKey, text);
     return claims.ok ? this.expiryError(claims.value.issuer) : claims.refusal;
   }
 
-  /** Another token takes the place of the one in force, if `keep` can keep it. Gives why not, or null. */
+  /** Replaces the JWT in effect, and rolls back if `keep` fails to store the new one. Returns an error or null. */
   async exchange(
     publicKey: string,
     text: string,
@@ -298,9 +303,9 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
   }
 
-  // --- from tokens to accounts
+  // --- Loading accounts from JWTs
 
-  /** Whoever asks meanwhile waits for the same answer. */
+  /** Concurrent callers share one fetch. */
   #load(publicKey: string): Promise<Lookup> {
     let loading = this.#loading.get(publicKey);
     if (loading === undefined) {
@@ -393,7 +398,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     this.#expiries.set(number, 0);
   }
 
-  /** Puts it among the accounts, as it is at this time. */
+  /** Puts the account into the registry, with the definition that applies at the current time. */
   async #apply(known: KnownAccount): Promise<Result<null, string>> {
     const target = this.#target;
     if (target === null) {
@@ -435,7 +440,7 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     return { ...defined, options: inDefaultDomain(defined.options, this.#defaultDomains) };
   }
 
-  // --- time
+  // --- Expiry
 
   get #nowSeconds(): number {
     return Math.floor(this.#host.clock.wallMillis() / 1000);
@@ -463,9 +468,11 @@ export class OperatorMode implements TrustedAccounts, PushTarget, Disposable {
     }
   }
 
-  // --- the system account
+  // --- The system account
 
-  /** Why it cannot be had; null when it can, or when there is none. */
+  /**
+   * Returns an error if the system account cannot be loaded. Null if it was loaded, will be fetched later, or is not configured.
+   */
   #openSystemAccount(): string | null {
     const name = this.#systemAccount;
     if (name === "" || this.#sources.isRemote) {

@@ -1,4 +1,4 @@
-// Whom a configuration with operators lets the server believe, and which account is the system's. It knows no accounts yet.
+// Determines the trusted operators and the system account from an operator mode configuration, without loading any account.
 
 import { sentinelError } from "../auth/jwt/sentinel.ts";
 import { Trust, type TrustContext } from "../auth/jwt/trust.ts";
@@ -9,7 +9,7 @@ import { serverVersion } from "../protocol/version.ts";
 
 export interface OperatorTrust {
   readonly trust: Trust;
-  /** "" where there is none. */
+  /** "" if there is none. */
   readonly systemAccount: string;
 }
 
@@ -17,7 +17,7 @@ export function trustContextOf({ crypto, clock }: Pick<Host, "crypto" | "clock">
   return { crypto, nowSeconds: Math.floor(clock.wallMillis() / 1000), serverVersion };
 }
 
-/** The refusal is for whoever wrote the configuration. */
+/** On failure, returns a configuration error. */
 export function operatorTrustOf(
   mode: OperatorModeOptions,
   configuredSystem: string | null,

@@ -1,5 +1,5 @@
-// Where tokens of accounts come from, as the resolver of the configuration says: the file itself, a folder, an account server, or
-// others that are asked in the system account.
+// Creates the configured account resolver. JWTs come from the configuration file, a directory, an account server, or other
+// servers reached through the system account.
 
 import { type AccountResolver, MemoryResolver } from "../auth/jwt/account-resolver.ts";
 import { issueTimeOf } from "../auth/jwt/jwt.ts";
@@ -13,18 +13,18 @@ import { JwtDirectory } from "./jwt-directory.ts";
 
 export interface ResolverDeps {
   readonly resolver: ResolverOptions;
-  /** Of requests to an account server. */
+  /** The TLS settings for requests to an account server. */
   readonly tls: () => TlsSettings | null;
-  /** Whether a token is worth keeping. */
+  /** Whether a JWT is valid and may be stored. */
   isGood(publicKey: string, text: string): boolean;
-  /** Null when nobody knows the account, or nobody can be asked. */
+  /** Requests a JWT from other servers. Null if none has it or no request can be sent. */
   ask(publicKey: string, timeoutMillis: number): Promise<string | null> | null;
 }
 
 export class Resolvers {
   readonly #host: Host;
   readonly #deps: ResolverDeps;
-  /** Null where tokens are not kept. */
+  /** Null if the resolver does not store JWTs. */
   readonly directory: JwtDirectory | null;
 
   constructor(host: Host, deps: ResolverDeps) {
@@ -37,12 +37,15 @@ export class Resolvers {
         : null;
   }
 
-  /** Nothing is known before somebody was asked. */
+  /** Whether every lookup needs a network request. */
   get isRemote(): boolean {
     return this.#deps.resolver.kind === "url";
   }
 
-  /** Those of the configuration go into a folder, unless there are newer ones, or they were deleted since. */
+  /**
+   * Creates the resolver. With a directory, preloaded JWTs are saved to it unless a newer one is stored or the account was
+   * deleted since.
+   */
   jwtsWith(preload: Readonly<Record<string, string>>): AccountResolver {
     const { resolver } = this.#deps;
     const { directory } = this;

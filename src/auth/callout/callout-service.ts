@@ -1,5 +1,5 @@
-// Asks a service who a client is: a signed request goes to it in its account, a signed answer comes back with the token of a
-// user made for this one question. What the token grants others work out.
+// Performs an auth callout: it sends a signed request to the service in its account and validates the signed response, which
+// contains a user JWT issued for this request only. The caller applies the permissions in that JWT.
 
 import { Fields } from "../../base/decode.ts";
 import { omitEmpty } from "../../base/go-json.ts";
@@ -20,7 +20,7 @@ import { isLeafnode, type TransportInfo } from "../transport-info.ts";
 import { CurveBox } from "./curve-box.ts";
 import { signClaims } from "./sign-claims.ts";
 
-/** What the service is told of the server. */
+/** The server details included in a callout request. */
 export interface CalloutServer {
   readonly name: string;
   readonly host: string;
@@ -32,27 +32,27 @@ export interface CalloutServer {
 export interface CalloutTransport {
   readonly timeoutMillis: number;
   readonly server: CalloutServer;
-  /** Null when nobody answered in time, or nobody listens. */
+  /** Resolves to null on a timeout or if there are no responders. */
   request(account: string, body: Uint8Array, headers: Uint8Array): Promise<Uint8Array | null>;
 }
 
 export interface CalloutRequest {
-  /** Where the service listens. */
+  /** The account in which the service subscribes. */
   readonly account: string;
-  /** Whom the request is for: the key that signs for the account. */
+  /** The `sub` claim of the request: the key that signs for the account. */
   readonly issuer: string;
-  /** The service's key; "" asks in the clear. */
+  /** The service's curve key. With "", the request is sent in plaintext. */
   readonly xkey: string;
   readonly request: ConnectOptions;
   readonly client: TransportInfo;
-  /** As it is shown. */
+  /** The user name as displayed in monitoring. */
   readonly user: string;
   readonly userName: string;
   readonly userTags: readonly string[];
 }
 
 export interface CalloutResponse {
-  /** The token around the user's. */
+  /** The authorization response JWT, which wraps the user JWT. */
   readonly token: Jwt;
   readonly isSealed: boolean;
   readonly user: UserClaims;
@@ -81,14 +81,14 @@ export class CalloutService {
     this.#box = new CurveBox(deps.boxes, deps.random);
   }
 
-  /** The refusal is for the log. */
+  /** On failure, returns a message for the log. */
   async ask(question: CalloutRequest): Promise<Result<CalloutResponse, string>> {
     const { crypto, random } = this.#deps;
     const transport = this.#deps.transport();
     if (transport === null) {
       return refused("Authorization callouts are not available yet");
     }
-    // Nobody can use an answer again: the user it speaks of exists only for this question.
+    // A new user key for each request prevents responses from being replayed.
     const userKey = encodePublicNkey("user", crypto.ed25519PublicKey(random.bytes(32)));
     const plain = encoder.encode(this.#requestJwt(question, userKey, transport));
     const isSealed = question.xkey !== "";
@@ -226,7 +226,7 @@ function connectOptions(request: ConnectOptions): unknown {
   };
 }
 
-/** A certificate that nobody verified is given by itself. */
+/** An unverified client certificate is sent in `certs`, without a chain. */
 function tlsDetails(
   { version, cipher, verifiedChain }: NonNullable<TransportInfo["tls"]>,
   certificate: PeerCertificate | null,

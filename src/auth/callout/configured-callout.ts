@@ -1,4 +1,5 @@
-// Which clients of a configuration with accounts a service is asked about, and who they are by its answer.
+// Implements the auth callout of the configuration file: it decides which clients go to the service and derives their identity
+// from its response.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { sameValue } from "../../config/diff/same-value.ts";
@@ -39,7 +40,9 @@ export class ConfiguredCallout {
     return other !== null && sameValue(this.#options, other.#options);
   }
 
-  /** Whether the service decides; `known` is who the configuration says that it is, null when it refuses it. */
+  /**
+   * Whether the service authenticates this client. `known` is its configured identity, or null if the configuration rejects it.
+   */
   decidesOn(known: Identity | null, request: ConnectOptions): boolean {
     const { users, accounts } = this.#options;
     const { name } = known?.claim ?? claimOf(request);
@@ -49,7 +52,7 @@ export class ConfiguredCallout {
     return isDelegated && !(known !== null && users.includes(name));
   }
 
-  /** Who needs not be asked about. */
+  /** Adds the denials that protect callout traffic if the identity is in the service's account. */
   restricted(identity: Identity): Identity {
     const { account, users } = this.#options;
     const { claim, token: jwt } = identity;
@@ -57,7 +60,7 @@ export class ConfiguredCallout {
     return identity.account === account ? withoutAsking(identity, isService) : identity;
   }
 
-  /** The refusal is for debug lines; the log has a warning already. */
+  /** On failure, logs a warning and returns the reason for the debug log. */
   async ask(request: ConnectOptions, client: TransportInfo): Promise<Result<Identity, string>> {
     const validated = await this.#authenticate(request, client);
     if (!validated.ok) {

@@ -1,4 +1,5 @@
-// What is sealed for an xkey (X...): a mark of the version, a nonce, and the bytes as only the two of them can read them.
+// Encrypts and decrypts messages between xkeys (curve keys, X...). A message consists of a version marker, a nonce and a NaCl
+// box.
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { Boxes } from "../../ports/crypto.ts";
@@ -14,27 +15,30 @@ export class CurveBox {
   readonly #secret: Uint8Array;
   #publicKey = "";
 
-  /** With a key of its own. */
+  /** Generates a new secret key. */
   constructor(boxes: Boxes, random: Random) {
     this.#boxes = boxes;
     this.#random = random;
     this.#secret = random.bytes(32);
   }
 
-  /** X... Made when somebody asks: it costs as much as thousands of messages, and most servers never need it. */
+  /**
+   * The public xkey. It is derived on first use, because that costs as much as thousands of messages and most servers never need
+   * it.
+   */
   get publicKey(): string {
     this.#publicKey ||= encodePublicNkey("curve", this.#boxes.x25519PublicKey(this.#secret));
     return this.#publicKey;
   }
 
-  /** Null when the recipient's key is none. */
+  /** Returns null if the recipient is not a valid xkey. */
   seal(bytes: Uint8Array, recipient: string): Uint8Array | null {
     const key = curveKeyOf(recipient);
     const nonce = this.#random.bytes(nonceBytes);
     return key && concatBytes([mark, nonce, this.#boxes.sealBox(bytes, nonce, key, this.#secret)]);
   }
 
-  /** Null when the sender did not seal it for us. */
+  /** Returns null unless the sender encrypted the message for this key. */
   open(sealed: Uint8Array, sender: string): Uint8Array | null {
     const key = curveKeyOf(sender);
     const isMarked = mark.every((byte, at) => sealed[at] === byte);

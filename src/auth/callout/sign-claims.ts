@@ -1,4 +1,4 @@
-// Writes a token and signs it with the seed of an nkey.
+// Encodes claims as a JWT and signs it with an nkey seed.
 
 import type { Crypto } from "../../ports/crypto.ts";
 
@@ -9,7 +9,7 @@ export function signClaims(
   seed: Uint8Array,
   claims: Readonly<Record<string, unknown>>,
 ): string {
-  // Others find a token again by this: it follows from everything else in it.
+  // The JWT ID is a hash of all other claims.
   const jti = crypto.sha256(encoder.encode(JSON.stringify(claims))).toHex();
   const header = encoded(encoder.encode('{"typ":"JWT","alg":"ed25519-nkey"}'));
   const text = `${header}.${encoded(encoder.encode(JSON.stringify({ ...claims, jti })))}`;

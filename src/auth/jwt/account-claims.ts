@@ -1,5 +1,5 @@
-// The claims of an account: what it may use, trades and grants, and who may sign for it. What of it makes the account's
-// definition is worked out in account-definition.ts.
+// Parses and validates the claims of an account JWT: limits, imports, exports, permissions and signing keys.
+// account-definition.ts converts the claims to an account definition.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import { guardedRead } from "../../base/input-guard.ts";
@@ -21,37 +21,37 @@ import { type ClaimedImport, readImport } from "./import-claims.ts";
 import type { Jwt } from "./jwt.ts";
 import { permissionsOf, readGrants, readPermissions, type UserGrants } from "./user-grants.ts";
 
-/** When the account asks a service of its own who its users are. */
+/** The auth callout settings of an account. */
 export interface ExternalAuthorization {
-  /** Those who are let in without it, the service itself among them. */
+  /** The users that bypass the callout, including the service itself. */
   readonly users: readonly string[];
-  /** Into which the service may put users; `*` alone is all. */
+  /** The accounts to which the service may assign users. A single `*` means all. */
   readonly accounts: readonly string[];
-  /** "" asks in the clear. */
+  /** The service's curve key. With "", requests are sent in plaintext. */
   readonly xkey: string;
 }
 
 export interface AccountClaims {
-  /** A... */
+  /** The account's public key (A...). */
   readonly subject: string;
   readonly issuer: string;
   readonly id: string;
   readonly name: string;
   readonly tags: readonly string[];
   readonly issuedAt: number;
-  /** In seconds; 0 is never. */
+  /** Unix time in seconds; 0 means never. */
   readonly expires: number;
-  /** With what users may do that were signed with it, where the key says so. */
+  /** Maps each signing key to its user permission template, or to null if the key is not scoped. */
   readonly signingKeys: ReadonlyMap<string, UserGrants | null>;
-  /** By public key of a user, or `*`: what was issued until then is void. */
+  /** Maps a user's public key, or `*`, to a time. JWTs issued at or before that time are revoked. */
   readonly revocations: ReadonlyMap<string, number>;
   readonly refusesBearers: boolean;
   readonly authorization: ExternalAuthorization | null;
   readonly exports: readonly ClaimedExport[];
   readonly imports: readonly ClaimedImport[];
-  /** What does not depend on the time of day or on other tokens. */
+  /** The options that depend neither on the current time nor on other JWTs. */
   readonly fixed: Omit<AccountOptions, "name" | "nkey" | "users" | "exports" | "imports">;
-  /** What of it has no effect here. */
+  /** The names of fields that have no effect in this server. */
   readonly unknown: readonly string[];
 }
 
@@ -65,7 +65,7 @@ const limitFields = nameSet(
 );
 const none = -1;
 
-/** The refusal lists the faults. */
+/** On failure, returns all validation errors in one message. */
 export function readAccountClaims(jwt: Jwt, crypto: Crypto): Result<AccountClaims, string> {
   return guardedRead(() => accountClaimsIn(jwt, crypto));
 }
@@ -150,7 +150,7 @@ function readLimits(
   return limited;
 }
 
-/** Keys as text, or with the role they stand for. */
+/** Each entry is a plain key or a scoped signing key with a permission template. */
 function readSigningKeys(
   entries: readonly unknown[],
   diagnostics: ClaimDiagnostics,
@@ -281,7 +281,7 @@ function checkOverlaps(
   }
 }
 
-/** The first that another of them covers. */
+/** Returns the first subject that another subject in the list covers. */
 function coveredAmong(subjects: readonly string[]): string | null {
   const places = new PatternSet<number>();
   subjects.forEach((subject, at) => {

@@ -1,5 +1,5 @@
-// From the claims of an account to its definition, as a configuration file would have it. It depends on the time: an
-// activation that is not valid yet, or not any more, activates nothing.
+// Converts the claims of an account JWT to the same definition that a configuration file would produce. The result depends on the
+// time, because an activation that is expired or not yet valid is ignored.
 
 import type { AccountOptions, ExportOptions, ImportOptions } from "../../config/options/options.ts";
 import type { AccountClaims } from "./account-claims.ts";
@@ -8,11 +8,11 @@ import type { ClaimedImport } from "./import-claims.ts";
 
 export interface TimedDefinition {
   readonly options: AccountOptions;
-  /** In seconds: then it must be worked out again. 0 is never. */
+  /** The Unix time in seconds at which the definition must be recomputed; 0 means never. */
   readonly until: number;
 }
 
-/** `isStrict`: the account's own key signs nothing, only its signing keys do. */
+/** With `isStrict`, only the account's signing keys may sign activations, not its identity key. */
 export function definitionAt(
   claims: AccountClaims,
   isStrict: boolean,

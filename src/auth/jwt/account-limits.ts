@@ -1,4 +1,4 @@
-// What an account may keep in streams, as its token says it: with one set of limits, or with one for each number of replicas.
+// Reads the JetStream limits of an account JWT: either one set of limits, or one tier per replica count.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import type {
@@ -18,7 +18,7 @@ const noneOfItsOwn: JetStreamLimitOptions = {
   maxBytesRequired: false,
 };
 
-/** Null: it has no streams. */
+/** Returns null if JetStream is not enabled for the account. */
 export function readJetStreamLimits(
   limits: JsonObject,
   traffic: string,

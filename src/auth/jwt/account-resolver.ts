@@ -1,11 +1,11 @@
-// Where the tokens of accounts are kept, or asked for. Whoever reads one judges it.
+// Defines the interface for looking up account JWTs, and the memory resolver. The caller must validate the JWTs it receives.
 
 export interface AccountResolver {
-  /** The newest token of an account; null when there is none. Rejects when nobody can say. */
+  /** Returns the latest JWT of an account, or null if there is none. Rejects if the lookup fails. */
   fetch(publicKey: string, signal?: AbortSignal): string | null | Promise<string | null>;
 }
 
-/** Those of the configuration and no others. */
+/** Serves only the JWTs preloaded in the configuration. */
 export class MemoryResolver implements AccountResolver {
   readonly #jwts: ReadonlyMap<string, string>;
 

@@ -1,10 +1,10 @@
-// Reads the claims of one kind out of a token: typed fields, and what is wrong with them, all of it. Fields that nobody here
-// knows are kept by name, so that whoever grants something on the strength of the token can say that they have no effect.
+// Collects validation errors while the claims of a JWT are read. It also records the names of unknown fields, so that the caller
+// can warn that they have no effect.
 
 import { type Fields, isJsonObject, type JsonObject } from "../../base/decode.ts";
 import { subjectError } from "../../config/sections/permissions.ts";
 
-/** Of one token, so many faults are worth telling. */
+/** The maximum number of errors reported for one JWT. */
 const maxErrors = 20;
 
 export class ClaimDiagnostics {
@@ -17,7 +17,7 @@ export class ClaimDiagnostics {
     }
   }
 
-  /** Objects in a list; anything else in it is a fault. */
+  /** Returns the objects in an array field. Any other element is an error. */
   objects(fields: Fields, name: string): readonly JsonObject[] {
     const entries = fields.array(name);
     if (!entries.every(isJsonObject)) {
@@ -26,7 +26,7 @@ export class ClaimDiagnostics {
     return entries.filter(isJsonObject);
   }
 
-  /** Takes what the fields found wrong, and the names that are not `known`. */
+  /** Records the type error found by `fields`, if any, and the field names that are not in `known`. */
   finish(object: JsonObject, fields: Fields, known: ReadonlySet<string>): void {
     if (fields.problem !== null) {
       this.error(fields.problem);
@@ -38,7 +38,7 @@ export class ClaimDiagnostics {
     }
   }
 
-  /** A queue may stand behind a subject where `takesQueues`. */
+  /** With `takesQueues`, a subject may be followed by a queue group. */
   checkSubjects(subjects: readonly string[], takesQueues = false): void {
     for (const subject of subjects) {
       const error = subjectError(subject, takesQueues);

@@ -1,11 +1,11 @@
-// At which times of the day a user may be connected, in which part of the world.
+// Evaluates the times of day at which a user may be connected, in the user's time zone.
 
 import type { TimeRange } from "./user-grants.ts";
 
 const daySeconds = 24 * 60 * 60;
 const formats: Map<string, Intl.DateTimeFormat> = new Map();
 
-/** How long it may stay from now on, in milliseconds; Infinity without a limit, 0 when it may not be here now. */
+/** Returns how many more milliseconds the user may stay connected: Infinity if unrestricted, 0 if outside all ranges. */
 export function allowedFor(
   times: readonly TimeRange[],
   timeZone: string,
@@ -29,7 +29,7 @@ export function allowedFor(
   return left === 0 ? 0 : left * 1000 - (nowMillis % 1000);
 }
 
-/** Null when nobody knows the zone: of those that are known there are few, and they are kept. */
+/** Returns null for an unknown time zone. Only valid zones are cached, and there are few of them. */
 function formatOf(timeZone: string): Intl.DateTimeFormat | null {
   const known = formats.get(timeZone);
   if (known !== undefined) {

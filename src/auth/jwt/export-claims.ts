@@ -1,4 +1,4 @@
-// One export in the claims of an account.
+// Parses and validates one export in an account JWT.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
@@ -9,9 +9,9 @@ import { type ClaimDiagnostics, nameSet, readRevocations } from "./claim-reader.
 
 export interface ClaimedExport {
   readonly option: ExportOptions;
-  /** Importers must show an activation. */
+  /** Importers must present an activation JWT. */
   readonly needsActivation: boolean;
-  /** By the importer's public key, or `*`. */
+  /** Revocation times, by the importer's public key or `*`. */
   readonly revocations: Readonly<Record<string, number>>;
 }
 

@@ -1,4 +1,4 @@
-// One import in the claims of an account, with the activation by which the exporter allows it.
+// Parses and validates one import in an account JWT, including the activation JWT with which the exporter authorizes it.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import type { ActivationOptions, ImportOptions } from "../../config/options/options.ts";
@@ -11,7 +11,7 @@ import { decodeJwtOf, type Jwt } from "./jwt.ts";
 export interface ClaimedImport {
   readonly option: ImportOptions;
   readonly activation: ActivationOptions | null;
-  /** In seconds, of the activation; 0 is never. */
+  /** The expiry of the activation, as Unix time in seconds; 0 means never. */
   readonly expires: number;
   readonly notBefore: number;
 }
@@ -35,7 +35,7 @@ export function readImport(object: JsonObject, context: ImportContext): ClaimedI
   const option: ImportOptions = {
     kind,
     account: fields.string("account", ""),
-    // The former way to write a service names first what the importer calls it.
+    // In the legacy form of a service import, `subject` is the importer's subject and `to` is the exporter's.
     subject: isFormerService ? former : subject,
     to: (isFormerService ? subject : local) || null,
     prefix: (kind === "stream" && former) || null,
@@ -74,7 +74,7 @@ function importError(option: ImportOptions, isNamedTwice: boolean): string | nul
     : null;
 }
 
-/** Null with a fault when it does not speak of this import. */
+/** Records an error if the activation does not match this import. Returns null if it cannot be decoded. */
 function activationIn(text: string, option: ImportOptions, context: ImportContext): Jwt | null {
   const { importer, crypto, diagnostics } = context;
   const quoted = JSON.stringify(option.subject);
@@ -86,7 +86,7 @@ function activationIn(text: string, option: ImportOptions, context: ImportContex
   const jwt = decoded.value;
   const fields = new Fields(jwt.nats);
   const pattern = fields.string("subject", "");
-  // Its kind is the type of the token in the second version.
+  // Version 2 uses `type` for the JWT type, so the import kind is in `kind`.
   const kind = fields.string(jwt.version === 1 ? "type" : "kind", "");
   if (jwt.issuer !== option.account && jwt.issuerAccount !== option.account) {
     diagnostics.error(`activation token doesn't match account for import ${quoted}`);

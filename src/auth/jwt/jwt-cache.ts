@@ -1,14 +1,14 @@
-// Tokens that were read and found signed lately. Many connections show the same one, and most come back with it: checking a
-// signature takes longer than all else about a token.
+// Caches recently verified JWTs. Many connections present the same JWT and most reconnect with it, and verifying the signature is
+// the most expensive part of processing it.
 
 import type { Jwt } from "./jwt.ts";
 
 export const maxCachedJwts = 1024;
-/** Longer ones are read anew each time. */
+/** Longer JWTs are not cached. */
 const maxLength: number = 8 * 1024;
 
 export class JwtCache {
-  /** The one longest unused first. */
+  /** Ordered from least to most recently used. */
   readonly #jwts: Map<string, Jwt> = new Map();
 
   find(text: string): Jwt | null {

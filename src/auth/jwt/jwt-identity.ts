@@ -1,4 +1,4 @@
-// From what a token grants to who a connection is, if it may be here now, from there, and in this way.
+// Derives a connection's identity from a user JWT, after checking its restrictions on time, source address and connection type.
 
 import { isInRange, parseAddressRange } from "../../base/address-range.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -19,7 +19,7 @@ export interface GrantedUser {
   readonly account: string;
   readonly accountName: string;
   readonly defaultPermissions: PermissionOptions | null;
-  /** A service said so, and its tokens need not say what has no limit. */
+  /** The JWT comes from an auth callout. In such a JWT, an omitted limit means unlimited. */
   readonly isByCallout: boolean;
   readonly proof: Proof;
 }
@@ -34,7 +34,7 @@ const knownTypes: ReadonlySet<string> = new Set<ConnectionType>([
   "IN_PROCESS",
 ]);
 
-/** The refusal is for debug lines. */
+/** On failure, returns the reason for the debug log. */
 export function identityOfJwt(
   granted: GrantedUser,
   client: TransportInfo,
@@ -86,7 +86,7 @@ export function calloutProof({
   return password || parsedJwt || signature || jwt ? "secret" : "default";
 }
 
-/** Null when all that are named are unknown: nobody may come then, while an empty list lets everybody come. */
+/** Returns null if all listed types are unknown. That allows no connection, whereas an empty list allows all. */
 function allowedTypes(named: readonly string[]): readonly ConnectionType[] | null {
   const types = named.map((name) => name.toUpperCase()).filter(isConnectionType);
   return named.length > 0 && types.length === 0 ? null : types;

@@ -1,5 +1,5 @@
-// Judges clients that say who they are by the token of a user: signed for an account that an operator signed, proven by a
-// signature over the nonce, within the times and places that it allows. Where accounts come from it does not know.
+// Authenticates clients by user JWT. The JWT must be signed for an account that a trusted operator signed, the client must sign
+// the nonce, and the JWT's time and address restrictions must hold. Accounts are looked up through TrustedAccounts.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -20,22 +20,22 @@ import { filledIn } from "./permission-template.ts";
 import { readUserClaims, type UserClaims } from "./user-claims.ts";
 import { isUnspecified, type UserGrants } from "./user-grants.ts";
 
-/** An account that may be used now. */
+/** An account whose JWT has been validated. */
 export interface TrustedAccount {
   readonly claims: AccountClaims;
-  /** Its own key signs no users, only its signing keys do. */
+  /** Only its signing keys may sign users, not its identity key. */
   readonly isStrict: boolean;
 }
 
 export interface TrustedAccounts {
-  /** The refusal is for debug lines. A promise when it must be fetched first. */
+  /** Returns a promise if the account must be fetched first. On failure, returns the reason for the debug log. */
   find(
     publicKey: string,
     signal?: AbortSignal,
   ): Result<TrustedAccount, string> | Promise<Result<TrustedAccount, string>>;
   /** The account if it is in use, even if it has expired. Fetches nothing. */
   loaded(publicKey: string): TrustedAccount | null;
-  /** Why nobody new comes into accounts signed with this key: its operator has run out. Null while it holds. */
+  /** Returns an error if the operator that owns this key has expired, which blocks new logins to its accounts. Otherwise null. */
   expiryError(issuer: string): string | null;
 }
 
@@ -51,9 +51,9 @@ export interface JwtUsersDeps {
   readonly crypto: Crypto;
   readonly clock: Pick<Clock, "wallMillis">;
   readonly callout: CalloutService;
-  /** Of who brings no token of this kind; null refuses them. */
+  /** The JWT used for clients that present no user JWT. With null, they are rejected. */
   readonly defaultSentinel: () => string | null;
-  /** For what a token says to no effect. */
+  /** Logs warnings, for example about JWT fields that have no effect. */
   readonly warn: (text: string) => void;
 }
 
@@ -103,7 +103,7 @@ export class JwtUsers {
     const { subject, grants } = user.value;
     const prove = (validated: JwtAuthResult, isBearer: boolean): JwtAuthResult => {
       if (!validated.ok) {
-        // That it is revoked is told only to who was let in before.
+        // A new login gets the generic error. Only established connections are told that the user was revoked.
         return denied(validated.refusal.detail);
       }
       const { crypto } = this.#deps;
@@ -149,7 +149,7 @@ export class JwtUsers {
       : decide(this.#forNewLogins(account));
   }
 
-  /** Who is in stays when the operator runs out; nobody else comes. */
+  /** When the operator expires, existing connections stay open but new logins are rejected. */
   #forNewLogins(found: Result<TrustedAccount, string>): Result<TrustedAccount, string> {
     const error = found.ok ? this.#deps.accounts.expiryError(found.value.claims.issuer) : null;
     if (error === null) {
@@ -159,7 +159,7 @@ export class JwtUsers {
     return refused(error);
   }
 
-  /** The account has a service of its own that says who its users are; the token only leads there. */
+  /** Authenticates through the account's auth callout service. The client's own JWT only selects that service. */
   async #askService(
     home: TrustedAccount,
     service: ExternalAuthorization,
@@ -199,7 +199,7 @@ export class JwtUsers {
     return result;
   }
 
-  /** What becomes of somebody who was let in, its account being perhaps another now, or gone. */
+  /** Revalidates an established connection after its account may have been updated or deleted. */
   renewed(identity: Identity, user: UserClaims, client: TransportInfo): JwtAuthResult {
     const account = this.#deps.accounts.find(user.account);
     if (account instanceof Promise || !account.ok) {
@@ -242,7 +242,7 @@ export class JwtUsers {
     return Math.floor(this.#deps.clock.wallMillis() / 1000);
   }
 
-  /** Everything but the signature over the nonce. */
+  /** Validates everything except the signature over the nonce. */
   #validateInAccount(
     { claims, isStrict }: TrustedAccount,
     user: UserClaims,
@@ -301,7 +301,10 @@ interface Asked {
   readonly proof: Proof;
 }
 
-/** Whether the service may say this: only for accounts that its own allows, and signed by its own. */
+/**
+ * Checks that the service's account signed the response (unless it was encrypted) and allows the account that the user is
+ * assigned to.
+ */
 function answerError(
   { token: jwt, isSealed, user }: CalloutResponse,
   { claims }: TrustedAccount,
@@ -318,7 +321,7 @@ function answerError(
     : `account "${user.account}" not permitted as valid account option for auth callout for account "${claims.subject}"`;
 }
 
-/** Its own grants, or those of the key that signed it. */
+/** Returns the user's own permissions, or those of the scoped signing key that signed the user. */
 function grantedTo(
   user: UserClaims,
   account: AccountClaims,

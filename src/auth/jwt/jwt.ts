@@ -1,5 +1,5 @@
-// A NATS JWT: three parts in base64url, signed with the nkey that its issuer names. What is given back was signed by that
-// issuer; whether anybody trusts the issuer, and what the claims mean, is for others to say.
+// Decodes a NATS JWT: three base64url parts, signed with the nkey named as its issuer. A returned JWT has a valid signature. The
+// caller decides whether to trust the issuer and interprets the claims.
 
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { guardedRead } from "../../base/input-guard.ts";
@@ -16,15 +16,15 @@ export type JwtKind =
   | "authorization_response"
   | "generic";
 
-/** Texts are "" and times, in seconds, 0 where the token says nothing. */
+/** Missing strings are "" and missing times are 0. Times are Unix times in seconds. */
 export interface Jwt {
   readonly kind: JwtKind;
-  /** 1 or 2: of the first version some fields stood elsewhere. */
+  /** 1 or 2. Version 1 stores some fields in other places. */
   readonly version: number;
   readonly id: string;
   readonly subject: string;
   readonly issuer: string;
-  /** The account for which a signing key has signed. */
+  /** The account on whose behalf a signing key signed the JWT. */
   readonly issuerAccount: string;
   readonly audience: string;
   readonly name: string;
@@ -32,20 +32,20 @@ export interface Jwt {
   readonly issuedAt: number;
   readonly expires: number;
   readonly notBefore: number;
-  /** What its kind says. */
+  /** The claims specific to its kind. */
   readonly nats: JsonObject;
 }
 
-/** Of a token, in bytes. */
+/** The maximum size of an encoded JWT. */
 export const maxJwtBytes: number = 1024 * 1024;
-/** How every token begins: `{"` in base64url. */
+/** The start of every JWT: `{"` in base64url. */
 export const jwtPrefix = "eyJ";
 const newestVersion = 2;
 const formerAlgorithm = "ed25519";
 const signatureBytes = 64;
 const wordForm = /^[A-Za-z0-9_-]*$/;
 
-/** Who may sign what. */
+/** The key roles that may sign each kind of JWT; null allows any. */
 const signers: Readonly<Record<JwtKind, readonly NkeyRole[] | null>> = {
   operator: ["operator"],
   account: ["account", "operator"],
@@ -59,7 +59,7 @@ const signers: Readonly<Record<JwtKind, readonly NkeyRole[] | null>> = {
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 
-/** The refusal says what is wrong, and quotes nothing of the token but names of fields. */
+/** On failure, returns an error message that quotes nothing from the JWT except field names. */
 export function decodeJwt(text: string, crypto: Crypto): Result<Jwt, string> {
   return guardedRead(() => verifiedJwt(text, crypto));
 }
@@ -103,19 +103,19 @@ function verifiedJwt(text: string, crypto: Crypto): Result<Jwt, string> {
     : refused(`the issuer is not allowed to sign this ${kind} JWT`);
 }
 
-/** The same, where only one kind will do. */
+/** Like `decodeJwt`, but accepts only one kind. */
 export function decodeJwtOf(kind: JwtKind, text: string, crypto: Crypto): Result<Jwt, string> {
   const jwt = decodeJwt(text, crypto);
   return jwt.ok && jwt.value.kind !== kind ? refused(`not ${kind} claim`) : jwt;
 }
 
-/** When the token of an account was issued, in seconds; -1 for what is none. */
+/** Returns the issue time of an account JWT in seconds, or -1 if the text is not a valid account JWT. */
 export function issueTimeOf(text: string, crypto: Crypto): number {
   const jwt = decodeJwtOf("account", text, crypto);
   return jwt.ok ? jwt.value.issuedAt : -1;
 }
 
-/** Why it does not hold at this time; null when it does. */
+/** Returns an error if the JWT is expired or not yet valid, otherwise null. */
 export function timeError(jwt: Jwt, nowSeconds: number): string | null {
   if (jwt.expires > 0 && nowSeconds >= jwt.expires) {
     return "claim is expired";
@@ -134,12 +134,12 @@ function algorithmOf(header: JsonObject): Result<string, string> {
     : refused("unexpected algorithm");
 }
 
-/** Tokens of a kind that nobody defined have no version of their own: it is that of the header. */
+/** Generic JWTs have no version of their own, so they take the version implied by the header. */
 function readClaims(object: JsonObject, headerVersion: number): Result<Jwt, string> {
   const fields = new Fields(object);
   const nats = fields.object("nats") ?? {};
   const inner = new Fields(nats);
-  // The first version names the kind beside the claims of its kind, not among them.
+  // Version 1 has the type at the top level rather than inside `nats`.
   const formerKind = fields.string("type", "");
   const version = formerKind === "" ? inner.integer("version", 0) : 1;
   const kind = kindOf(formerKind || inner.string("type", ""));

@@ -1,5 +1,5 @@
-// The permissions that a signing key gives to users signed with it: `{{name()}}` and the like stand for what the user's or
-// the account's token says. An expression with several values makes one subject for each.
+// Expands the permission template of a scoped signing key. Expressions such as `{{name()}}` are replaced by values from the user
+// or account JWT. An expression with several values produces one subject per value.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { subjectError } from "../../config/sections/permissions.ts";
@@ -7,14 +7,14 @@ import type { AccountClaims } from "./account-claims.ts";
 import type { UserClaims } from "./user-claims.ts";
 import type { SubjectGrants, UserGrants } from "./user-grants.ts";
 
-/** Subjects that one list may become. */
+/** The maximum number of subjects that one list may expand to. */
 export const maxExpansion = 4096;
 
 const expression = /\{\{([^{}]+)\}\}/g;
 const tagForm = /^(account-)?tag\((.*)\)$/i;
 const everything = ">";
 
-/** The refusal says which expression could not be had. */
+/** On failure, returns a message that says why the template could not be expanded. */
 export function filledIn(
   template: UserGrants,
   user: UserClaims,
@@ -53,7 +53,7 @@ function filledLists(
   });
 }
 
-/** Null for an expression that nobody knows. */
+/** Returns null for an unknown expression. */
 function valuesIn(
   name: string,
   user: UserClaims,
@@ -79,7 +79,9 @@ function valuesIn(
   }
 }
 
-/** What makes no valid subject allows nothing, but must not be missing among what is denied. */
+/**
+ * An invalid subject is skipped in an allow list. In a deny list it is an error, because skipping it would widen the permissions.
+ */
 function expanded(
   list: readonly string[],
   valuesOf: (name: string) => readonly string[] | null,

@@ -1,4 +1,4 @@
-// Whom the server believes: operators by their tokens, or plain keys. It says which accounts are theirs.
+// Holds the trusted operators, given as operator JWTs or plain keys, and decides which account issuers are trusted.
 
 import { Fields } from "../../base/decode.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -12,10 +12,10 @@ import { decodeJwtOf, type Jwt, timeError } from "./jwt.ts";
 interface OperatorClaims {
   readonly text: string;
   readonly subject: string;
-  /** In seconds; 0 is never. */
+  /** Unix time in seconds; 0 means never. */
   readonly expires: number;
   readonly signingKeys: readonly string[];
-  /** Only signing keys sign, of the operator and of its accounts. */
+  /** Only signing keys may sign, for the operator and for its accounts. */
   readonly isStrict: boolean;
   readonly systemAccount: string;
   readonly accountServerUrl: string;
@@ -44,7 +44,7 @@ export class Trust {
     this.#strictKeys = new Set(strict.flatMap(signersOf));
   }
 
-  /** The refusal is for whoever wrote the configuration. */
+  /** On failure, returns a configuration error. */
   static open(options: OperatorModeOptions, context: TrustContext): Result<Trust, string> {
     const operators: OperatorClaims[] = [];
     for (const text of options.operators) {
@@ -61,8 +61,9 @@ export class Trust {
   }
 
   /**
-   * With other tokens of the same operators, in the same order. They may last longer and have more signing keys; what accounts in
-   * use rest on stays. One that is unchanged may have run out. The refusal is for whoever wrote the configuration.
+   * Returns the trust for renewed JWTs of the same operators, in the same order. A renewal may change the expiry and add signing
+   * keys, but not change anything that loaded accounts depend on. An unchanged JWT is accepted even if expired. On failure,
+   * returns a configuration error.
    */
   renewed(texts: readonly string[], context: TrustContext): Result<Trust, string> {
     const operators: OperatorClaims[] = [];
@@ -81,7 +82,7 @@ export class Trust {
     return accepted(new Trust(operators, this.#plainKeys));
   }
 
-  /** Says so when all operators have run out, or with `issuer` all that sign with this key; null while one holds. */
+  /** Returns an error if all operators have expired or, with `issuer`, all operators that sign with that key. Otherwise null. */
   expiryError(nowSeconds: number, issuer: string | null = null): string | null {
     let last: OperatorClaims | null = null;
     for (const operator of this.#operators) {
@@ -99,22 +100,22 @@ export class Trust {
     );
   }
 
-  /** Whether an account signed with this key is one of ours, whatever the time. */
+  /** Whether this key may sign accounts. Operator expiry is not considered. */
   trusts(issuer: string): boolean {
     return this.#keys.has(issuer);
   }
 
-  /** Whether the users of such an account must be signed by a signing key. */
+  /** Whether the users of accounts signed with this key must be signed by a signing key. */
   isStrict(issuer: string): boolean {
     return this.#strictKeys.has(issuer);
   }
 
-  /** As the operators name it, the first first. */
+  /** The system accounts named in the operator JWTs, in operator order. */
   get systemAccounts(): readonly string[] {
     return this.#operators.map(({ systemAccount }) => systemAccount).filter((name) => name !== "");
   }
 
-  /** Where the only operator keeps its accounts, if that can be asked over HTTP; null elsewhere. */
+  /** The account server URL, if there is exactly one operator and its URL is HTTP or HTTPS. Otherwise null. */
   get accountServerUrl(): string | null {
     const [only, ...others] = this.#operators;
     const url = only?.accountServerUrl ?? "";
@@ -122,7 +123,7 @@ export class Trust {
   }
 }
 
-/** A strict operator's own key signs nothing, also where it is listed among the signing keys. */
+/** A strict operator's identity key may not sign, even if it is listed among the signing keys. */
 function signersOf({ subject, signingKeys, isStrict }: OperatorClaims): readonly string[] {
   return isStrict ? signingKeys.filter((key) => key !== subject) : [subject, ...signingKeys];
 }

@@ -1,4 +1,4 @@
-// Tokens of accounts from an account server: one GET for each, the account's public key behind the address.
+// Fetches account JWTs from an account server, with one GET of the base URL followed by the account's public key.
 
 import { messageOf } from "../../base/server-error.ts";
 import { withoutLogin } from "../../config/options/link-url.ts";
@@ -15,7 +15,7 @@ export class UrlResolver implements AccountResolver {
   readonly #url: string;
   readonly #tls: () => TlsSettings | null;
 
-  /** `tls` is asked at each request, for certificates are renewed. */
+  /** `tls` is called for each request, because certificates can be renewed. */
   constructor(client: HttpClient, url: string, tls: () => TlsSettings | null) {
     this.#client = client;
     this.#tls = tls;
@@ -35,7 +35,7 @@ export class UrlResolver implements AccountResolver {
     return body.trim();
   }
 
-  /** Without a user or password. */
+  /** The URL for messages, without user name and password. */
   get #shown(): string {
     return withoutLogin(this.#url);
   }

@@ -1,4 +1,5 @@
-// The claims of a user: who it is, who says so, and what it may do if that is not said by the key that signed it.
+// Parses and validates the claims of a user JWT: its identity, its issuer, and the permissions that apply unless a scoped signing
+// key signed it.
 
 import { parseAddressRange } from "../../base/address-range.ts";
 import { guardedRead } from "../../base/input-guard.ts";
@@ -9,7 +10,7 @@ import type { Jwt } from "./jwt.ts";
 import { grantFields, readGrants, type UserGrants } from "./user-grants.ts";
 
 export interface UserClaims {
-  /** U... */
+  /** The user's public key (U...). */
   readonly subject: string;
   /** The account, or one of its signing keys. */
   readonly issuer: string;
@@ -20,7 +21,7 @@ export interface UserClaims {
   readonly issuedAt: number;
   readonly expires: number;
   readonly grants: UserGrants;
-  /** Fields that mean nothing here. */
+  /** The names of fields that have no effect in this server. */
   readonly unknown: readonly string[];
 }
 

@@ -1,5 +1,5 @@
-// What a token lets a user do, and within which limits. A user's own token says it, or the account's signing key by which it
-// was signed; then the user's says none of it.
+// Parses the permissions and limits of a JWT user. They come from the user JWT or from the scoped signing key that signed it, in
+// which case the user JWT must specify none.
 
 import { Fields, type JsonObject } from "../../base/decode.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
@@ -7,7 +7,7 @@ import type { PermissionOptions } from "../../config/options/options.ts";
 import { type ClaimDiagnostics, nameSet } from "./claim-reader.ts";
 
 export interface TimeRange {
-  /** Seconds since midnight. The end may lie behind midnight: then it is the smaller. */
+  /** Seconds since midnight. If the range crosses midnight, `end` is less than `start`. */
   readonly start: number;
   readonly end: number;
 }
@@ -17,22 +17,22 @@ export interface SubjectGrants {
   readonly deny: readonly string[];
 }
 
-/** -1 is no limit. */
+/** A limit of -1 means unlimited. */
 export interface UserGrants {
   readonly publish: SubjectGrants;
   readonly subscribe: SubjectGrants;
   readonly responses: PermissionOptions["responses"];
   readonly maxSubscriptions: number;
   readonly maxPayload: number;
-  /** Of bytes altogether, which no server counts. */
+  /** A limit on total bytes, which no server enforces. */
   readonly maxData: number;
-  /** Addresses, as `10.0.0.0/8`; empty is every address. */
+  /** Allowed CIDR ranges such as `10.0.0.0/8`. Empty allows every address. */
   readonly sources: readonly string[];
-  /** Empty is always. */
+  /** Empty allows any time of day. */
   readonly times: readonly TimeRange[];
   /** An IANA time zone. "" and "Local" are the server's own. */
   readonly timeZone: string;
-  /** Whoever has the token is the user, without a signature. */
+  /** Possession of the JWT is sufficient; the client need not sign the nonce. */
   readonly isBearer: boolean;
   readonly needsProxy: boolean;
   /** As written; empty allows every type. */
@@ -45,14 +45,14 @@ const listFields = nameSet("allow deny");
 const limitFields = nameSet(
   `src times times_location subs data payload bearer_token proxy_required allowed_connection_types`,
 );
-/** In a token of the first version, and of no meaning since. */
+/** Fields of version 1 JWTs that no longer have a meaning. */
 const deadFields = nameSet("max");
 
 export const grantFields: ReadonlySet<string> = permissionFields
   .union(limitFields)
   .union(deadFields);
 
-/** What `object` leaves out of the limits is `otherwise`. */
+/** Limits that `object` omits default to `otherwise`. */
 export function readGrants(
   object: JsonObject,
   otherwise: number,
@@ -84,7 +84,7 @@ export function readGrants(
   return grants;
 }
 
-/** Whether it says nothing at all, as users of scoped signing keys must. */
+/** Whether no permission or limit is set, as is required for users of scoped signing keys. */
 export function isUnspecified(grants: UserGrants): boolean {
   const { publish, subscribe } = grants;
   const lists = [publish, subscribe].flatMap(({ allow, deny }) => [allow, deny]);
@@ -100,7 +100,7 @@ export function isUnspecified(grants: UserGrants): boolean {
   );
 }
 
-/** Null when nothing is said of them: then the account's defaults hold. */
+/** Returns null if no permissions are specified, in which case the account's defaults apply. */
 export function permissionsOf(
   grants: Pick<UserGrants, "publish" | "subscribe" | "responses">,
 ): PermissionOptions | null {
@@ -112,7 +112,7 @@ export function permissionsOf(
   const allowOf = (list: readonly string[]): readonly string[] | null =>
     list.length === 0 ? null : list;
   return {
-    // Who may answer, and was allowed nothing by name, may publish nothing else.
+    // A user with response permissions and an empty allow list may publish only responses.
     publish: {
       allow: responses === null ? allowOf(publish.allow) : publish.allow,
       deny: publish.deny,
@@ -140,7 +140,7 @@ function readLists(object: JsonObject | null, diagnostics: ClaimDiagnostics): Su
   return lists;
 }
 
-/** 0 is the default of the server, below 0 no limit. */
+/** A value of 0 selects the server default, and a negative value means unlimited. */
 function readResponses(
   object: JsonObject | null,
   diagnostics: ClaimDiagnostics,
