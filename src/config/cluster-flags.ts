@@ -1,4 +1,4 @@
-// What the command line says of the cluster, over what the file says of it.
+// Applies the cluster flags of the command line on top of the configuration file's cluster block.
 
 import { ConfigError } from "./config-error.ts";
 import {
@@ -11,16 +11,16 @@ import { parseLinkUrl } from "./options/link-url.ts";
 import { defaultOptions, type ListenOptions } from "./options/options.ts";
 
 export interface ClusterFlags {
-  /** --cluster, --cluster_listen: a URL; empty takes the file's cluster back. */
+  /** --cluster or --cluster_listen: a URL. An empty value disables the cluster configured in the file. */
   readonly clusterListen?: string;
-  /** URLs, separated by commas; empty takes those of the file back. */
+  /** Comma-separated URLs. An empty value removes the routes configured in the file. */
   readonly routes?: string;
   readonly clusterAdvertise?: string;
   readonly noAdvertise?: boolean;
   readonly connectRetries?: number;
 }
 
-/** Null without a port: no route is taken then, and none dialled. */
+/** Returns null if there is no cluster port, in which case routes are neither accepted nor dialled. */
 export function clusterOf(
   fromFile: ClusterOptions | null,
   flags: ClusterFlags,
@@ -44,7 +44,7 @@ export function clusterOf(
   return null;
 }
 
-/** A login that the URL does not name is none, whatever the file says. */
+/** The URL replaces the file's route credentials, even if it has none. */
 function addressOf(text: string): {
   readonly listen: ListenOptions | null;
   readonly login: LinkLogin | null;
@@ -69,7 +69,7 @@ function routesOf(text: string): readonly LinkUrl[] {
   return text === "" ? [] : text.split(",").map((route) => urlOf("routes", route));
 }
 
-/** The text may hold a password, and is not shown. */
+/** The error message omits the text, which may contain a password. */
 function urlOf(flag: string, text: string): LinkUrl {
   const url = parseLinkUrl(text, defaultRoutePort);
   if (url === null || (flag === "routes" && url.host === "")) {

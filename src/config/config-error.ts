@@ -1,4 +1,4 @@
-// The one error of this module: a configuration that cannot be served, said as the operator shall read it.
+// Defines the error thrown for an invalid configuration. Its message is written for the operator.
 
 import { ServerError } from "../base/server-error.ts";
 

@@ -1,4 +1,4 @@
-// What the command line can say, typed, and how it overrides the options of a file. It parses no arguments.
+// Defines the command-line flags and applies them on top of the options from the file. Arguments are parsed in cli/arguments.ts.
 
 import { parseSyslogAddress, syslogForm } from "../base/syslog-address.ts";
 import { type ClusterFlags, clusterOf } from "./cluster-flags.ts";
@@ -22,7 +22,7 @@ export interface Flags extends ClusterFlags {
   readonly clientAdvertise?: string;
   /** -m, --http_port; -1 is any free port, 0 none. */
   readonly httpPort?: number;
-  /** -ms, --https_port; the same over TLS. */
+  /** -ms, --https_port; -1 is any free port, 0 none. */
   readonly httpsPort?: number;
   readonly user?: string;
   readonly password?: string;
@@ -46,22 +46,22 @@ export interface Flags extends ClusterFlags {
   readonly portsFileDir?: string;
   /** --cluster_name */
   readonly clusterName?: string;
-  /** False takes the file's TLS back, whatever the four below say. */
+  /** False disables TLS, overriding both the file and the four flags below. */
   readonly tls?: boolean;
   readonly tlsVerify?: boolean;
   /** --tlscert, --tlskey and --tlscacert: files. */
   readonly tlsCertificate?: string;
   readonly tlsKey?: string;
   readonly tlsAuthority?: string;
-  /** -js, --jetstream; false takes nothing back. */
+  /** -js, --jetstream. False does not disable JetStream if the file enables it. */
   readonly jetStream?: boolean;
   /** -sd, --store_dir */
   readonly storeDir?: string;
-  /** Names, without dashes, of given flags whose feature is not built: refused by applyFlags. */
+  /** The names, without dashes, of the unsupported flags that were given. `applyFlags` rejects them. */
   readonly unsupported?: readonly string[];
 }
 
-/** Every flag of the command line. `field` is where its value goes; null for those the cli itself acts upon. */
+/** Defines one command-line flag. An "action" flag is handled by the CLI itself and sets no field. */
 export interface FlagDefinition {
   readonly names: readonly string[];
   readonly kind: "string" | "integer" | "port" | "boolean";
@@ -117,7 +117,7 @@ export const flagDefinitions: readonly FlagDefinition[] = [
   unsupported("integer", "profile"),
 ];
 
-/** Puts the command line over the file's options. Throws ConfigError for flags of features that are not built. */
+/** Overrides the file's options with the flags. Throws ConfigError for an unsupported or invalid flag. */
 export function applyFlags(options: Options, flags: Flags): Options {
   for (const name of flags.unsupported ?? []) {
     throw new ConfigError(`flag ${JSON.stringify(`-${name}`)} is not supported yet`);
@@ -174,7 +174,7 @@ function logOf(fromFile: LogOptions, flags: Flags): LogOptions {
   };
 }
 
-/** Flags replace certificates and what may be agreed on; the rest stays as the file says it. */
+/** TLS flags replace the certificates and verification, and reset ciphers, curves and minimum version. The rest is kept. */
 function tlsOf(fromFile: TlsOptions | null, flags: Flags): TlsOptions | null {
   const { tls, tlsVerify, tlsCertificate, tlsKey, tlsAuthority } = flags;
   const isGiven = [tls, tlsVerify, tlsCertificate, tlsKey, tlsAuthority].some(
@@ -205,7 +205,7 @@ function tlsOf(fromFile: TlsOptions | null, flags: Flags): TlsOptions | null {
   };
 }
 
-/** An empty text on the command line takes the file's word back. */
+/** Returns the flag's value if given, and otherwise the file's. An empty flag value clears the file's setting. */
 function given(flag: string | undefined, fromFile: string | null): string | null {
   if (flag === undefined) {
     return fromFile;
@@ -220,7 +220,7 @@ function clientListen(options: Options, flags: Flags): ListenOptions {
   };
 }
 
-/** As a file or flag says it: 0 is the default, -1 any free port, which the Options write as 0. */
+/** Converts a port from a file or flag: 0 means the default port, and -1 means any free port, which Options stores as 0. */
 export function clientPort(port: number): number {
   if (port === 0) {
     return defaultOptions.client.port;

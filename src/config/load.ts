@@ -1,5 +1,4 @@
-// From a file, or from a text, to Options. What the command line adds, and rules over the whole, come after: see
-// configure.
+// Loads Options from a configuration file or text. `configure` also applies the command-line flags and validates the result.
 
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Crypto } from "../ports/crypto.ts";
@@ -24,33 +23,33 @@ export interface ConfigPorts {
 
 export interface LoadedOptions {
   readonly options: Options;
-  /** Whole lines for the operator. With -t, the reference takes any as a failure. */
+  /** Complete warning lines for the operator. As in nats-server, any warning makes -t fail. */
   readonly warnings: readonly string[];
   /** Whole lines about keys that are accepted for compatibility and have no effect. */
   readonly notes: readonly string[];
-  /** file:line:column of the accounts block, for faults that only building the accounts finds. */
+  /** file:line:column of the accounts block, for errors that are only detected when the accounts are built. */
   readonly accountsLocation: string | null;
-  /** Whether it says where clients connect; else that is the default. */
+  /** Whether the configuration sets the client listen address, rather than leaving the default. */
   readonly namesClientAddress: boolean;
 }
 
-/** Throws ConfigError with one line for each fault, warnings first. */
+/** Throws ConfigError with one line per problem, warnings first. */
 export function loadOptions(path: string, ports: ConfigPorts): LoadedOptions {
   return atOnce(readFile(path, ports));
 }
 
-/** The same from a text; included files are sought beside `path`. */
+/** Like `loadOptions`, for a text. Included files are resolved relative to `path`. */
 export function loadOptionsFromText(text: string, path: string, ports: ConfigPorts): LoadedOptions {
   const parsing = parseText({ path, text }, new ConfigSources(ports.disk, ports.environment));
   return atOnce(decoded(path, parsing, ports));
 }
 
-/** The options a server shall run with: its file's, if it has one, with the command line over them, checked. */
+/** Returns the validated options for a server: those of its file, if it has one, overridden by the flags. */
 export function configure(flags: Flags, ports: ConfigPorts): LoadedOptions {
   return atOnce(configureGradually(flags, ports));
 }
 
-/** The same beside other work, for a server that runs. */
+/** The incremental version of `configure`, which lets a running server keep serving during a reload. */
 export function* configureGradually(flags: Flags, ports: ConfigPorts): Gradual<LoadedOptions> {
   const loaded =
     flags.config === undefined || flags.config === ""

@@ -1,4 +1,4 @@
-// Rules for what a configuration says of links between servers, however it came about.
+// Validates the cluster, gateway and leaf node options, whether they came from a file, flags or the embedding API.
 
 import { isValidSubject } from "../subjects/subject.ts";
 import type { LeafnodeOptions } from "./options/leafnode-options.ts";
@@ -7,7 +7,7 @@ import { isPublicKey } from "./options/public-key.ts";
 import { splitHostPort } from "./sections/listen.ts";
 import { quote, quoteAll } from "./syntax/quote.ts";
 
-/** host or host:port; null when it is neither given nor wrong. */
+/** Validates an advertise address, host or host:port. Returns null if it is valid or not set. */
 export function advertiseError(advertise: string | null, of = "ClientAdvertise"): string | null {
   if (advertise === null) {
     return null;
@@ -71,7 +71,7 @@ export function leafnodesError(options: Options): string | null {
     : advertiseError(leafnodes.advertise, "LeafNode.Advertise");
 }
 
-/** Whoever comes in or is dialled meets an account that is there. */
+/** Checks that every account named for an incoming leaf node or a remote exists. */
 function strangeAccountError(options: Options, leafnodes: LeafnodeOptions): string | null {
   const { authorization, remotes } = leafnodes;
   const known = new Set(["$G", ...options.accounts.map((account) => account.name)]);
@@ -93,7 +93,7 @@ function strangeAccountError(options: Options, leafnodes: LeafnodeOptions): stri
     : `cannot find local account ${quote(name)} specified in leafnode ${user === undefined ? "remote" : "authorization"}`;
 }
 
-/** Tokens define the accounts, which have no other name than their key then. */
+/** In operator mode, accounts are defined by JWTs and must be named by their public keys. */
 function publicKeysError({ authorization, remotes }: LeafnodeOptions): string | null {
   if (authorization !== null && authorization.users.length > 0) {
     return "operator mode does not allow specifying users in leafnode config";
@@ -107,7 +107,7 @@ function publicKeysError({ authorization, remotes }: LeafnodeOptions): string | 
     : "operator mode and non account nkeys are incompatible";
 }
 
-/** Only accounts without streams here have them elsewhere. */
+/** Validates default_js_domain. Only an account without local JetStream may default to another domain. */
 export function defaultDomainsError(options: Options): string | null {
   const { defaultJetStreamDomains: domains, operatorMode, accounts } = options;
   const system = options.systemAccount ?? "$SYS";

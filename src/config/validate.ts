@@ -1,4 +1,4 @@
-// Rules that need two sections, or the command line too. They hold for Options however these came about.
+// Validates the rules that involve several sections or the command line. They apply to Options from any source.
 
 import type { Gradual } from "../base/gradual.ts";
 import { parseOrigin } from "../base/http-origin.ts";
@@ -20,7 +20,7 @@ import {
   leafnodesError,
 } from "./validate-links.ts";
 
-/** Accounts that are traded with must be there. Asked once all sections were read without an error. */
+/** Checks that the accounts named in imports and exports exist. Called after all sections have been decoded without errors. */
 export function* checkImportsAndExports(draft: Draft, diagnostics: Diagnostics): Gradual<void> {
   const node = draft.accountsNode;
   if (node === null) {
@@ -51,7 +51,7 @@ export function* checkImportsAndExports(draft: Draft, diagnostics: Diagnostics):
   }
 }
 
-/** The keys whose values a rule looks at, first the one that it is about, and what it finds wrong; null is nothing. */
+/** A rule: the keys that it depends on, starting with the one that it reports on, and a check that returns an error or null. */
 type Rule = readonly [keys: string, errorOf: (options: Options) => string | null];
 
 const rules: readonly Rule[] = [
@@ -76,12 +76,14 @@ const rules: readonly Rule[] = [
 ];
 
 export interface RuleViolation {
-  /** As the rule has them. */
+  /** The keys of the violated rule, in the same order. */
   readonly keys: readonly string[];
   readonly error: string;
 }
 
-/** Of all rules but those about keys that could not be read. Asked after the command line was applied. */
+/**
+ * Yields the violations of all rules except those that depend on a key in `unread`. Call it after the flags have been applied.
+ */
 export function* errorsIn(
   options: Options,
   unread: ReadonlySet<string> = new Set(),
@@ -95,7 +97,7 @@ export function* errorsIn(
   }
 }
 
-/** Throws ConfigError with the first. */
+/** Throws ConfigError for the first violated rule. */
 export function validateOptions(options: Options): void {
   for (const { error } of errorsIn(options)) {
     throw new ConfigError(error);
@@ -126,7 +128,7 @@ function allUsers(options: Options): readonly UserOptions[] {
   return [...options.authorization.users, ...options.accounts.flatMap((account) => account.users)];
 }
 
-/** Options made by hand were not seen by the decoders. */
+/** Validates permissions again, because options built in code have not been through the decoders. */
 function usersError(options: Options): string | null {
   for (const user of allUsers(options)) {
     const error = permissionsError(user.permissions);
@@ -175,7 +177,7 @@ function noAuthUserError(options: Options, name: string | null): string | null {
     : `no_auth_user: "${name}" not present as user or nkey in authorization block or account configuration`;
 }
 
-/** Tokens say who accounts and users are, or this file does: not both. */
+/** Accounts and users are defined either by JWTs or in the configuration, not both. */
 function operatorModeError(options: Options): string | null {
   const { operatorMode } = options;
   if (operatorMode === null) {
@@ -207,7 +209,7 @@ function operatorModeError(options: Options): string | null {
     : null;
 }
 
-/** Whoever the service itself is must be let in without it. */
+/** The callout's accounts must exist, and so must its `auth_users`, which connect without the callout. */
 function calloutError(options: Options): string | null {
   const { callout } = options.authorization;
   if (callout === null || options.operatorMode !== null) {

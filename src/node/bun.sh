@@ -31,7 +31,7 @@ while [ "$folder" != / ]; do
       start "$package/bin/bun.exe" "$@"
     fi
     for bun in "$package"/../@oven/bun-*/bin/bun "$package"/node_modules/@oven/bun-*/bin/bun; do
-      # Those for other C libraries may be installed too.
+      # Builds for other C libraries may be installed too, so check that this one runs.
       if "$bun" --version >/dev/null 2>&1; then
         start "$bun" "$@"
       fi

@@ -1,5 +1,5 @@
-// What differs between the options a server runs with and those it shall run with: changes that a reload can carry out,
-// and those it cannot, for which it must refuse all of them. It carries out nothing.
+// Compares the running options with reloaded ones. It lists the changes that a reload can apply, and those that need a restart
+// and therefore make the whole reload fail. The caller applies the changes.
 
 import { atOnce } from "../../base/gradual.ts";
 import { authTimeoutMillis } from "../options/auth-timeout.ts";
@@ -13,17 +13,17 @@ import { sameValue } from "./same-value.ts";
 import { type TenancyDifferences, tenancyDifferences } from "./tenancy-differences.ts";
 import { tlsChangeTexts } from "./tls-changes.ts";
 
-/** Values are in the new options; where the old one is needed to carry the change out, it stands here. */
+/** The new values are in the new options. A change includes the old value only if that is needed to apply it. */
 export type ConfigChange = LinkChange | OwnChange;
 
 type OwnChange = {
-  /** The line for the log; null where the reference says nothing. */
+  /** The log line, or null if nats-server logs nothing for this change. */
   readonly text: string | null;
 } & (
   | { readonly kind: "log"; readonly setting: keyof LogOptions }
-  /** Users, their secrets and permissions: connections must be looked at again. */
+  /** Users, credentials or permissions changed, so existing connections must be re-authorized. */
   | { readonly kind: "authorization" }
-  /** Accounts apart from their users, and the mappings of the global account. */
+  /** Account settings other than users changed, or the mappings of the global account did. */
   | { readonly kind: "accounts" }
   | { readonly kind: "pid-file"; readonly old: string | null }
   | { readonly kind: "ports-file-dir"; readonly old: string | null }
@@ -56,13 +56,13 @@ type SimpleKind =
 
 export interface ConfigChanges {
   readonly changes: readonly ConfigChange[];
-  /** One text for each change that needs a restart; if there is any, none may be carried out. */
+  /** One message for each change that needs a restart. If there are any, no change may be applied. */
   readonly unsupported: readonly string[];
 }
 
 const defaultSystemAccount = "$SYS";
 
-/** `tenancy` is for who has worked it out already: it may take long. */
+/** Pass `tenancy` if it has already been computed, because computing it can take a long time. */
 export function changesBetween(
   old: Options,
   next: Options,
@@ -164,7 +164,7 @@ function proxyChanges(old: readonly string[], next: readonly string[]): readonly
     });
 }
 
-/** Clients, and those behind websockets. */
+/** Returns the verify_and_map settings of the client listener and the WebSocket listener. */
 function mapsUsers({ tls, websocket }: Options): readonly boolean[] {
   return [tls, websocket?.tls].map((block) => block?.mapsUsers ?? false);
 }
@@ -225,14 +225,14 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
     changes.push({ kind: "fast-producer-stall", text });
   }
   if (old.clientAdvertise !== next.clientAdvertise) {
-    // The reference's text has this other first word.
+    // nats-server logs "Reload" here instead of "Reloaded".
     const text = `Reload: client_advertise = ${next.clientAdvertise ?? ""}`;
     changes.push({ kind: "client-advertise", text });
   }
   if (!sameValue(old.httpAuth, next.httpAuth)) {
     changes.push({ kind: "http-auth", text: "Reloaded: http_auth" });
   }
-  // Routes have to do with it too, so it is a change of the cluster where there are any.
+  // If there is a cluster block, a new name also affects routes, so link-changes.ts reports it instead.
   if (old.clusterName !== next.clusterName && next.cluster === null) {
     changes.push({ kind: "cluster-name", text: "Reloaded: cluster" });
   }
@@ -259,13 +259,13 @@ function otherChanges(old: Options, next: Options): readonly ConfigChange[] {
   return changes;
 }
 
-/** Without the operators. Where a block stands in the file means nothing. */
+/** Returns the operator mode options without the operators and without the TLS block's location in the file. */
 function resolverPart(mode: OperatorModeOptions | null): OperatorModeOptions | null {
   const tls = mode?.resolverTls ?? null;
   return mode && { ...mode, operators: [], resolverTls: tls && { ...tls, place: null } };
 }
 
-/** Under the names the reference gives these, in its order. */
+/** Lists the options that cannot be reloaded, with the names and in the order that nats-server uses. */
 function fixedParts(options: Options): readonly (readonly [string, unknown])[] {
   return [
     ["ServerName", options.serverName ?? ""],
@@ -308,12 +308,12 @@ function unsupportedChanges(old: Options, next: Options): readonly string[] {
   ];
 }
 
-/** Any port will do, so the one at hand does. */
+/** If the new options ask for any free port, the current port satisfies them. */
 function isFreePort(name: string, next: Options): boolean {
   return name === "Port" && next.client.port === 0;
 }
 
-/** What these hold is not shown, for it may be secret. */
+/** Reports changes to blocks that cannot be reloaded. Their values are omitted because they may contain secrets. */
 function blocksThatStay(old: Options, next: Options): readonly string[] {
   const fixed = operatorModeParts(old.operatorMode).flatMap(([name, before], at) => {
     const after = operatorModeParts(next.operatorMode)[at]?.[1];
@@ -334,14 +334,14 @@ function operatorModeParts(
   mode: OperatorModeOptions | null,
 ): readonly (readonly [string, unknown])[] {
   return [
-    // Whether other tokens only renew the same operators is for who can read them to say.
+    // Compare only the count. The code that decodes operator JWTs checks that new ones just renew the same operators.
     ["TrustedOperators", mode?.operators.length ?? 0],
     ["TrustedKeys", mode?.trustedKeys ?? []],
     ["AccountResolver", mode?.resolver ?? null],
   ];
 }
 
-/** Certificates may change; whether there are any may not. */
+/** A reload may change the certificates, but may not turn TLS on or off. */
 function withoutTls(websocket: WebsocketOptions | null): ListenOptions | null {
   return websocket && { ...websocket, ...{ tls: websocket.tls !== null } };
 }

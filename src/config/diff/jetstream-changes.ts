@@ -1,5 +1,5 @@
-// What differs between the streams' options a server runs with and those it shall run with: what a reload can carry out,
-// and what it must refuse. Nothing secret is shown.
+// Compares the running JetStream options with reloaded ones, and lists the changes that a reload can apply and those that it must
+// reject. The messages contain no secrets.
 
 import type { JetStreamOptions } from "../options/options.ts";
 import { friendlyBytes } from "../syntax/quantity.ts";
@@ -31,7 +31,7 @@ export function jetStreamChanges(
   return changes;
 }
 
-/** One text for each difference that needs a restart. */
+/** Returns one message for each change that needs a restart. */
 export function jetStreamRefusals(
   old: JetStreamOptions,
   next: JetStreamOptions,
@@ -70,7 +70,7 @@ function sizeRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly s
   });
 }
 
-/** Under the names the reference gives these. */
+/** Reports the options that cannot be reloaded, with the names that nats-server uses. */
 function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly string[] {
   const parts: readonly (readonly [string, keyof JetStreamOptions, "shown" | "secret"])[] = [
     ["NoJetStreamStrict", "isStrict", "secret"],
@@ -97,7 +97,7 @@ function fixedRefusals(old: JetStreamOptions, next: JetStreamOptions): readonly 
     });
 }
 
-/** The whole block may be taken away, and this with it. */
+/** Removing the jetstream block resets these two options, which must not make the reload fail. */
 function isInForce(field: keyof JetStreamOptions, next: JetStreamOptions): boolean {
   return (field !== "maxConcurrentIo" && field !== "scrubRate") || next.isEnabled;
 }

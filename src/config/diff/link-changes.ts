@@ -1,5 +1,5 @@
-// What differs in the links between servers: changes for a running server to carry out, and those that need a restart.
-// Files of certificates are read anew by every reload, whatever the configuration says.
+// Compares the cluster, gateway and leaf node options for a reload, and lists the changes that can be applied and those that need
+// a restart. Certificate files are re-read on every reload, whether or not the configuration has changed.
 
 import type { ClusterOptions } from "../options/cluster-options.ts";
 import type { GatewayOptions } from "../options/gateway-options.ts";
@@ -11,10 +11,10 @@ import type { TlsOptions } from "../options/tls-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
 import { sameValue } from "./same-value.ts";
 
-/** With the line for the log; null where the reference says nothing. */
+/** `text` is the log line, or null if nats-server logs nothing for this change. */
 export type LinkChange = { readonly text: string | null } & (
   | {
-      /** Anything of the cluster but its listener and routes, its name among it. */
+      /** Any cluster setting, including the name, other than the listen address and the routes. */
       readonly kind: "cluster";
       readonly old: ClusterOptions;
     }
@@ -23,15 +23,15 @@ export type LinkChange = { readonly text: string | null } & (
       readonly added: readonly LinkUrl[];
       readonly removed: readonly LinkUrl[];
     }
-  /** TLS or compression of leaf nodes that come in. */
+  /** The TLS or compression settings for incoming leaf node connections. */
   | { readonly kind: "leafnodes" }
   | {
       readonly kind: "leafnode-remote";
       readonly what: "added" | "removed" | "tls" | "compression" | "disabled";
-      /** As it is now; as it was, if it was removed. */
+      /** The new settings, or the old ones if the remote was removed. */
       readonly remote: LeafnodeRemote;
     }
-  /** Of the listener and of remotes. */
+  /** The TLS settings of the gateway listener or of a remote gateway. */
   | { readonly kind: "gateway-tls" }
 );
 
@@ -76,7 +76,7 @@ function clusterChanges(old: Options, next: Options): LinkChanges {
   return { changes, unsupported: [] };
 }
 
-/** Those of the second list that the first has not. */
+/** Returns the URLs in `urls` that are not in `known`. */
 function missingIn(known: readonly LinkUrl[], urls: readonly LinkUrl[]): readonly LinkUrl[] {
   return urls.filter((url) => !known.some((other) => sameValue(url, other)));
 }
@@ -114,7 +114,7 @@ function leafnodeChanges(
   };
 }
 
-/** The order of users means nothing. */
+/** Returns the leaf node options that cannot be reloaded. Users are keyed by name, so their order is ignored. */
 function fixedLeafnodeParts(leafnodes: LeafnodeOptions): Readonly<Record<string, unknown>> {
   const { authorization, tls, compression: _, ...rest } = leafnodes;
   const users = authorization?.users ?? [];
@@ -205,7 +205,7 @@ function gatewayChanges({ gateway: before }: Options, { gateway: after }: Option
   };
 }
 
-/** Where any port will do, the one at hand does. */
+/** Describes a change of the listen address, or returns null. If any free port is requested, the current one satisfies it. */
 function addressChange(before: ListenOptions | null, after: ListenOptions | null): string | null {
   const [old, next] = [before, after].map((listen) => listen?.port ?? "none");
   if (before !== null && after !== null && before.host !== after.host) {
@@ -223,7 +223,7 @@ function changedField(
   return Object.keys(after).find((name) => !sameValue(before[name], after[name])) ?? null;
 }
 
-/** Where a block stands in the file means nothing. */
+/** Drops the block's location in the file, which must not count as a change. */
 function withoutLocation(tls: TlsOptions | null): TlsOptions | null {
   return tls && { ...tls, place: null };
 }

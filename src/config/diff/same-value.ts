@@ -1,4 +1,4 @@
-// Whether two pieces of plain data say the same: numbers, texts, lists and records, however the keys are ordered.
+// Compares plain data (primitives, arrays and records) for deep equality, ignoring the order of keys.
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -1,4 +1,5 @@
-// Whether the accounts and users of two configurations differ. There may be very many; their order means nothing.
+// Determines whether the accounts and users of two configurations differ, ignoring their order. It works incrementally because
+// there may be very many.
 
 import { type Gradual, mapBy } from "../../base/gradual.ts";
 import type { AccountOptions, Options, UserOptions } from "../options/options.ts";
@@ -7,13 +8,13 @@ import { sameValue } from "./same-value.ts";
 export interface TenancyDifferences {
   readonly keyUsersDiffer: boolean;
   readonly namedUsersDiffer: boolean;
-  /** Apart from their users; or the mappings of the global account. */
+  /** True if account settings other than users differ, or the mappings of the global account do. */
   readonly accountsDiffer: boolean;
 }
 
 interface BoundUser {
   readonly user: UserOptions;
-  /** Null: the global one. */
+  /** Null for the global account. */
   readonly account: string | null;
 }
 
@@ -32,7 +33,7 @@ export function* tenancyDifferences(old: Options, next: Options): Gradual<Tenanc
   };
 }
 
-/** Leaves out the users of accounts that have the very same list there. */
+/** Collects the users of `options`, skipping accounts whose user list is the same object in `other`. */
 function* usersNotIn(options: Options, other: Options): Gradual<Record<Kind, BoundUser[]>> {
   const known = yield* mapBy(other.accounts, ({ name }) => name);
   const found: Record<Kind, BoundUser[]> = { byKey: [], byName: [] };

@@ -1,11 +1,11 @@
-// What a reload changes in how clients are encrypted. Certificates are read anew by every reload, whatever the configuration
-// says, so that is always told.
+// Describes the changes that a reload makes to client TLS. Certificates are re-read on every reload, so a TLS change is always
+// reported when TLS is configured.
 
 import type { Options } from "../options/options.ts";
 import { defaultTlsOptions, tlsTimeoutMillis } from "../options/tls-options.ts";
 import { formatDuration } from "../syntax/quantity.ts";
 
-/** The lines for the log. */
+/** Returns the log lines. */
 export function tlsChangeTexts(old: Options, next: Options): readonly string[] {
   const before = old.tls ?? defaultTlsOptions;
   const after = next.tls ?? defaultTlsOptions;

@@ -1,11 +1,11 @@
-// What new options say as the old ones said it becomes the same objects: whoever compares the two afterwards sees at a
-// glance what differs, however many accounts and users there are.
+// Replaces the unchanged accounts and users of new options with the objects from the old options. Later comparisons can then use
+// object identity, which is fast even with very many accounts and users.
 
 import { type Gradual, mapBy } from "../../base/gradual.ts";
 import type { AccountOptions, Options, UserOptions } from "../options/options.ts";
 import { sameValue } from "./same-value.ts";
 
-/** The next options, sharing with the old ones what is alike in accounts and users. */
+/** Returns `next`, with its unchanged accounts and users shared with `old`. */
 export function* sharingUnchanged(old: Options, next: Options): Gradual<Options> {
   return {
     ...next,
@@ -41,7 +41,7 @@ function* sharedUser(old: UserOptions, next: UserOptions): Gradual<UserOptions> 
   return sameOr(old, next);
 }
 
-/** The old list itself when all members are alike, in the same order. */
+/** Returns the old list itself if all members are unchanged and in the same order. */
 function* sharedList<T>(
   old: readonly T[],
   next: readonly T[],

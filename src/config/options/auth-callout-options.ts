@@ -1,14 +1,14 @@
-// A service of the operator's own says who clients are.
+// Defines the options for auth callout, in which an external service authenticates clients.
 
 export interface AuthCalloutOptions {
-  /** A...: who signs its answers. */
+  /** The account public key (A...) that signs the service's responses. */
   readonly issuer: string;
-  /** Where it listens. */
+  /** The account in which the service subscribes. */
   readonly account: string;
-  /** Names or public keys of users that are let in without it, the service itself among them. */
+  /** The names or public keys of the users that bypass the callout, including the service's own user. */
   readonly users: readonly string[];
-  /** X...; null asks in the clear. */
+  /** The public xkey (X...) for encrypting requests. Null sends them in plaintext. */
   readonly xkey: string | null;
-  /** Whose users it is asked about, beside those without an account; empty is all. */
+  /** The accounts whose users go through the callout, in addition to users without an account. Empty means all accounts. */
   readonly accounts: readonly string[];
 }

@@ -1,4 +1,4 @@
-// How long a client, or another server, may take to say who it is.
+// Computes how long a client or another server may take to authenticate.
 
 import type { Options } from "./options.ts";
 import { type TlsOptions, tlsTimeoutMillis } from "./tls-options.ts";
@@ -13,7 +13,7 @@ export function authTimeoutMillis({
   return loginTimeoutMillis(authorization.timeoutMillis, tls);
 }
 
-/** Unless it is given (0 is not), TLS has a part in it: who is slow is slow in both. */
+/** Returns the configured timeout. If that is 0 (not set), returns a default that includes the TLS handshake timeout. */
 export function loginTimeoutMillis(givenMillis: number, tls: TlsOptions | null): number {
   return (
     givenMillis || (tls === null ? defaultMillis : tlsTimeoutMillis(tls) + afterHandshakeMillis)

@@ -1,4 +1,4 @@
-// Cipher suites and curves by the names that configurations use, with OpenSSL's; null is not to be had on this runtime.
+// Maps the cipher suite and curve names used in configurations to OpenSSL names. Null marks those that this runtime lacks.
 
 interface CipherSuite {
   readonly openssl: string | null;
@@ -8,7 +8,7 @@ interface CipherSuite {
 const safe = (openssl: string): CipherSuite => ({ openssl, isSafe: true });
 const weak = (openssl: string | null): CipherSuite => ({ openssl, isSafe: false });
 
-/** Of TLS 1.3: they need not be chosen, and cannot be. */
+/** The TLS 1.3 suites. They are always enabled and cannot be selected individually. */
 export const laterSuites: ReadonlySet<string> = new Set([
   "TLS_AES_128_GCM_SHA256",
   "TLS_AES_256_GCM_SHA384",

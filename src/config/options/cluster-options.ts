@@ -1,4 +1,4 @@
-// The cluster block: routes to the other servers of the same cluster.
+// Defines the options of the cluster block, which configures routes to the other servers of the cluster.
 
 import {
   type CompressionOptions,
@@ -12,16 +12,16 @@ export const defaultRoutePort = 6222;
 
 export interface ClusterOptions extends MeshOptions {
   readonly routes: readonly LinkUrl[];
-  /** Clients are not told of the other servers, nor these of our clients' address. */
+  /** Do not advertise the other servers to clients, or this server's client address to the other servers. */
   readonly noAdvertise: boolean;
-  /** What may be asked for here (import), and what others may ask for (export); null is everything. */
+  /** The subjects that this server may import from and export to routes. Null allows everything. */
   readonly permissions: {
     readonly import: SubjectLists;
     readonly export: SubjectLists;
   } | null;
-  /** Connections to each other server; 0 and below is one for everything, without those for accounts of their own. */
+  /** The number of route connections to each server. 0 or less means a single connection and no dedicated account routes. */
   readonly poolSize: number;
-  /** Accounts with a connection of their own, as written: the system account has one besides, unless there is no pool. */
+  /** The configured accounts with a dedicated route. The system account also gets one, unless pooling is disabled. */
   readonly accounts: readonly string[];
   readonly compression: CompressionOptions;
 }

@@ -1,6 +1,6 @@
-// The flags of `feature_flags` that the reference knows, and what the log says of those that a configuration sets.
+// Lists the `feature_flags` that nats-server knows, and builds the log lines for those that a configuration sets.
 
-/** With their defaults. */
+/** The known flags and their default values. */
 export const knownFeatureFlags: Readonly<Record<string, boolean>> = {
   js_ack_fc_v2: false,
   js_api_reply_v2: false,
@@ -8,7 +8,7 @@ export const knownFeatureFlags: Readonly<Record<string, boolean>> = {
   js_snapshot_sources: false,
 };
 
-/** None where nothing is set. Unknown flags are taken, and told of here alone. */
+/** Returns no lines if no flag is set. Unknown flags are accepted, and are reported only here. */
 export function featureFlagLines(flags: Readonly<Record<string, boolean>>): readonly string[] {
   const names = Object.keys(flags).sort();
   if (names.length === 0) {

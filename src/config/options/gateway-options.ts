@@ -1,4 +1,4 @@
-// The gateway block: this cluster's place among others.
+// Defines the options of the gateway block, which connects this cluster to the others in a supercluster.
 
 import {
   type DialTlsOptions,
@@ -12,12 +12,12 @@ export const defaultGatewayPort = 7222;
 export interface RemoteGatewayOptions {
   readonly name: string;
   readonly urls: readonly LinkUrl[];
-  /** Null is that of the block around it. */
+  /** If null, the TLS settings of the enclosing gateway block apply. */
   readonly tls: DialTlsOptions | null;
 }
 
 export interface GatewayOptions extends MeshOptions {
-  /** That of the cluster, which has the same. */
+  /** The gateway name, which equals the cluster name. */
   readonly name: string;
   readonly gateways: readonly RemoteGatewayOptions[];
   readonly rejectsUnknown: boolean;

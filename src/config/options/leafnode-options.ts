@@ -1,4 +1,4 @@
-// The leafnodes block: who may come in as a leaf node, and the hubs this server is a leaf node of.
+// Defines the options of the leafnodes block: which leaf nodes may connect, and the remotes (hubs) that this server dials.
 
 import {
   type CompressionOptions,
@@ -9,9 +9,9 @@ import {
 import type { ListenOptions, UserOptions } from "./options.ts";
 import type { TlsOptions } from "./tls-options.ts";
 
-/** Somebody who may come in, and the account he comes into. */
+/** A user that may connect as a leaf node, and the account that it is bound to. */
 export interface LeafnodeUser extends UserOptions {
-  /** Null is the global one. */
+  /** Null for the global account. */
   readonly account: string | null;
 }
 
@@ -26,41 +26,41 @@ export interface LeafnodeProxy {
   readonly url: string;
   readonly user: string;
   readonly password: string;
-  /** 0 is the default. */
+  /** 0 selects the default. */
   readonly timeoutMillis: number;
 }
 
-/** A hub. */
+/** A hub that this server connects to as a leaf node. */
 export interface LeafnodeRemote {
   readonly urls: readonly LinkUrl[];
-  /** They are tried in this order. */
+  /** Try the URLs in the configured order. */
   readonly noRandomize: boolean;
-  /** Here; null is the global account. */
+  /** The local account; null for the global account. */
   readonly account: string | null;
   readonly credentialsFile: string | null;
-  /** The seed of a user; only one of the two may be given. */
+  /** A user nkey seed. Mutually exclusive with `credentialsFile`. */
   readonly nkey: string | null;
   readonly tls: DialTlsOptions | null;
-  /** It is we who are the hub. */
+  /** This server acts as the hub, although it dials the connection. */
   readonly isHub: boolean;
   readonly denyImports: readonly string[];
   readonly denyExports: readonly string[];
   readonly compression: CompressionOptions;
-  /** 0 is the default, here and below. */
+  /** For this timeout and the next, 0 selects the default. */
   readonly firstInfoTimeoutMillis: number;
   readonly dialTimeoutMillis: number;
-  /** Of websockets. */
+  /** Request permessage-deflate on a WebSocket connection. */
   readonly compressesWebsocket: boolean;
   readonly noMasking: boolean;
   readonly proxy: LeafnodeProxy | null;
   readonly migratesLeaders: boolean;
   readonly migrateDelayMillis: number;
-  /** What other leaf nodes want is not told there. */
+  /** Do not advertise the subscription interest of other leaf nodes to this remote. */
   readonly isLocalIsolated: boolean;
-  /** We ask not to be told what other leaf nodes want. */
+  /** Ask the remote not to advertise the subscription interest of other leaf nodes to this server. */
   readonly requestsIsolation: boolean;
   readonly isDisabled: boolean;
-  /** Only `urls` are dialled, not those that the hub tells. */
+  /** Dial only `urls`, and not the addresses that the hub advertises. */
   readonly ignoresDiscovered: boolean;
 }
 
@@ -89,29 +89,29 @@ export const defaultLeafnodeRemote: LeafnodeRemote = {
 };
 
 export interface LeafnodeOptions {
-  /** Null: nothing listens. */
+  /** Null if there is no leaf node listener. */
   readonly listen: ListenOptions | null;
-  /** Null: the users of clients, and their accounts, hold. */
+  /** If null, leaf nodes authenticate with the same users and accounts as clients. */
   readonly authorization: {
-    /** One for all; else `users`, of whom there is at least one. */
+    /** A single user for all leaf nodes. If it is null, `users` has at least one entry. */
     readonly user: LeafnodeUser | null;
     readonly users: readonly LeafnodeUser[];
   } | null;
   /** An `account` without a user: leaf nodes join it if the server requires no credentials. Null is the global account. */
   readonly openAccount: string | null;
-  /** 0 is the default. */
+  /** 0 selects the default. */
   readonly authTimeoutMillis: number;
   readonly tls: TlsOptions | null;
   readonly advertise: string | null;
   readonly noAdvertise: boolean;
   readonly reconnectMillis: number;
-  /** 0 is the default. */
+  /** 0 selects the default. */
   readonly dialTimeoutMillis: number;
   readonly compression: CompressionOptions;
-  /** "" is any. */
+  /** The minimum server version of a connecting leaf node; "" accepts any. */
   readonly minVersion: string;
   readonly isolatesInterest: boolean;
-  /** 0 is as for clients, here and below. */
+  /** For this field and the next two, 0 selects the value used for clients. */
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
   readonly writeDeadlineMillis: number;

@@ -1,9 +1,9 @@
-// What a configuration says of the links between servers, whatever is linked: a listener, a login, addresses to dial.
+// Defines the options shared by routes, gateways and leaf nodes: URLs, credentials, TLS and compression.
 
 import type { ListenOptions } from "./options.ts";
 import type { TlsOptions } from "./tls-options.ts";
 
-/** Where another server is, and who to say one is there; "" is not given. */
+/** The address of another server and the credentials to present to it. Absent parts are "". */
 export interface LinkUrl {
   /** In lower case, without "://": nats, nats-route, tls, ws, wss... */
   readonly scheme: string;
@@ -11,23 +11,23 @@ export interface LinkUrl {
   readonly port: number;
   readonly user: string;
   readonly password: string;
-  /** Of a websocket behind a proxy, without slashes around it: it stands in front of /leafnode. */
+  /** The path of a WebSocket URL without surrounding slashes, for use with a reverse proxy. It is prepended to /leafnode. */
   readonly path?: string;
 }
 
-/** One name for all that come in. */
+/** The single user name and password that all incoming links must present. */
 export interface LinkLogin {
   readonly user: string;
   readonly password: string;
 }
 
-/** Of links one dials: whom to believe, and what to show. */
+/** TLS options for outgoing links. */
 export interface DialTlsOptions extends TlsOptions {
-  /** Any certificate will do. */
+  /** Skip verification of the other server's certificate. */
   readonly isInsecure: boolean;
 }
 
-/** How lines are compressed, as the peers tell each other. */
+/** The compression mode of a link, as exchanged between the peers. */
 export type CompressionMode =
   | "off"
   | "accept"
@@ -39,7 +39,10 @@ export type CompressionMode =
 
 export interface CompressionOptions {
   readonly mode: CompressionMode;
-  /** For s2_auto: up to which round trip lines go uncompressed, fast, better; beyond the last it is best. 0 leaves one out. */
+  /**
+   * For s2_auto, the highest round-trip times for no, fast and better compression; beyond the last, best is used. A threshold of
+   * 0 skips that level.
+   */
   readonly thresholdsMillis: readonly number[];
 }
 
@@ -47,22 +50,22 @@ export const defaultThresholdsMillis: readonly number[] = [10, 50, 100];
 
 /** What routes and gateways have in common. */
 export interface MeshOptions {
-  /** Null: nothing listens. */
+  /** Null if there is no listener. */
   readonly listen: ListenOptions | null;
   readonly login: LinkLogin | null;
-  /** 0 is the default. */
+  /** 0 selects the default. */
   readonly authTimeoutMillis: number;
-  /** Both who comes in and who is dialled. */
+  /** Applies to both incoming and outgoing connections. */
   readonly tls: DialTlsOptions | null;
-  /** The certificate of who is dialled must be for a configured address, too. */
+  /** The certificate of a connecting server must also be valid for the host of a known URL. */
   readonly tlsChecksKnownUrls: boolean;
-  /** "host:port" as others shall dial it; null is the listener's. */
+  /** The "host:port" advertised to other servers. If null, the listen address is used. */
   readonly advertise: string | null;
-  /** Dials of addresses that were learned, not configured: so many in vain end it. */
+  /** The number of retries for a discovered (not configured) address before it is abandoned. */
   readonly connectRetries: number;
-  /** Each wait is twice the one before, up to half a minute. */
+  /** Increase the delay between connection attempts. */
   readonly connectBackoff: boolean;
-  /** 0 is as for clients, here and below; there is a most. */
+  /** For this field and the next two, 0 selects the value used for clients. The ping interval is also capped. */
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
   readonly writeDeadlineMillis: number;

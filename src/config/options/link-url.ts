@@ -1,15 +1,15 @@
-// Addresses of other servers, as configurations and the command line write them. They may hold a password, so what is wrong
-// with one is told without showing it.
+// Parses and formats the URLs of other servers, as given in the configuration or on the command line. A URL may contain a
+// password, so error messages must not include it.
 
 import { trim } from "../../base/trim.ts";
 import type { LinkUrl } from "./link-options.ts";
 
-/** scheme://user:password@host:port/path; every part may be missing. */
+/** Matches scheme://user:password@host:port/path. Every part is optional. */
 const urlForm =
   /^(?:([a-z][a-z0-9+.-]*):\/\/)?(?:([^/?#]*)@)?(?:\[([^[\]/?#@]+)\]|([^[\]:/?#@\s]*))(?::([0-9]+))?(?:\/([^?#]*))?(?:[?#].*)?$/i;
 const highestPort = 65_535;
 
-/** Null when it is none. An empty host is anywhere here, and nowhere to dial. */
+/** Returns null if the URL is invalid. An empty host means all interfaces for a listener, and cannot be dialled. */
 export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null {
   const parts = urlForm.exec(text.trim());
   if (parts === null) {
@@ -33,7 +33,7 @@ export function parseLinkUrl(text: string, defaultPort: number): LinkUrl | null 
       };
 }
 
-/** An IPv6 address stands in brackets. */
+/** Formats host:port, with brackets around an IPv6 address. */
 export function hostAndPort({ host, port }: Pick<LinkUrl, "host" | "port">): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }

@@ -1,22 +1,22 @@
-// What a configuration says of operators: whose tokens define accounts and users, and where these tokens come from.
+// Defines the options for operator mode: the trusted operators, and the resolver that supplies account JWTs.
 
 import type { DialTlsOptions } from "./link-options.ts";
 
-/** Where the tokens of accounts come from. */
+/** The source of account JWTs. */
 export type ResolverOptions =
   | { readonly kind: "memory" }
   | {
-      /** Every account has a file there, and can be pushed. */
+      /** Stores every account's JWT in a file, and accepts pushed updates. */
       readonly kind: "full";
       readonly directory: string;
       readonly deletion: "refused" | "renames" | "removes";
-      /** Of accounts; 0 is none. */
+      /** The maximum number of accounts; 0 means no limit. */
       readonly limit: number;
       readonly intervalMillis: number;
       readonly timeoutMillis: number;
     }
   | {
-      /** Accounts that were asked for are kept for a while. */
+      /** Caches the JWTs of requested accounts for a limited time. */
       readonly kind: "cache";
       readonly directory: string;
       readonly limit: number;
@@ -25,20 +25,20 @@ export type ResolverOptions =
     }
   | { readonly kind: "url"; readonly url: string };
 
-/** Accounts and users say who they are by tokens; the file defines neither. */
+/** In operator mode, accounts and users are defined by JWTs instead of the configuration file. */
 export interface OperatorModeOptions {
-  /** Tokens, as text. */
+  /** The encoded operator JWTs. */
   readonly operators: readonly string[];
-  /** O..., in place of operators. */
+  /** Operator public keys (O...), as an alternative to `operators`. */
   readonly trustedKeys: readonly string[];
   readonly resolver: ResolverOptions | null;
-  /** Of requests to an account server; null leaves it to the host. */
+  /** TLS options for requests to an account server. Null selects the host's defaults. */
   readonly resolverTls: DialTlsOptions | null;
-  /** Tokens of accounts by their public keys. */
+  /** Account JWTs, keyed by account public key. */
   readonly preload: Readonly<Record<string, string>>;
-  /** Only users of these may come; null is everybody. */
+  /** Only users of these accounts may connect. Null allows all accounts. */
   readonly pinnedAccounts: readonly string[] | null;
-  /** The token of whoever brings none. */
+  /** The user JWT applied to clients that present none. */
   readonly defaultSentinel: string | null;
 }
 

@@ -1,5 +1,5 @@
-// The Options type: everything a configuration can say, typed, with units in the names. Decoders in sections/ fill it;
-// rooms read the parts they need. Null means "not given" where absence has a meaning of its own.
+// Defines `Options`, the typed form of a configuration, and its defaults. Field names include their units. The decoders in
+// sections/ fill it in. Null means "not set" where that differs from every value.
 
 import type { AuthCalloutOptions } from "./auth-callout-options.ts";
 import type { ClusterOptions } from "./cluster-options.ts";
@@ -9,11 +9,11 @@ import type { OperatorModeOptions } from "./operator-mode-options.ts";
 import type { TlsOptions } from "./tls-options.ts";
 import type { WebsocketOptions } from "./websocket-options.ts";
 
-/** What one identity may do. A subject entry of subscribe may carry a queue: "foo q1". Null allow: everything. */
+/** The permissions of a user. A subscribe entry may name a queue: "foo q1". A null allow list allows everything. */
 export interface PermissionOptions {
   readonly publish: SubjectLists;
   readonly subscribe: SubjectLists;
-  /** allow_responses. max -1 is no limit, millis -1 is no limit. */
+  /** allow_responses. For both `max` and `millis`, -1 means no limit. */
   readonly responses: { readonly max: number; readonly millis: number } | null;
 }
 
@@ -39,7 +39,7 @@ export interface UserOptions {
   readonly permissions: PermissionOptions | null;
   /** Empty allows every type. */
   readonly allowedConnectionTypes: readonly ConnectionType[];
-  /** It may only come through a trusted proxy. */
+  /** The user may connect only through a trusted proxy. */
   readonly needsProxy?: boolean;
 }
 
@@ -48,7 +48,7 @@ export interface MappingDestination {
   readonly destination: string;
   /** 0..100 */
   readonly weight: number;
-  /** Only in this cluster; null everywhere. */
+  /** The destination applies only in this cluster. If null, it applies everywhere. */
   readonly cluster: string | null;
 }
 
@@ -63,34 +63,34 @@ export interface LatencyOptions {
   readonly subject: string;
 }
 
-/** Importers must show an activation: said by a token only, never by a file. */
+/** The rules for an export that requires an activation JWT. Only an account JWT can set them, not the configuration file. */
 export interface ActivationRules {
-  /** Public keys, of the exporter and of who may sign for it. */
+  /** The exporting account's public key and its signing keys. */
   readonly signers: readonly string[];
-  /** By public key of the importer, or `*`: what was issued until that second is void. */
+  /** Keyed by importer public key or `*`. Activations issued up to this Unix time, in seconds, are revoked. */
   readonly revocations: Readonly<Record<string, number>>;
 }
 
-/** That the exporter allows an import. */
+/** An activation: the exporter's authorization for an import. */
 export interface ActivationOptions {
   readonly signer: string;
   readonly importer: string;
-  /** In seconds. */
+  /** Unix time in seconds. */
   readonly issuedAt: number;
 }
 
 export interface ExportOptions {
   readonly kind: "stream" | "service";
   readonly subject: string;
-  /** Accounts that may import; empty is public. */
+  /** The accounts that may import it. Empty means that the export is public. */
   readonly accounts: readonly string[];
   /** Position (from 1) of the token that must equal the importing account's name; 0 is none. */
   readonly accountTokenPosition: number;
   readonly responseType: "single" | "stream" | "chunked";
-  /** Of a service: how long a response may take; null is the default of two minutes. */
+  /** For a service, the time allowed for a response. Null selects the default of two minutes. */
   readonly thresholdMillis: number | null;
   readonly latency: LatencyOptions | null;
-  /** Of a service: traces of messages may follow them into the exporting account. */
+  /** For a service, whether message traces may continue into the exporting account. */
   readonly allowTrace: boolean;
   readonly activationRules?: ActivationRules;
 }
@@ -103,12 +103,12 @@ export interface ImportOptions {
   readonly to: string | null;
   readonly prefix: string | null;
   readonly share: boolean;
-  /** Of a stream: traces of messages may follow them into the importing account. */
+  /** For a stream import, whether message traces may continue into the importing account. */
   readonly allowTrace: boolean;
   readonly activation?: ActivationOptions;
 }
 
-/** Where traces go of messages that carry the mark of a trace from elsewhere (traceparent). */
+/** The destination of the traces for messages that carry a `traceparent` header. */
 export interface MessageTraceOptions {
   readonly destination: string;
   /** Percent 1..100. */
@@ -132,19 +132,19 @@ export interface JetStreamLimitOptions {
   readonly maxAckPending: number;
   readonly memoryMaxStreamBytes: number;
   readonly storeMaxStreamBytes: number;
-  /** A stream must name its max_bytes. */
+  /** Every stream must set max_bytes. */
   readonly maxBytesRequired: boolean;
 }
 
-/** What one account may keep. */
+/** The JetStream limits and settings of one account. */
 export interface AccountJetStreamOptions extends JetStreamLimitOptions {
-  /** In whose name replicas talk to each other. */
+  /** The account used for replication traffic. */
   readonly clusterTraffic: "system" | "owner";
-  /** Streams of one replica have the limits of "R1" and so on, and those of the account are 0. */
+  /** Limits by replication tier: "R1" for streams with one replica, and so on. With tiers, the account-wide limits are 0. */
   readonly tiers?: Readonly<Record<string, JetStreamLimitOptions>>;
 }
 
-/** Of batches published together. 0 is the default. */
+/** Limits for batch publishing. 0 selects the default. */
 export interface BatchLimitOptions {
   readonly maxInflightPerStream: number;
   readonly maxInflightTotal: number;
@@ -152,34 +152,34 @@ export interface BatchLimitOptions {
   readonly timeoutMillis: number;
 }
 
-/** Zero, and null where it stands, is "not given". */
+/** Unless stated otherwise, 0 or null means "not set". */
 export interface JetStreamOptions {
   readonly isEnabled: boolean;
-  /** The streams live below it. Also said at the top level and by a flag, whether or not streams are wanted. */
+  /** The storage directory. It can also be set at the top level or by a flag, whether or not JetStream is enabled. */
   readonly storeDir: string | null;
-  /** Nothing is kept on disk, whatever streams ask for. Only a program that embeds the server can say so. */
+  /** Store nothing on disk, even for file streams. Only the embedding API can set this. */
   readonly isInMemory: boolean;
-  /** API requests with unknown fields are refused. */
+  /** Reject API requests with unknown fields. */
   readonly isStrict: boolean;
-  /** 0: what is acknowledged was synced. Else files are synced that often, after the acknowledgement. */
+  /** If 0, data is synced before it is acknowledged. Otherwise files are synced at this interval, after the acknowledgement. */
   readonly syncIntervalMillis: number;
-  /** Bytes in memory streams of all accounts; null is three quarters of the machine's memory. */
+  /** The byte limit for the memory streams of all accounts. Null means three quarters of the machine's memory. */
   readonly maxMemory: number | null;
-  /** Bytes in file streams of all accounts; null is three quarters of what is free on the disk. */
+  /** The byte limit for the file streams of all accounts. Null means three quarters of the free disk space. */
   readonly maxStore: number | null;
   readonly domain: string | null;
-  /** Whether streams of a cluster belong to the domain of the hub that its servers are leaf nodes of; "" leaves it to them. */
+  /** Whether this cluster extends the JetStream domain of the hub that it is a leaf node of. "" lets the servers decide. */
   readonly extensionHint: "" | "will_extend" | "no_extend";
-  /** Files are encrypted. */
+  /** The key for encryption at rest. */
   readonly key: string | null;
-  /** With what they were encrypted before. */
+  /** The previous encryption key, for key rotation. */
   readonly previousKey: string | null;
   readonly cipher: "chachapoly" | "aes";
   readonly uniqueTag: string;
-  /** Of publishes that a stream has not stored yet; beyond it they are refused. */
+  /** Limits on the publishes that a stream has received but not yet stored. Further publishes are rejected. */
   readonly maxBufferedBytes: number;
   readonly maxBufferedMessages: number;
-  /** API requests that wait. */
+  /** The limit on queued API requests. */
   readonly requestQueueLimit: number;
   readonly infoQueueLimit: number;
   readonly maxConcurrentIo: number;
@@ -189,7 +189,7 @@ export interface JetStreamOptions {
     readonly maxAckPending: number;
     readonly maxHaAssets: number;
     readonly maxRequestBatch: number;
-    /** Of a stream, where neither it nor its account says how many; 0 and below are no limit. */
+    /** The consumer limit of a stream if neither the stream nor its account sets one. 0 or less means no limit. */
     readonly defaultMaxConsumers: number;
     readonly duplicateWindowMillis: number;
     readonly batch: BatchLimitOptions;
@@ -206,9 +206,9 @@ export interface AccountOptions {
   readonly limits: AccountLimits;
   readonly defaultPermissions: PermissionOptions | null;
   readonly messageTrace: MessageTraceOptions | null;
-  /** Null: it has no streams. */
+  /** Null if JetStream is not enabled for the account. */
   readonly jetStream: AccountJetStreamOptions | null;
-  /** As its token calls it, and who signed that; without a token not given. */
+  /** The name and issuer from the account's JWT. Absent if the account is not defined by a JWT. */
   readonly token?: { readonly name: string; readonly issuer: string };
 }
 
@@ -218,22 +218,22 @@ export interface AuthorizationOptions {
   readonly token: string | null;
   readonly users: readonly UserOptions[];
   readonly defaultPermissions: PermissionOptions | null;
-  /** 0 is not given. */
+  /** 0 means not set. */
   readonly timeoutMillis: number;
   readonly callout: AuthCalloutOptions | null;
-  /** Of the one user, or the token. */
+  /** The single user or token may connect only through a trusted proxy. */
   readonly needsProxy?: boolean;
 }
 
 export interface HttpLogin {
   readonly user: string;
-  /** Plain, or by bcrypt. */
+  /** Plaintext or a bcrypt hash. */
   readonly password: string;
 }
 
 export interface ListenOptions {
   readonly host: string;
-  /** 0 is any free port; the file says -1 for it. */
+  /** 0 means any free port, which the configuration file writes as -1. */
   readonly port: number;
 }
 
@@ -249,9 +249,9 @@ export interface LogOptions {
   readonly logTime: boolean;
   readonly logTimeUtc: boolean;
   readonly format: "text" | "json";
-  /** Before both syslogs. */
+  /** Takes precedence over remote and local syslog. */
   readonly file: string | null;
-  /** An address that parseSyslogAddress takes; before the own machine's. */
+  /** An address in a form that `parseSyslogAddress` accepts. Takes precedence over local syslog. */
   readonly remoteSyslog: string | null;
   readonly syslog: boolean;
   /** Bytes; 0 is no rotation. */
@@ -261,11 +261,11 @@ export interface LogOptions {
 }
 
 export interface Options {
-  /** As it was found; null without a file. */
+  /** The path of the configuration file, or null if there is none. */
   readonly configFile: string | null;
   /** "sha256:..." of the file's values; "" without a file. */
   readonly configDigest: string;
-  /** Null when no client listener is wanted (port 0 does not do that: it means any port). */
+  /** The client listen address. Port 0 means any free port. */
   readonly client: ListenOptions;
   readonly clientAdvertise: string | null;
   readonly serverName: string | null;
@@ -274,19 +274,19 @@ export interface Options {
   readonly log: LogOptions;
   readonly pidFile: string | null;
   readonly portsFileDir: string | null;
-  /** Null: clients speak in clear. */
+  /** If null, clients connect in plaintext. */
   readonly tls: TlsOptions | null;
-  /** Clients may do so all the same. */
+  /** Accept plaintext clients even though TLS is configured. */
   readonly allowsNonTls: boolean;
   readonly http: ListenOptions | null;
-  /** The same pages over TLS, with the certificate of `tls`; only one of the two may be. */
+  /** Serves the monitoring endpoints over TLS with the certificate from `tls`. Mutually exclusive with `http`. */
   readonly https: ListenOptions | null;
-  /** No host was given for http: it is the client listener's, whatever the command line makes of that. */
+  /** True if no monitoring host was configured, so it follows the client host, including a command-line override. */
   readonly httpFollowsClientHost: boolean;
   readonly httpBasePath: string;
-  /** Null: the monitoring port asks nobody who they are. */
+  /** If null, the monitoring port requires no authentication. */
   readonly httpAuth: HttpLogin | null;
-  /** Null without a listener for websockets. */
+  /** Null if there is no WebSocket listener. */
   readonly websocket: WebsocketOptions | null;
   readonly maxControlLine: number;
   readonly maxPayload: number;
@@ -308,7 +308,7 @@ export interface Options {
   readonly disableSublistCache: boolean;
   readonly maxClosedClients: number;
   readonly proxyProtocol: boolean;
-  /** Public keys. */
+  /** The public keys of trusted proxies. */
   readonly trustedProxies: readonly string[];
   readonly connectErrorReports: number;
   readonly reconnectErrorReports: number;
@@ -316,19 +316,19 @@ export interface Options {
   readonly accounts: readonly AccountOptions[];
   /** Mappings of the global account. */
   readonly mappings: readonly MappingOptions[];
-  /** Null: accounts are defined here. */
+  /** If null, accounts are defined in the configuration. */
   readonly operatorMode: OperatorModeOptions | null;
   readonly noAuthUser: string | null;
   readonly systemAccount: string | null;
   readonly noSystemAccount: boolean;
-  /** Shown to clients and asked by cluster-scoped mappings; it may be given without routes. */
+  /** Advertised to clients and used by cluster-scoped mappings. It may be set without any routes. */
   readonly clusterName: string | null;
-  /** Null: no routes, neither dialled nor taken. */
+  /** If null, routes are neither dialled nor accepted. */
   readonly cluster: ClusterOptions | null;
   readonly gateway: GatewayOptions | null;
   readonly leafnodes: LeafnodeOptions | null;
   readonly featureFlags: Readonly<Record<string, boolean>>;
-  /** By account: the domain whose streams are meant where a request names none. */
+  /** Keyed by account: the JetStream domain used for requests that do not name one. */
   readonly defaultJetStreamDomains: Readonly<Record<string, string>>;
   readonly jetStream: JetStreamOptions;
 }
@@ -340,7 +340,7 @@ export const noLimits: AccountLimits = {
   maxLeafnodes: -1,
 };
 
-/** An account that nothing was said of. */
+/** Returns an account with default settings. */
 export function emptyAccount(name: string): AccountOptions {
   return {
     name,

@@ -1,12 +1,11 @@
-// Whether a text is a public nkey of a role, or the seed of a user, for keys that stand in a configuration. Nothing is signed
-// or verified here.
+// Validates the format and checksum of the public nkeys and user seeds in a configuration. It does not verify signatures.
 
 export type PublicKeyRole = "account" | "curve" | "operator" | "user";
 
 const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const keyForm = /^[A-Z2-7]{56}$/;
 const seedForm = /^SU[A-Z2-7]{56}$/;
-/** The prefix byte of each role, before its checksum: the first letter of the text is A, X, O or U. */
+/** The prefix byte of each role. In base32 it makes the key start with A, X, O or U. */
 const prefixes: Readonly<Record<PublicKeyRole, number>> = {
   account: 0,
   curve: 23 << 3,
@@ -14,13 +13,13 @@ const prefixes: Readonly<Record<PublicKeyRole, number>> = {
   user: 20 << 3,
 };
 
-/** Those that sign: of accounts, operators, users, servers and clusters. */
+/** The prefixes of keys that can sign: accounts, operators, users, servers and clusters. */
 const signerPrefixes: readonly number[] = [0, 14 << 3, 20 << 3, 13 << 3, 2 << 3];
 
-/** Of a seed: that it is one and, behind three bits, of what. */
+/** The two prefix bytes of a user seed: five bits that mark a seed, followed by the user prefix. */
 const userSeed = [(18 << 3) | (prefixes.user >> 5), (prefixes.user & 31) << 3];
 
-/** Prefix byte, 32 bytes of key and a checksum, in base32. */
+/** A public key is a prefix byte, 32 key bytes and a checksum, encoded in base32. */
 export function isPublicKey(text: string, role: PublicKeyRole): boolean {
   return keyForm.test(text) && isWhole(bytesOf(text), [prefixes[role]]);
 }
@@ -29,7 +28,7 @@ export function isSignerKey(text: string): boolean {
   return keyForm.test(text) && signerPrefixes.some((prefix) => isWhole(bytesOf(text), [prefix]));
 }
 
-/** The same with two bytes in front. */
+/** A seed has the same layout as a public key, but with two prefix bytes. */
 export function isUserSeed(text: string): boolean {
   return seedForm.test(text) && isWhole(bytesOf(text), userSeed);
 }
@@ -56,7 +55,7 @@ function bytesOf(text: string): readonly number[] {
   return bytes;
 }
 
-/** CRC-16 of XMODEM. */
+/** Computes CRC-16/XMODEM. */
 function checksumOf(bytes: readonly number[]): number {
   let crc = 0;
   for (const byte of bytes) {

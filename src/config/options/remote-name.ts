@@ -1,16 +1,16 @@
-// By what one hub of a leaf node is told from another, and how texts name it.
+// Identifies leaf node remotes, both for comparison and in messages.
 
 import { quote, quoteAll } from "../syntax/quote.ts";
 import type { LeafnodeRemote } from "./leafnode-options.ts";
 import type { LinkUrl } from "./link-options.ts";
 import { hostAndPort } from "./link-url.ts";
 
-/** Holds what is secret: for comparisons only. */
+/** Returns a key that identifies a remote. It contains secrets, so use it only for comparisons. */
 export function remoteIdentity({ urls, account, credentialsFile, nkey }: LeafnodeRemote): string {
   return JSON.stringify([urls, account, credentialsFile, nkey]);
 }
 
-/** Without what is secret. */
+/** Describes a remote for messages, without secrets. */
 export function remoteName({ urls, account, credentialsFile, nkey }: LeafnodeRemote): string {
   const key = nkey === null ? "" : ', nkey="[REDACTED]"';
   const login = credentialsFile === null ? key : `, credentials=${quote(credentialsFile)}`;

@@ -1,4 +1,4 @@
-// How the connections of a listener are encrypted, and who may come in by a certificate, as a configuration says it.
+// Defines the options of a tls block: certificates, client verification and handshake behaviour.
 
 export interface CertificateFiles {
   readonly certificate: string;
@@ -6,30 +6,30 @@ export interface CertificateFiles {
 }
 
 export interface TlsOptions {
-  /** file:line:column of the block, for faults that only its files show; null when the command line said it. */
+  /** file:line:column of the block, for errors found when its files are read. Null if the options came from flags. */
   readonly place: string | null;
-  /** The first is for clients that name no server, or one that no certificate is for. */
+  /** The first certificate is used if the client sends no server name (SNI) or one that no certificate matches. */
   readonly certificates: readonly CertificateFiles[];
-  /** Who signs the certificates of clients; null are those that the system trusts. */
+  /** The CA file for verifying peers. Null selects the system's trust store. */
   readonly authorityFile: string | null;
-  /** Only clients with a certificate are let in. */
+  /** Require clients to present a valid certificate. */
   readonly verifiesClients: boolean;
-  /** Their certificate says which user they are. */
+  /** Map each client's certificate to a user. */
   readonly mapsUsers: boolean;
-  /** SHA-256 of public keys, in hex: if there are any, clients have one of them. */
+  /** Hex SHA-256 digests of public keys. If the list is not empty, the peer's key must be in it. */
   readonly pinnedKeys: readonly string[];
   readonly minVersion: "1.2" | "1.3";
-  /** As OpenSSL names them; empty leaves the choice to the runtime. */
+  /** OpenSSL cipher suite names. If empty, the runtime chooses. */
   readonly ciphers: readonly string[];
-  /** The same. */
+  /** OpenSSL curve names. If empty, the runtime chooses. */
   readonly curves: readonly string[];
-  /** 0 is the default. */
+  /** 0 selects the default. */
   readonly timeoutMillis: number;
-  /** Handshakes that may begin within a second; 0 is no limit. */
+  /** The maximum number of new handshakes per second; 0 means no limit. */
   readonly connectionRateLimit: number;
-  /** Clients begin with the handshake, and are greeted behind it. */
+  /** Clients start with the TLS handshake and receive INFO after it. */
   readonly handshakeFirst: boolean;
-  /** Who has not begun by then is greeted in clear after all; 0 is never. */
+  /** With `handshakeFirst`, a client that has not started the handshake in this time gets a plaintext INFO. 0 disables this. */
   readonly fallbackMillis: number;
 }
 

@@ -1,38 +1,38 @@
-// What a configuration says of websockets: a listener, which pages may connect, and how clients say who they are there.
+// Defines the options of the websocket block: the listener, the allowed origins and authentication.
 
 import type { TlsOptions } from "./tls-options.ts";
 
-/** NATS inside websocket frames. A null or 0 is "not given" where it has a meaning of its own. */
+/** Options for NATS over WebSocket. Unless stated otherwise, 0 or null means "not set". */
 export interface WebsocketOptions {
   readonly host: string;
   /** 0 is any free port. */
   readonly port: number;
   readonly advertise: string | null;
-  /** Without encryption, knowingly; it counts only where `tls` is null. */
+  /** Explicitly allows running without TLS. It has no effect if `tls` is set. */
   readonly noTls: boolean;
   readonly tls: TlsOptions | null;
-  /** A page may connect only to the host and port it was loaded from. */
+  /** A web page may connect only to the scheme, host and port that it was loaded from. */
   readonly sameOrigin: boolean;
-  /** Pages of these origins may connect; empty is all. */
+  /** The origins whose pages may connect. Empty allows all. */
   readonly allowedOrigins: readonly string[];
-  /** 0 is no limit. */
+  /** 0 selects the listener's default. */
   readonly handshakeTimeoutMillis: number;
   readonly compression: boolean;
-  /** If user, token or noAuthUser is given, these four stand in place of the server's own for these clients. */
+  /** If `user`, `token` or `noAuthUser` is set, these four fields replace the server's settings for WebSocket clients. */
   readonly user: string | null;
   readonly password: string | null;
   readonly token: string | null;
   readonly noAuthUser: string | null;
-  /** 0 is the server's. */
+  /** 0 selects the server's authentication timeout. */
   readonly authTimeoutMillis: number;
-  /** Names of cookies that carry what CONNECT leaves out. */
+  /** The names of the cookies that supply credentials missing from CONNECT. */
   readonly jwtCookie: string | null;
   readonly userCookie: string | null;
   readonly passwordCookie: string | null;
   readonly tokenCookie: string | null;
-  /** Of the response to an upgrade. */
+  /** Extra headers for the upgrade response. */
   readonly headers: Readonly<Record<string, string>>;
-  /** 0 is the server's. */
+  /** 0 selects the server's ping interval. */
   readonly pingIntervalMillis: number;
 }
 

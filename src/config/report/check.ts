@@ -1,4 +1,4 @@
-// Looks at a whole configuration and says all that is wrong with it at once, and what is legal but was hardly meant.
+// Checks a whole configuration and reports all its errors at once, with warnings for valid settings that are probably mistakes.
 
 import { atOnce } from "../../base/gradual.ts";
 import { nearestWord } from "../../base/nearest-word.ts";
@@ -18,13 +18,13 @@ import { warningsIn } from "./warnings.ts";
 
 export interface CheckedConfig {
   readonly remarks: readonly ConfigDiagnostic[];
-  /** Null: there are errors. */
+  /** Null if there are errors. */
   readonly options: Options | null;
-  /** For faults that only building the accounts finds; null without accounts. */
+  /** The location for errors that are only detected when the accounts are built. Null if there is no accounts block. */
   readonly accountsLocation: string | null;
 }
 
-/** Of the file that the flags name, with them over it. */
+/** Checks the file that the flags name, with the flags applied on top of it. */
 export function checkConfig(
   flags: Flags & { readonly config: string },
   ports: ConfigPorts,
@@ -39,7 +39,7 @@ export function checkConfig(
     if (!(failure instanceof ConfigError)) {
       throw failure;
     }
-    // Nothing behind it was read.
+    // This error stopped the check, so nothing after it was examined.
     diagnostics.push(diagnosticIn("error", failure.message, path));
     return { remarks: diagnostics, options: null, accountsLocation: null };
   }
@@ -60,7 +60,7 @@ function examine(
     ),
   );
   diagnostics.push(...collected.errors.map(diagnosticOf));
-  // Behind a value that could not be read, rules would find faults that are none.
+  // Skip the rules that depend on a value that could not be decoded, because they would report false errors.
   const accountsLocation = draft.accountsNode && placeOf(draft.accountsNode);
   const unread = unreadKeys(entries, collected);
   if (collected.hasErrors && !unread.has("accounts")) {
@@ -80,14 +80,14 @@ function diagnosticOf({ node, reason, spelling }: FoundError): ConfigDiagnostic 
   return diagnosticAt("error", node, reason, meant);
 }
 
-/** The loader asks for them only when it found nothing else. */
+/** Checks imports and exports, which the loader skips if it has found other errors. */
 function importExportErrors(draft: Draft): readonly ConfigDiagnostic[] {
   const collected = new Diagnostics();
   atOnce(checkImportsAndExports(draft, collected));
   return collected.errors.map(diagnosticOf);
 }
 
-/** Keys of the top level with a value in them that could not be read: rules would find faults there that are none. */
+/** Returns the top-level keys that contain a value that could not be decoded. Rules would report false errors for them. */
 function unreadKeys(entries: ConfigEntries, collected: Diagnostics): ReadonlySet<string> {
   const lost = new Set(
     collected.errors.filter(({ isUnknownKey }) => !isUnknownKey).map(({ node }) => node),
@@ -100,7 +100,7 @@ function unreadKeys(entries: ConfigEntries, collected: Diagnostics): ReadonlySet
   return new Set(entries.filter(hasLost).map(({ key }) => key.toLowerCase()));
 }
 
-/** Throws ConfigError. Warns of values that another one under the same key takes the place of. */
+/** Parses the file, and warns about each key that overrides an earlier definition. Throws ConfigError. */
 function parsed(path: string, ports: ConfigPorts, diagnostics: ConfigDiagnostic[]): ConfigEntries {
   const sources = new ConfigSources(ports.disk, ports.environment);
   sources.onValue = (node, former): void => {

@@ -1,15 +1,15 @@
-// What is said of one place in a configuration.
+// Builds and formats the errors and warnings about locations in a configuration file.
 
 import { type ConfigNode, placeOf } from "../syntax/tree.ts";
 
 export interface ConfigDiagnostic {
   readonly severity: "error" | "warning";
-  /** "" and 0 where no place is known. */
+  /** If the location is unknown, `file` is "" and `line` and `column` are 0. */
   readonly file: string;
   readonly line: number;
   readonly column: number;
   readonly reason: string;
-  /** A spelling that may be meant; null when none is near. */
+  /** A suggested spelling, or null if there is no close match. */
   readonly meant: string | null;
 }
 
@@ -28,7 +28,7 @@ export function diagnosticAt(
     : { ...diagnosticIn(severity, `${placeOf(node)}: ${reason}`, ""), meant };
 }
 
-/** Of a line of text that begins with its place, or names a line; `file` is where it is from else. */
+/** Builds a diagnostic from a message that starts with its location or mentions a line. `file` is the default file. */
 export function diagnosticIn(
   severity: ConfigDiagnostic["severity"],
   text: string,
@@ -37,7 +37,7 @@ export function diagnosticIn(
   const [, path, line, column, reason] = placed.exec(text) ?? [];
   if (path !== undefined) {
     return {
-      // Places count columns from 0 on the first line, and from 1 on all others.
+      // Locations in messages count columns from 0 on the first line and from 1 on all others.
       severity,
       file: path,
       line: Number(line),
@@ -58,7 +58,7 @@ export function diagnosticIn(
   };
 }
 
-/** file:line:column: severity: reason, as editors read it. */
+/** Formats a diagnostic as "file:line:column: severity: reason", which editors can parse. */
 export function diagnosticText({
   severity,
   file,

@@ -1,8 +1,8 @@
-// Finds a value in the tree of a configuration by the way to it, for who wants to say where it stands.
+// Finds a node in the configuration tree by its key path, so that a diagnostic can report its location.
 
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 
-/** Each step is a key, or several of which the last that is there counts. Null when the way ends before. */
+/** Each step is a key, or space-separated alternatives of which the last in the file wins. Returns null if a step is missing. */
 export function nodeOf(
   from: ConfigEntries | ConfigNode | null,
   ...steps: readonly string[]
@@ -16,7 +16,7 @@ export function nodeOf(
   return node;
 }
 
-/** A name with blanks in it is a key as well. */
+/** Tries an exact match first, because a key may itself contain spaces. */
 function find(entries: ConfigEntries, step: string): ConfigNode | null {
   const names = step.split(" ");
   return (

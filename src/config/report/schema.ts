@@ -1,5 +1,5 @@
-// A JSON schema of configurations, for editors. Nothing of it is written down: the loader itself is asked, key by key, which
-// kinds of values it takes, which words, which keys inside, and what it says of what it does not take.
+// Generates a JSON schema of the configuration for editors. The schema is derived by probing the loader with sample values for
+// each key, to find the types, words and nested keys that it accepts and the errors that it reports.
 
 import { atOnce } from "../../base/gradual.ts";
 import { Diagnostics } from "../sections/diagnostics.ts";
@@ -22,20 +22,20 @@ export interface Schema {
 
 type KeyTable = Readonly<Record<string, unknown>>;
 
-/** Where a value stands: in a configuration that has nothing else. */
+/** The position of a value in the configuration. `around` wraps a value in an otherwise empty configuration at that position. */
 interface Place {
   readonly topKey: string;
   readonly key: string;
   readonly around: (content: ConfigContent) => ConfigContent;
 }
 
-/** What the loader says of a value. */
+/** The loader's response to a sample value. */
 interface ProbeResult {
-  /** What it takes instead; null: it takes it. */
+  /** The loader's description of the expected value, or null if it accepted this kind of value. */
   readonly takes: string | null;
-  /** What else is wrong with it; "" is nothing. */
+  /** The first error for the value, or "" if there is none. */
   readonly reason: string;
-  /** By which the block is read that the value is; null when its keys are free, or it is none. */
+  /** The key table that decoded the value. Null if the value is not a block or the block has arbitrary keys. */
   readonly table: KeyTable | null;
 }
 
@@ -50,14 +50,14 @@ const include: Schema = {
   description: "path of another configuration file whose keys are included here",
 };
 
-/** Of each kind one that little can be wrong with. */
+/** One sample of each scalar type that most keys of that type accept. */
 const scalars: readonly (readonly [type: string, sample: ConfigContent])[] = [
   ["boolean", { kind: "boolean", value: true, written: "true" }],
   ["integer", { kind: "integer", value: 7n, written: "7" }],
   ["number", { kind: "float", value: 1.5, written: "1.5" }],
   ["string", text("a.b")],
 ];
-/** Some keys take only texts of a form. */
+/** Additional samples for keys that accept only strings of a certain form. */
 const formedTexts: readonly string[] = [
   "10s",
   "7",
@@ -81,7 +81,7 @@ export function configSchema(): Schema {
 }
 
 class SchemaBuilder {
-  /** Blocks that are read alike are described once. */
+  /** The definition name of each key table, so that blocks decoded by the same table share one definition. */
   readonly #names: Map<KeyTable, string> = new Map();
   readonly #definitions: Record<string, Schema> = {};
 
@@ -170,14 +170,14 @@ function below(place: Place, key: string): Place {
   return { ...place, key, around: (content) => place.around(block(key, content)) };
 }
 
-/** Whatever stands there is taken. */
+/** Returns true if the loader accepts any value at this position. */
 function isIgnored(place: Place): boolean {
   const samples = [scalars[0]?.[1] ?? nothing, block(freeKey, nothing), emptyList];
   const results = samples.map((sample) => probe(sample, place));
   return results.every(({ takes, table }) => takes === null && table === null);
 }
 
-/** A key that takes any text also takes what looks like a number. */
+/** Returns the schemas of the scalars accepted at a position. A key that accepts any string also accepts numbers. */
 function scalarsAt(place: Place, description: string): readonly Schema[] {
   const isTaken = (content: ConfigContent): boolean => probe(content, place).takes === null;
   const types = scalars.filter(([, sample]) => isTaken(sample)).map(([type]) => type);
@@ -193,7 +193,7 @@ function scalarsAt(place: Place, description: string): readonly Schema[] {
   ];
 }
 
-/** "a, b or c" may be the words themselves. */
+/** Splits a description such as "a, b or c" into candidate enum values. */
 function wordsIn(description: string): readonly string[] {
   return description.split(/, | or /).map((word) => word.replace(/^"(.*)"$/, "$1"));
 }

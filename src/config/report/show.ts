@@ -1,4 +1,4 @@
-// The configuration that is in force, value by value, each with where it comes from and without what is secret.
+// Lists the effective configuration value by value, with the origin of each value and with secrets hidden.
 
 import { atOnce } from "../../base/gradual.ts";
 import { applyFlags, type Flags, flagDefinitions } from "../flags.ts";
@@ -19,15 +19,15 @@ import {
 import { validateOptions } from "../validate.ts";
 
 export interface ShownValue {
-  /** By the way to it: accounts.A.users[0].user */
+  /** The path of the value, for example accounts.A.users[0].user. */
   readonly key: string;
   readonly value: string;
   readonly from: string;
 }
 
-/** A key of the top level that has a value when nothing is said. */
+/** A top-level setting that is listed with its effective value, even if the file does not set it. */
 interface Row {
-  /** As it is written in files, the first as it is shown. */
+  /** The keys that set it in a file. The first is the one displayed. */
   readonly names: readonly string[];
   readonly flag: keyof Flags | null;
   readonly valueIn: (options: Options) => string | number | boolean | null;
@@ -72,7 +72,7 @@ function row(names: string, flag: Row["flag"], valueIn: Row["valueIn"]): Row {
   return { names: names.split(" "), flag, valueIn };
 }
 
-/** Throws ConfigError when it cannot be in force. */
+/** Throws ConfigError if the configuration is invalid. */
 export function formatConfig(flags: Flags, ports: ConfigPorts): readonly ShownValue[] {
   const sources = new ConfigSources(ports.disk, ports.environment);
   const variables = new Map<ConfigContent, string>();
@@ -118,7 +118,7 @@ function formatRow(
   if (value === null && !isFlag && node === undefined) {
     return [];
   }
-  // What the file wrote in one word may say more than this row.
+  // A block or list in the file may hold more than this row shows, so list its values individually.
   const isWhole = node?.content.kind === "map" || node?.content.kind === "array";
   if (node !== undefined && isWhole && !isFlag) {
     return [...leaves(node, node.key, variables)];
@@ -129,7 +129,7 @@ function formatRow(
   return [{ key, value: String(value ?? ""), from: `${from}${over}` }];
 }
 
-/** Flags that no row shows. */
+/** Yields the given flags that have no row of their own. */
 function* formatFlags(flags: Flags): Iterable<ShownValue> {
   const shown = new Set<string>([
     ...rows.flatMap(({ flag }) => flag ?? []),
@@ -145,7 +145,7 @@ function* formatFlags(flags: Flags): Iterable<ShownValue> {
   }
 }
 
-/** The longest says most. */
+/** Returns the longest name of a flag, which is the most descriptive. */
 function nameOf(field: keyof Flags): string {
   const definition = flagDefinitions.find(({ fields }) => fields[0] === field);
   return definition?.names.toSorted((one, other) => other.length - one.length)[0] ?? field;

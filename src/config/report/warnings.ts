@@ -1,5 +1,5 @@
-// What a configuration may say, and whoever wrote it hardly meant: doors left open, rules that never count, values that work
-// otherwise than they look.
+// Warns about valid settings that are probably mistakes: unauthenticated ports, permissions that have no effect, and values that
+// do not behave as they appear to.
 
 import { isSubset } from "../../subjects/overlap.ts";
 import { anyTail, anyToken, tokensOf } from "../../subjects/tokens.ts";
@@ -18,12 +18,12 @@ import { nodeOf } from "./nodes.ts";
 const bcryptForm = /^\$2[abxy]\$\d{2}\$/;
 const loopback = /^(?:127\.|::1$|localhost$)/i;
 const advisedPayload = 8 * 1024 * 1024;
-/** What follows `$JS.` in subjects that are not those of a domain. */
+/** Tokens after `$JS.` that have another purpose and so cannot be domain names. */
 const reservedDomains: readonly string[] = ["ACK", "FC", "SNAPSHOT", "EVENT"];
 
 type ConfigWarning = readonly [node: ConfigNode | null, reason: string];
 
-/** The keys that they look at, and what looks. */
+/** Each check, with the top-level keys that it depends on. */
 const looks: readonly (readonly [
   keys: string,
   look: (options: Options, entries: ConfigEntries) => Iterable<ConfigWarning>,
@@ -39,7 +39,7 @@ const looks: readonly (readonly [
   ["jetstream", ofDomain],
 ];
 
-/** But of keys that could not be read. */
+/** Yields the warnings of all checks, except those that depend on a key in `unread` (keys that could not be decoded). */
 export function* warningsIn(
   options: Options,
   entries: ConfigEntries,
@@ -91,7 +91,7 @@ function* openPorts(options: Options, entries: ConfigEntries): Iterable<ConfigWa
   }
 }
 
-/** The second one to open it would fail. */
+/** Warns if two listeners use the same port, because the second would fail to bind. */
 function* samePorts(options: Options, entries: ConfigEntries): Iterable<ConfigWarning> {
   const { client, http, https, websocket, cluster, gateway, leafnodes } = options;
   const listeners = [
@@ -178,7 +178,7 @@ function plainReason(count: number, name: string): string {
   return `plaintext ${what} of ${quote(name)}: use a bcrypt hash instead`;
 }
 
-/** Entries that never count, or look like patterns and are none. */
+/** Warns about allow entries that a deny entry overrides, and entries that look like wildcards but are literal. */
 function* ineffectiveEntries(what: string, lists: SubjectLists | undefined): Iterable<string> {
   const { allow, deny } = lists ?? { allow: null, deny: [] };
   for (const entry of [...(allow ?? []), ...deny]) {

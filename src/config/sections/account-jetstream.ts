@@ -1,4 +1,4 @@
-// What an account says of its streams: on, off, or on with limits.
+// Decodes an account's jetstream setting, which is enabled, disabled, or a block of limits.
 
 import { type AccountJetStreamOptions, unlimitedJetStream } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
@@ -46,7 +46,7 @@ const keys: BlockKeys<AccountJetStreamOptions> = {
   },
 };
 
-/** Null is off. */
+/** Returns null if JetStream is disabled for the account. */
 export function decodeAccountJetStream(
   node: ConfigNode,
   diagnostics: Diagnostics,

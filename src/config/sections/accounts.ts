@@ -1,4 +1,4 @@
-// The accounts block: every account with its users, exports, imports, mappings and limits.
+// Decodes the accounts block: each account with its users, exports, imports, mappings and limits.
 
 import type { Gradual } from "../../base/gradual.ts";
 import {
@@ -159,7 +159,7 @@ function decodeLimits(node: ConfigNode, diagnostics: Diagnostics): AccountLimits
   return limits;
 }
 
-/** Names and nkeys are unique over all accounts and the authorization block, and exclude a single user or token. */
+/** User names and nkeys must be unique across all accounts and the authorization block, and rule out a single user or token. */
 function checkUsers(
   users: readonly UserOptions[],
   node: ConfigNode,
@@ -177,7 +177,7 @@ function checkUsers(
   refuseDuplicates(users, draft.userNames, node, diagnostics);
 }
 
-/** Adds the users' names to those known. */
+/** Reports users that are already in `names`, and adds the others to it. */
 export function refuseDuplicates(
   users: readonly UserOptions[],
   names: Set<string>,

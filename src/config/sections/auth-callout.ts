@@ -1,4 +1,4 @@
-// The auth_callout block: which service says who clients are.
+// Decodes the auth_callout block, which delegates client authentication to an external service.
 
 import type { AuthCalloutOptions } from "../options/auth-callout-options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";

@@ -1,5 +1,4 @@
-// The authorization block: one user, a token, or users of the global account, and how long a client may take to say
-// who it is.
+// Decodes the authorization block: a single user, a token or the users of the global account, and the authentication timeout.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { type AuthorizationOptions, defaultOptions, type UserOptions } from "../options/options.ts";
@@ -13,7 +12,7 @@ import { booleanOf, entriesOf, formatValue, secondsOf, stringOrNull } from "./ex
 import { decodePermissions } from "./permissions.ts";
 import { decodeUsers, withDefaults } from "./users.ts";
 
-/** Null users: no such key. An empty list already rules out a single user. */
+/** `users` is null if the key is absent. Even an empty list conflicts with a single user. */
 type Reading = Omit<Writable<AuthorizationOptions>, "users"> & {
   users: readonly UserOptions[] | null;
 };
@@ -52,7 +51,7 @@ function errorOf(read: Reading, known: ReadonlySet<string>): string | null {
   return read.token === null ? null : "Can not have a token and a users array";
 }
 
-/** The block as it stands, wherever it stands. */
+/** Decodes an authorization block without cross-checks. Also used for the cluster and gateway blocks. */
 export function* decodeAuthorization(node: ConfigNode, diagnostics: Diagnostics): Gradual<Reading> {
   const reading: Reading = { ...defaultOptions.authorization, users: null };
   const entries = entriesOf(node, "a block with user and password, token, or users");
@@ -60,7 +59,7 @@ export function* decodeAuthorization(node: ConfigNode, diagnostics: Diagnostics)
   return reading;
 }
 
-/** An empty one, as an unset variable leaves it, is allowed, and what follows from it is said. */
+/** Reads a password or token. An empty value, as from an empty variable, is accepted with a warning that states `effect`. */
 export function secretOf(
   node: ConfigNode,
   effect: string,
@@ -107,7 +106,7 @@ const keys: AuthorizationKeys = {
   }),
 };
 
-/** Seconds as a whole number or with a fraction, or a duration. Zero is the default. */
+/** Reads whole or fractional seconds, or a duration, and returns milliseconds. 0 selects the default. */
 export function decodeTimeout(node: ConfigNode, key: string, diagnostics: Diagnostics): number {
   const seconds = secondsOf(node);
   if (seconds > highTimeoutSeconds) {

@@ -1,5 +1,5 @@
-// Reads a block by a table of its keys into a record that is being filled. All keys that configurations know stand in such
-// tables: what is near a misspelt one, and the schema, come from them.
+// Decodes a block into a record by means of a table of its keys. All known keys are defined in such tables, which are also the
+// source of spelling suggestions and the JSON schema.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
@@ -8,17 +8,17 @@ import { entriesOf } from "./expect.ts";
 
 export type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
-/** Takes one key's value into the record. */
+/** Decodes one key's value into the record. */
 export type BlockKey<T> = (
   reading: Writable<T>,
   node: ConfigNode,
   diagnostics: Diagnostics,
 ) => void;
 
-/** By lower-case key. */
+/** The decoders of a block, keyed by lower-case name. */
 export type BlockKeys<T> = Readonly<Record<string, BlockKey<T>>>;
 
-/** The same of a block with keys that may hold very much. */
+/** Like `BlockKeys`, for a block with very large values whose decoders may run incrementally. */
 export type LongBlockKeys<T> = Readonly<
   Record<
     string,
@@ -26,10 +26,10 @@ export type LongBlockKeys<T> = Readonly<
   >
 >;
 
-/** What is said of a key that the table does not have. */
+/** Returns the error message for a key that is not in the table. */
 type UnknownReason = (key: string) => string;
 
-/** All that can be read is read; what is wrong is in the findings. */
+/** Decodes every key that it can, and records the errors in `diagnostics`. */
 export function readBlock<T>(
   node: ConfigNode,
   keys: BlockKeys<T>,
@@ -46,7 +46,7 @@ export function readBlock<T>(
   }
 }
 
-/** The first value of a wrong type ends it, for who can do nothing with a part. */
+/** Like `readBlock`, but throws at the first value of a wrong type. For callers that cannot use a partial result. */
 export function readEntries<T>(
   entries: ConfigEntries,
   keys: BlockKeys<T>,
@@ -93,7 +93,7 @@ function readerOf<Reader>(
   return reader ?? null;
 }
 
-/** A key whose value is one field of the record. */
+/** Returns a decoder that stores the key's value in one field of the record. */
 export function field<T, Name extends keyof T>(
   name: Name,
   read: (node: ConfigNode) => T[Name],
@@ -103,7 +103,7 @@ export function field<T, Name extends keyof T>(
   };
 }
 
-/** The same reader under several names. */
+/** Registers one decoder under several space-separated names. */
 export function aliases<Reader>(names: string, reader: Reader): Readonly<Record<string, Reader>> {
   return Object.fromEntries(names.split(" ").map((name) => [name, reader]));
 }

@@ -1,4 +1,4 @@
-// The cluster block: where the other servers of the cluster come in, and where they are.
+// Decodes the cluster block: the route listener and the routes to the other servers.
 
 import {
   type ClusterOptions,
@@ -18,7 +18,7 @@ import { decodePermissions, subjectError } from "./permissions.ts";
 
 type Reading = ClusterOptions & {
   readonly name: string | null;
-  /** Those of the authorization count only without others. */
+  /** The permissions from the authorization block. They apply only if the cluster block has none of its own. */
   readonly loginPermissions: ClusterOptions["permissions"];
 };
 

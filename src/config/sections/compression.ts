@@ -1,4 +1,4 @@
-// How lines between servers are compressed: a word, a boolean, or a block with round trips.
+// Decodes the compression setting of a link: a mode name, a boolean, or a block with round-trip time thresholds.
 
 import {
   type CompressionMode,
@@ -50,7 +50,7 @@ const keys: BlockKeys<Reading> = {
   ),
 };
 
-/** `on` is what is meant by true. Null when nothing was said, or an error found. */
+/** `on` is the mode that true selects. Returns null if no mode is given or the mode is invalid. */
 export function decodeCompression(
   node: ConfigNode,
   on: CompressionMode,
@@ -86,7 +86,7 @@ function modeOf(
   return mode === "on" ? on : mode;
 }
 
-/** 0 leaves a degree out, wherever it stands. */
+/** A threshold of 0, at any position, skips that compression level. */
 function thresholdsOf(node: ConfigNode, diagnostics: Diagnostics): readonly number[] {
   const items = itemsOf(node, 'a list of durations like "10ms"');
   const thresholds = items.map((item) => Math.max(0, exactDurationOf(item)));

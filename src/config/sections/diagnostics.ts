@@ -1,4 +1,4 @@
-// What is wrong or doubtful in a configuration, collected so that all of it can be shown at once.
+// Collects the errors and warnings of a configuration, so that they can all be reported at once.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { ConfigError } from "../config-error.ts";
@@ -6,13 +6,13 @@ import { quote } from "../syntax/quote.ts";
 import { type ConfigEntries, type ConfigNode, placeOf } from "../syntax/tree.ts";
 import { wrongKind, wrongValue } from "./wrong-value.ts";
 
-/** A word that is none of those that could stand there: one of them may be meant. */
+/** An unrecognized word and the valid alternatives, from which a spelling is suggested. */
 export interface Spelling {
   readonly written: string;
   readonly known: readonly string[];
 }
 
-/** A value has another type than its key takes. Thrown while decoding, caught by the nearest Findings.guard. */
+/** A value has the wrong type for its key. Thrown while decoding, and caught by the nearest `Diagnostics.guard`. */
 export class WrongType extends ConfigError {
   readonly node: ConfigNode;
   readonly spelling: Spelling | null;
@@ -27,14 +27,14 @@ export class WrongType extends ConfigError {
 export interface FoundError {
   readonly node: ConfigNode;
   readonly reason: string;
-  /** Null when no spelling is wrong. */
+  /** Null unless the error may be a misspelling. */
   readonly spelling: Spelling | null;
-  /** Nothing is lost with it that another value would need. */
+  /** True for an unknown key. Unlike an invalid value, it loses nothing that other checks depend on. */
   readonly isUnknownKey: boolean;
 }
 
 export class Diagnostics {
-  /** Hears of every block that is read by a table of keys. */
+  /** Called for every block that is decoded with a key table. */
   onKeys?: (entries: ConfigEntries, keys: Readonly<Record<string, unknown>>) => void;
   readonly #errors: FoundError[] = [];
   readonly #warnings: string[] = [];
@@ -61,17 +61,17 @@ export class Diagnostics {
     this.#errors.push({ node, reason, spelling, isUnknownKey: false });
   }
 
-  /** What `takes` says ends the sentence `"key" takes ...`. */
+  /** Reports an invalid value. `takes` completes the sentence `"key" takes ...`. */
   wrongValue(node: ConfigNode, takes: string): void {
     this.error(node, wrongValue(node, takes));
   }
 
-  /** The same without showing what may be a secret. */
+  /** Like `wrongValue`, but names only the value's type, because the value may be a secret. */
   wrongKind(node: ConfigNode, takes: string): void {
     this.error(node, wrongKind(node, takes));
   }
 
-  /** Of the whole file, without a place. */
+  /** Adds a warning as given, without prefixing a location. */
   warning(text: string): void {
     this.#warnings.push(text);
   }
@@ -85,7 +85,7 @@ export class Diagnostics {
     this.warning(`${placeOf(node)}: invalid use of field ${quote(field)}: ${reason}`);
   }
 
-  /** A key that only gives its value to variables is no mistake. `reason` says more than that it is unknown. */
+  /** Reports an unknown key, unless it is used as a variable. `reason` replaces the default message. */
   unknownField(
     node: ConfigNode,
     field: string,
@@ -102,7 +102,7 @@ export class Diagnostics {
     this.error(node, `${quote(field)} is not supported yet`);
   }
 
-  /** A wrong type ends `work` and becomes an error; null then. */
+  /** Runs `work`. If it throws WrongType, records the error and returns null. */
   guard<T>(work: () => T): T | null {
     try {
       return work();
@@ -111,7 +111,7 @@ export class Diagnostics {
     }
   }
 
-  /** The same of what may take long. */
+  /** Like `guard`, for incremental work. */
   *guardGradual<T>(work: Gradual<T>): Gradual<T | null> {
     try {
       return yield* work;
@@ -120,7 +120,7 @@ export class Diagnostics {
     }
   }
 
-  /** Each member of a list that may be long, guarded by itself. */
+  /** Decodes each item of a possibly long list under its own `guard`, yielding between items. */
   *guardEach<T>(
     items: readonly ConfigNode[],
     work: (item: ConfigNode) => T,
@@ -141,7 +141,7 @@ export class Diagnostics {
     throw error;
   }
 
-  /** Warnings first, as the reference lists them. */
+  /** Throws if there are errors. The message lists the warnings first, as nats-server does. */
   throwIfErrors(): void {
     if (this.hasErrors) {
       const errors = this.#errors.map(({ node, reason }) => `${placeOf(node)}: ${reason}`);

@@ -1,4 +1,4 @@
-// Options while they are being read, and the form of a table of keys. What no key says keeps its default.
+// Defines the draft (mutable options under construction) and the decoders of top-level keys. Unset fields keep their defaults.
 
 import type { Gradual } from "../../base/gradual.ts";
 import {
@@ -12,20 +12,20 @@ import type { Diagnostics } from "./diagnostics.ts";
 
 export type Draft = { -readonly [Key in keyof Options]: Options[Key] } & {
   readonly accounts: AccountOptions[];
-  /** Names and nkeys of all users read so far, of accounts and of the authorization. */
+  /** The names and nkeys of all users decoded so far, from accounts and from the authorization block. */
   readonly userNames: Set<string>;
-  /** Empty: where clients connect. */
+  /** If empty, the client host is used. */
   httpHost: string;
-  /** As written: 0 is none, -1 any. */
+  /** As written in the file: 0 means no listener, and -1 any free port. */
   httpPort: number;
   httpsPort: number;
-  /** What is found at the accounts block as a whole is reported here. */
+  /** The location for errors about the accounts block as a whole. */
   accountsNode: ConfigNode | null;
-  /** The same of the operators. */
+  /** The location for errors about the operators. */
   operatorsNode: ConfigNode | null;
 };
 
-/** Takes one key's value into the draft. `key` is as it was written. */
+/** Decodes one key's value into the draft. `key` is spelled as in the file. */
 export type KeyReader = (
   node: ConfigNode,
   draft: Draft,
@@ -33,14 +33,14 @@ export type KeyReader = (
   key: string,
 ) => void;
 
-/** The same of a key that may hold very much. */
+/** Like `KeyReader`, for a key whose value may be very large and is decoded incrementally. */
 export type LongKeyReader = (
   node: ConfigNode,
   draft: Draft,
   diagnostics: Diagnostics,
 ) => Gradual<void>;
 
-/** By lower-case key. */
+/** Decoders keyed by lower-case name. */
 export type KeyTable = Readonly<Record<string, KeyReader>>;
 
 export function newDraft(): Draft {
@@ -56,7 +56,7 @@ export function newDraft(): Draft {
   };
 }
 
-/** The draft as Options; the draft's own fields end here. */
+/** Converts the draft to Options, dropping the fields that only the draft has. */
 export function finished(draft: Draft): Options {
   const {
     httpHost,
@@ -78,7 +78,7 @@ export function finished(draft: Draft): Options {
   };
 }
 
-/** The same reader under several names. */
+/** Registers one decoder under several names. */
 export function named(names: readonly string[], reader: KeyReader): KeyTable {
   return Object.fromEntries(names.map((name) => [name, reader]));
 }

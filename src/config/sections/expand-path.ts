@@ -1,4 +1,4 @@
-// Paths of files as people write them: with variables of the environment, and ~ for their home.
+// Expands environment variables and a leading ~ in the credentials path of a leaf node remote.
 
 import { ConfigError } from "../config-error.ts";
 import type { LeafnodeRemote } from "../options/leafnode-options.ts";
@@ -9,7 +9,7 @@ export function withExpandedPath(remote: LeafnodeRemote, environment: Environmen
   return file === null ? remote : { ...remote, credentialsFile: expandPath(file, environment) };
 }
 
-/** Throws ConfigError without a home to put for ~. */
+/** Throws ConfigError if the path starts with ~ and $HOME is not set. */
 function expandPath(path: string, environment: Environment): string {
   const expanded = path.replace(
     /\$(?:\{([^{}]*)\}|([A-Za-z0-9_]+))/g,

@@ -1,4 +1,4 @@
-// Takes a value of the tree as the type its key needs, whatever it looks like, or throws WrongType.
+// Converts a value in the configuration tree to the type that its key requires, or throws WrongType.
 
 import { isPort, portForm } from "../options/port.ts";
 import { isPublicKey, type PublicKeyRole } from "../options/public-key.ts";
@@ -9,7 +9,7 @@ import { alternatives, wrongKind, wrongValue } from "./wrong-value.ts";
 
 export const durationForm = 'a duration like "30s" or "1h30m"';
 
-/** Digits, dates and booleans are text here, spelt as they were written. */
+/** Numbers, dates and booleans are also accepted as strings, spelled as in the file. */
 export function stringOf(node: ConfigNode): string {
   const text = takeText(node);
   if (text !== null) {
@@ -20,7 +20,7 @@ export function stringOf(node: ConfigNode): string {
   throw new WrongType(node, wrongKind(node, takes));
 }
 
-/** Empty counts as not given. */
+/** Returns null for an empty string. */
 export function stringOrNull(node: ConfigNode): string | null {
   const text = stringOf(node);
   return text === "" ? null : text;
@@ -33,7 +33,7 @@ const publicKeyForms: Readonly<Record<PublicKeyRole, string>> = {
   user: "a user public key (U...)",
 };
 
-/** It is not shown when it is wrong: it may be the secret key. */
+/** The error message omits an invalid value, because it may be the secret seed. */
 export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
   const text = stringOf(node);
   if (!isPublicKey(text, role)) {
@@ -42,7 +42,7 @@ export function publicKeyOf(node: ConfigNode, role: PublicKeyRole): string {
   return text;
 }
 
-/** One of these words; upper and lower case are the same. */
+/** Returns the matching word from `words`, ignoring case. */
 export function choiceOf<Word extends string>(node: ConfigNode, words: readonly Word[]): Word {
   const text = textOf(node)?.toLowerCase();
   const found = words.find((word) => word.toLowerCase() === text);
@@ -87,7 +87,7 @@ export function integerBetween(
   return value;
 }
 
-/** As written: -1 is any free port. */
+/** Returns the port as written, where -1 means any free port. */
 export function portOf(node: ConfigNode): number {
   const port = integerOf(node, portForm);
   if (!isPort(port)) {
@@ -110,7 +110,7 @@ export function entriesOf(node: ConfigNode, takes = "a block"): ConfigEntries {
   return node.content.entries;
 }
 
-/** One text, or a list of them. */
+/** Accepts one string or a list of strings. */
 export function stringsOf(node: ConfigNode): readonly string[] {
   if (node.content.kind === "map") {
     throw new WrongType(node, wrongKind(node, "a string or a list of strings"));
@@ -120,7 +120,7 @@ export function stringsOf(node: ConfigNode): readonly string[] {
     : [stringOf(node)];
 }
 
-/** A text under each key. */
+/** Reads a block whose values are all strings. */
 export function textsOf(
   node: ConfigNode,
   diagnostics: Diagnostics,
@@ -132,7 +132,7 @@ export function textsOf(
   return Object.fromEntries(texts);
 }
 
-/** A plain integer counts seconds, and is warned of. */
+/** Returns milliseconds. A plain integer is taken as seconds, with a warning. */
 export function durationOf(
   node: ConfigNode,
   field: string,
@@ -148,7 +148,7 @@ export function durationOf(
   return seconds * 1000;
 }
 
-/** Up to 100, with or without the sign. */
+/** Reads a percentage from `min` to 100, with or without the % sign. */
 export function percentOf(
   node: ConfigNode,
   min: 0 | 1,
@@ -162,7 +162,7 @@ export function percentOf(
   return percent;
 }
 
-/** Only with a unit, not a number of seconds. */
+/** Reads a duration with a unit and returns milliseconds. A plain number of seconds is rejected. */
 export function exactDurationOf(node: ConfigNode): number {
   const millis = durationIn(node);
   if (millis === null) {
@@ -171,7 +171,7 @@ export function exactDurationOf(node: ConfigNode): number {
   return millis;
 }
 
-/** Seconds as a number, also with a fraction, or a duration. */
+/** Reads whole or fractional seconds, or a duration, and returns seconds. */
 export function secondsOf(node: ConfigNode): number {
   const { content } = node;
   const millis = durationIn(node);
@@ -184,7 +184,7 @@ export function secondsOf(node: ConfigNode): number {
   return Number(content.value);
 }
 
-/** In milliseconds. `2m` without quotes is two minutes here, and two million where a size is wanted. */
+/** Returns milliseconds. An unquoted `2m` means two minutes here, but two million where a size is expected. */
 function durationIn(node: ConfigNode): number | null {
   const text = textOf(node);
   if (text === null || (node.content.kind !== "string" && !/[a-z]/i.test(text))) {
@@ -194,7 +194,7 @@ function durationIn(node: ConfigNode): number | null {
   return duration.ok ? duration.value : null;
 }
 
-/** For a look at it: it stays what it is. */
+/** Returns a scalar's source text without marking the node as text, unlike `takeText`. */
 function textOf({ content }: ConfigNode): string | null {
   switch (content.kind) {
     case "null":
@@ -208,7 +208,7 @@ function textOf({ content }: ConfigNode): string | null {
   }
 }
 
-/** The value as a person would write it, for texts that repeat it. */
+/** Formats a value for messages that quote it. */
 export function formatValue(node: ConfigNode): string {
   const content = node.content;
   switch (content.kind) {

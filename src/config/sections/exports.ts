@@ -1,4 +1,4 @@
-// What an account offers to others: streams and services.
+// Decodes an account's stream and service exports.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { ExportOptions, LatencyOptions } from "../options/options.ts";
@@ -26,7 +26,7 @@ const responseTypes = {
   chunked: "chunked",
 } as const;
 
-/** What was read of one export so far, and where what only a service may have was read. */
+/** A partly decoded export. Service-only settings keep their nodes, so that an error can report their location. */
 interface Reading {
   stream: string | null;
   service: string | null;
@@ -48,7 +48,7 @@ export function* decodeExports(
   return exports.filter((one) => one !== null);
 }
 
-/** Null when it names neither stream nor service: the reference passes over those too. */
+/** Returns null if the entry names neither a stream nor a service. nats-server also ignores such entries. */
 function decodeExport(entries: ConfigEntries, diagnostics: Diagnostics): ExportOptions | null {
   const reading: Reading = {
     stream: null,
@@ -146,7 +146,7 @@ function refuseServiceParts(reading: Reading, diagnostics: Diagnostics): void {
   }
 }
 
-/** A subject alone, sampling everything, or a map with sampling and subject. */
+/** Accepts a subject, which samples every request, or a block with sampling and subject. */
 function decodeLatency(node: ConfigNode, diagnostics: Diagnostics): LatencyOptions | null {
   if (node.content.kind !== "map") {
     return { sampling: 100, subject: stringOf(node) };

@@ -1,4 +1,4 @@
-// The gateway block: where servers of other clusters come in, and where these clusters are.
+// Decodes the gateway block: the gateway listener and the addresses of the other clusters.
 
 import {
   defaultGatewayOptions,
@@ -52,7 +52,7 @@ const remoteKeys: BlockKeys<RemoteGatewayOptions> = {
   },
 };
 
-/** A block that neither names a gateway nor has a port for one is none. */
+/** A block with neither a name nor a port is treated as absent. */
 export function readGateway(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const reading: Writable<GatewayOptions> = { ...defaultGatewayOptions };
   readBlock(node, keys, reading, diagnostics);

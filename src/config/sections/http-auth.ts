@@ -1,4 +1,4 @@
-// The http_auth block: who may see the monitoring port.
+// Decodes the http_auth block, which sets the credentials for the monitoring port.
 
 import type { HttpLogin } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
@@ -17,7 +17,7 @@ const keys: BlockKeys<HttpLogin> = {
   }),
 };
 
-/** An unset variable must not open the port: both have to be something. */
+/** Both the user and the password must be non-empty, so that an empty variable cannot leave the port unprotected. */
 export function decodeHttpAuth(node: ConfigNode, diagnostics: Diagnostics): HttpLogin | null {
   const login = { user: "", password: "" };
   readBlock(node, keys, login, diagnostics);

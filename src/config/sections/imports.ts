@@ -1,4 +1,4 @@
-// What an account takes from others: their streams and services, perhaps under other subjects.
+// Decodes an account's stream and service imports, which may be mapped to different local subjects.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { ImportOptions } from "../options/options.ts";
@@ -32,7 +32,7 @@ export function* decodeImports(
     if (read?.kind !== "service") {
       return read;
     }
-    // One subject can ask several accounts, but each only once.
+    // One local subject may import services from several accounts, but from each account only once.
     const which = JSON.stringify([read.account, localSubject(read)]);
     const same = services.get(which);
     if (same === undefined) {
@@ -52,7 +52,7 @@ function localSubject(imported: ImportOptions): string {
   return imported.to ?? imported.subject;
 }
 
-/** Null when it names neither stream nor service: the reference passes over those too. */
+/** Returns null if the entry names neither a stream nor a service. nats-server also ignores such entries. */
 function decodeImport(entries: ConfigEntries, diagnostics: Diagnostics): ImportOptions | null {
   const reading: Reading = {
     stream: null,

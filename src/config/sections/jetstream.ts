@@ -1,4 +1,4 @@
-// The jetstream block: where streams are kept, how much of them, how surely.
+// Decodes the jetstream block: storage location, limits, encryption and sync settings.
 
 import {
   type BatchLimitOptions,
@@ -132,13 +132,13 @@ export function readJetStream(node: ConfigNode, draft: Draft, diagnostics: Diagn
       : { ...draft.jetStream, isEnabled: isJetStreamOn(node) };
 }
 
-/** store_dir at the top level. */
+/** Decodes store_dir at the top level. */
 export function readStoreDir(node: ConfigNode, draft: Draft): void {
   refuseSecondStoreDir(draft.jetStream.storeDir, node);
   draft.jetStream = { ...draft.jetStream, storeDir: stringOrNull(node) };
 }
 
-/** The word that switches it on or off, for the server and for an account. */
+/** Reads the boolean or word that enables or disables JetStream for the server or an account. */
 export function isJetStreamOn(node: ConfigNode): boolean {
   const { content } = node;
   if (content.kind === "boolean") {
@@ -167,7 +167,7 @@ function refuseSecondStoreDir(former: string | null, node: ConfigNode): void {
   }
 }
 
-/** Bytes: a number, or a text like 10G. */
+/** Reads a size in bytes: a number, or a string like "10G". */
 function sizeOf(node: ConfigNode): number {
   const takes = 'a size like 10GB or "10G"';
   if (node.content.kind !== "string") {
@@ -182,7 +182,7 @@ function sizeOf(node: ConfigNode): number {
   return text === "" ? 0 : size;
 }
 
-/** Less than nothing asks for the default. */
+/** A negative size selects the default, which is represented by null. */
 function nonNegative(size: number): number | null {
   return size < 0 ? null : size;
 }

@@ -1,4 +1,4 @@
-// The hubs of the leafnodes block: where each is, which account meets it here, and how it is spoken to.
+// Decodes the remotes of the leafnodes block: each hub's URLs, the local account, credentials and connection settings.
 
 import { parseOrigin } from "../../base/http-origin.ts";
 import {
@@ -136,7 +136,7 @@ export function decodeRemotes(
   );
 }
 
-/** Null with an error found when it cannot be used. */
+/** Decodes one remote and records its errors. `known` holds the identities of earlier remotes, to detect duplicates. */
 function remoteOf(
   node: ConfigNode,
   known: Set<string>,
@@ -193,7 +193,7 @@ function proxyError({ proxy, urls: all, tls }: LeafnodeRemote): string | null {
     return `proxy URL scheme must be http or https, got: ${scheme}`;
   }
   if (scheme === "https") {
-    // It would be told in clear who comes.
+    // The connection to the proxy would not use TLS, so the proxy credentials would be sent in plaintext.
     return "HTTPS proxies are not supported yet";
   }
   if (proxy.timeoutMillis < 0) {

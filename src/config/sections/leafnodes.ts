@@ -1,4 +1,4 @@
-// The leafnodes block: where leaf nodes come in and who they are, and the hubs that this server is a leaf node of.
+// Decodes the leafnodes block: the listener, the authorization of incoming leaf nodes, and the remotes.
 
 import {
   defaultLeafnodeOptions,
@@ -131,7 +131,7 @@ const loginKeys: BlockKeys<Login> = {
   },
 };
 
-/** Without a port nothing listens; the hubs are dialled all the same. */
+/** Without a port there is no listener, but the remotes are still dialled. */
 export function readLeafnodes(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const reading: Writable<LeafnodeOptions> = { ...defaultLeafnodeOptions };
   readBlock(node, keys, reading, diagnostics);

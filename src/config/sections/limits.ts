@@ -1,4 +1,4 @@
-// Top-level keys that bound what clients may do and how long things may take. Zero asks for the default.
+// Decodes the top-level keys for client limits and timeouts. For most of them, 0 selects the default.
 
 import { defaultOptions, type Options } from "../options/options.ts";
 import type { ConfigNode } from "../syntax/tree.ts";

@@ -1,4 +1,4 @@
-// What every block of links between servers has: where it listens, and addresses of others.
+// Decodes the settings common to the cluster, gateway and leafnodes blocks, such as the listen address and server URLs.
 
 import type { LinkUrl, MeshOptions } from "../options/link-options.ts";
 import { parseLinkUrl, withoutLogin } from "../options/link-url.ts";
@@ -14,7 +14,7 @@ type LinkOptions = Pick<
   "listen" | "advertise" | "writeDeadlineMillis" | "writeTimeout"
 >;
 
-/** While a block is read, its address is as written: no host, port 0 for none, -1 for any. See listenOf. */
+/** While a block is decoded, its address is kept as written: port 0 means none and -1 any. `listenOf` converts it. */
 const nowhere: ListenOptions = { host: "", port: 0 };
 
 const host: BlockKey<LinkOptions> = (reading, node) => {
@@ -39,7 +39,7 @@ export const linkKeys: BlockKeys<LinkOptions> = {
   },
 };
 
-/** Where a listener shall be that was written so; null without a port. */
+/** Converts an address as written to a listen address. Returns null if it has no port. */
 export function listenOf(written: ListenOptions | null): ListenOptions | null {
   if (written === null || written.port === 0) {
     return null;
@@ -48,7 +48,7 @@ export function listenOf(written: ListenOptions | null): ListenOptions | null {
   return { host: name || defaultOptions.client.host, port: port === -1 ? 0 : port };
 }
 
-/** Addresses of other servers, each once. */
+/** Decodes the URLs of other servers, and drops duplicates with a warning. */
 export function decodeUrls(
   items: readonly ConfigNode[],
   kind: "route" | "gateway" | "leafnode",

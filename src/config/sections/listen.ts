@@ -1,4 +1,4 @@
-// Where to listen: a port, or host and port in one text.
+// Decodes a listen address, which is either a port or a "host:port" string.
 
 import { isPort } from "../options/port.ts";
 import type { ConfigNode } from "../syntax/tree.ts";
@@ -11,7 +11,7 @@ export interface HostPort {
   readonly port: number;
 }
 
-/** Null with an error found when it cannot be read. */
+/** Records an error and returns null if the address is invalid. */
 export function decodeListen(node: ConfigNode, diagnostics: Diagnostics): HostPort | null {
   if (node.content.kind === "integer") {
     return { host: "", port: portOf(node) };
@@ -24,7 +24,7 @@ export function decodeListen(node: ConfigNode, diagnostics: Diagnostics): HostPo
   return { host: parts.host, port: Number(parts.port) };
 }
 
-/** An IPv6 address stands in brackets. Null when there is no single port. */
+/** An IPv6 address must be in brackets. Returns null unless exactly one colon separates the host and the port. */
 export function splitHostPort(text: string): { host: string; port: string } | null {
   const parts = /^(?:\[([^[\]]*)\]|([^[\]:]*)):([^[\]:]*)$/.exec(text);
   return parts === null ? null : { host: parts[1] ?? parts[2] ?? "", port: parts[3] ?? "" };

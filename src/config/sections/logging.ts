@@ -1,4 +1,4 @@
-// Top-level keys of the log: what is written, how, and where.
+// Decodes the top-level keys for the log's level, format and destination.
 
 import { parseSyslogAddress, syslogForm } from "../../base/syslog-address.ts";
 import type { LogOptions } from "../options/options.ts";
@@ -25,7 +25,7 @@ function addressOf(node: ConfigNode): string | null {
 export const loggingKeys: KeyTable = {
   debug: log((node) => ({ isDebug: booleanOf(node) })),
   trace: log((node) => ({ isTrace: booleanOf(node) })),
-  // Both of these switch tracing itself too, off as well as on.
+  // These two keys also set `trace`, to false as well as to true.
   trace_verbose: log((node) => ({ isTraceVerbose: booleanOf(node), isTrace: booleanOf(node) })),
   trace_headers: log((node) => ({ traceHeaders: booleanOf(node), isTrace: booleanOf(node) })),
   logtime: log((node) => ({ logTime: booleanOf(node) })),

@@ -1,4 +1,4 @@
-// Subject mappings, of an account or at top level: a source and where its messages go, perhaps by weight and cluster.
+// Decodes subject mappings at the top level or in an account. Destinations may be weighted or limited to a cluster.
 
 import { isValidSubject } from "../../subjects/subject.ts";
 import { SubjectTransform } from "../../subjects/transform.ts";
@@ -69,7 +69,7 @@ const keys: BlockKeys<Reading> = {
   cluster: field("cluster", stringOf),
 };
 
-/** Null with an error found. */
+/** Records an error and returns null if the destination is invalid. */
 function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): MappingDestination | null {
   const reading: Writable<Reading> = { destination: "", weight: null, cluster: null };
   const entries = entriesOf(node, "a block with destination and weight");
@@ -77,7 +77,7 @@ function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): MappingD
   readEntries(entries, keys, reading, diagnostics, unknown);
   const strangers = entries.filter(({ key }) => !Object.hasOwn(keys, key.toLowerCase()));
   for (const stranger of strangers.filter(({ isUsedVariable }) => isUsedVariable)) {
-    // Nothing but what belongs there, as the reference has it.
+    // As in nats-server, an unknown key is an error here even if it is used as a variable.
     diagnostics.error(stranger, unknown(stranger.key));
   }
   if (strangers.length > 0) {
@@ -91,7 +91,7 @@ function decodeDestination(node: ConfigNode, diagnostics: Diagnostics): MappingD
   return { destination, weight, cluster: cluster === "" ? null : cluster };
 }
 
-/** Weights count for each cluster on its own. */
+/** Weights are summed separately for each cluster. */
 function destinationsError(
   source: string,
   destinations: readonly MappingDestination[],

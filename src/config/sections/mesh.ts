@@ -1,5 +1,4 @@
-// What the blocks of clusters and gateways have in common beyond all links: one login for all, TLS, and how often others are
-// dialled.
+// Decodes the settings that only the cluster and gateway blocks share: a single login, TLS, pings and connection retries.
 
 import { atOnce } from "../../base/gradual.ts";
 import type { MeshOptions } from "../options/link-options.ts";
@@ -24,7 +23,7 @@ export const meshKeys: BlockKeys<MeshOptions> = {
   ping_max: field("pingMax", integerOf),
 };
 
-/** Lost servers are to be noticed: pings come at least so often. */
+/** Returns a decoder that caps the ping interval at `longestSeconds`, so that a failed server is detected promptly. */
 export function pingInterval(
   what: "Cluster" | "Gateway",
   links: "routes" | "gateways",
@@ -42,7 +41,7 @@ export function pingInterval(
   };
 }
 
-/** Null when there is none. */
+/** Returns null if the name is empty. */
 export function nameOf(
   node: ConfigNode,
   what: "cluster" | "gateway",
@@ -55,7 +54,7 @@ export function nameOf(
   return name;
 }
 
-/** One user and password for all. What the block says of permissions is given back. */
+/** Decodes the single user and password that all servers share. Returns the permissions given in the block, if any. */
 export function readLogin(
   reading: Writable<MeshOptions>,
   node: ConfigNode,

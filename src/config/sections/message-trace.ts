@@ -1,4 +1,4 @@
-// Where an account sends traces of messages whose `traceparent` asks for one, and of how many of them.
+// Decodes an account's destination and sampling rate for the traces that a `traceparent` header requests.
 
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
 import type { MessageTraceOptions } from "../options/options.ts";
@@ -8,7 +8,7 @@ import { type BlockKeys, readEntries, type Writable } from "./block-keys.ts";
 import type { Diagnostics } from "./diagnostics.ts";
 import { percentOf, stringOf } from "./expect.ts";
 
-/** A destination alone, tracing all, or a map with destination and sampling. Null traces nothing. */
+/** Accepts a subject, which samples every message, or a block with dest and sampling. Null means no tracing. */
 export function decodeMessageTrace(
   node: ConfigNode,
   key: string,

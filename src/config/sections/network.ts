@@ -1,4 +1,4 @@
-// Top-level keys of listeners and of the files that tell where they are: clients, their TLS, monitoring, pid and ports.
+// Decodes the top-level keys for the client listener, its TLS, the monitoring port, and the PID and ports files.
 
 import { clientPort } from "../flags.ts";
 import { defaultOptions } from "../options/options.ts";

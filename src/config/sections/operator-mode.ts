@@ -1,5 +1,4 @@
-// Who may define accounts instead of this file: operators whose tokens are trusted, and where the tokens of their accounts
-// come from. What a token says is not read here.
+// Decodes the operator mode keys: the trusted operators and the account resolver. The JWTs themselves are decoded elsewhere.
 
 import { decoratedValues } from "../../base/decorated-text.ts";
 import { DiskError } from "../../base/server-error.ts";
@@ -25,14 +24,14 @@ import {
 } from "./expect.ts";
 import { decodeLinkTls } from "./tls.ts";
 
-/** How every token begins. */
+/** Every JWT starts with this text. */
 const jwtPrefix = "eyJ";
 const memoryForm = /^mem(?:ory)?$/i;
 const urlForm = /^url\(\s*"?([^\s"]+)"?\s*\)$/i;
 const defaultIntervalMillis = 60_000;
 const defaultTimeoutMillis = 2000;
 
-/** Several keys say parts of it. */
+/** Returns a decoder that merges one key's result into the operator mode options, which several keys contribute to. */
 function part(
   read: (node: ConfigNode, diagnostics: Diagnostics) => Partial<OperatorModeOptions>,
 ): KeyReader {
@@ -75,7 +74,7 @@ export const operatorModeKeys: KeyTable = {
   default_sentinel: part((node) => ({ defaultSentinel: stringOf(node) || null })),
 };
 
-/** An operator stands in the configuration itself, or in a file that it names. */
+/** Loads the operator JWTs. Each entry is either a JWT or the path of a file that contains one. */
 export function readOperators(draft: Draft, disk: ConfigDisk, diagnostics: Diagnostics): void {
   const { operatorMode, operatorsNode: node } = draft;
   if (operatorMode === null) {

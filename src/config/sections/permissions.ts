@@ -1,4 +1,4 @@
-// The permissions block of a user, an account or the authorization: what may be published, subscribed and answered.
+// Decodes the publish, subscribe and response permissions of a user, an account or the authorization block.
 
 import { isValidSubject } from "../../subjects/subject.ts";
 import type { PermissionOptions, SubjectLists } from "../options/options.ts";
@@ -53,7 +53,7 @@ export function decodePermissions(
     responses: null,
   };
   readEntries(entries, keys, reading, diagnostics, unknownReason);
-  // Who may answer, and was allowed nothing by name, may publish nothing else.
+  // With allow_responses and no publish allow list, the user may publish only responses.
   if (reading.responses !== null && reading.publish.allow === null) {
     reading.publish = { ...reading.publish, allow: [] };
   }
@@ -74,7 +74,7 @@ function listKeys(takesQueues: boolean): BlockKeys<SubjectLists> {
   };
 }
 
-/** A map with allow and deny, or in the old style only what is allowed. */
+/** Accepts a block with allow and deny, or the older form that gives only the allowed subjects. */
 function decodeLists(
   node: ConfigNode,
   takesQueues: boolean,
@@ -95,7 +95,7 @@ function decodeLists(
   return lists;
 }
 
-/** An empty list allows everything, as no list does. */
+/** An empty allow list allows everything, like an absent one. */
 function allowOf(subjects: readonly string[]): readonly string[] | null {
   return subjects.length === 0 ? null : subjects;
 }
@@ -116,7 +116,7 @@ export function decodeSubjects(
   return subjects;
 }
 
-/** A boolean alone was hardly meant as a subject. */
+/** Rejects a bare boolean, which is unlikely to be meant as a subject. */
 function subjectsOf(node: ConfigNode, diagnostics: Diagnostics): readonly string[] {
   if (node.content.kind === "boolean") {
     diagnostics.wrongValue(node, "a subject, a list of subjects, or a block with allow and deny");
@@ -125,7 +125,7 @@ function subjectsOf(node: ConfigNode, diagnostics: Diagnostics): readonly string
   return diagnostics.guard(() => stringsOf(node)) ?? [];
 }
 
-/** Null when it may stand in a permission. A queue stands behind its subject. */
+/** Returns an error message, or null if the entry is valid. A queue name may follow the subject if `takesQueues` is set. */
 export function subjectError(subject: string, takesQueues: boolean): string | null {
   if (isValidSubject(subject)) {
     return null;
@@ -140,7 +140,7 @@ export function subjectError(subject: string, takesQueues: boolean): string | nu
   return isValidSubject(queue) ? null : `queue ${quote(queue)} is not a valid queue`;
 }
 
-/** true, false, or a map with max and expires; 0 is the default and below 0 no limit. */
+/** Accepts true, false, or a block with max and expires, in which 0 selects the default and a negative value means no limit. */
 function decodeResponses(node: ConfigNode, diagnostics: Diagnostics): Responses | null {
   if (node.content.kind === "boolean") {
     return node.content.value ? defaultResponses : null;

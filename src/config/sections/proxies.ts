@@ -1,4 +1,4 @@
-// The proxies block: by whose signature it is believed that a client came through a trusted proxy.
+// Decodes the proxies block, which lists the public keys whose signature proves that a client came through a trusted proxy.
 
 import { isSignerKey } from "../options/public-key.ts";
 import type { ConfigNode } from "../syntax/tree.ts";

@@ -1,4 +1,4 @@
-// Top-level keys by which a server is known: its name, tags, metadata and feature flags.
+// Decodes the top-level keys that describe a server: its name, tags, metadata and feature flags.
 
 import type { ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -14,7 +14,7 @@ function readServerName(node: ConfigNode, draft: Draft, diagnostics: Diagnostics
   draft.serverName = name === "" ? null : name;
 }
 
-/** Tags are lower case and stand once each. */
+/** Tags are converted to lower case and deduplicated. */
 function readTags(node: ConfigNode, draft: Draft): void {
   const tags = stringsOf(node).map((tag) => tag.trim().toLowerCase());
   draft.serverTags = [...new Set([...draft.serverTags, ...tags.filter((tag) => tag !== "")])];

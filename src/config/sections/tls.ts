@@ -1,4 +1,4 @@
-// The tls block of a listener. Its files are read when the server starts, and at each reload.
+// Decodes a tls block. The files that it names are read later, at start-up and on each reload.
 
 import { cipherSuites, curves, laterSuites } from "../options/cipher-suites.ts";
 import type { DialTlsOptions } from "../options/link-options.ts";
@@ -22,7 +22,7 @@ import type { Diagnostics } from "./diagnostics.ts";
 import { booleanOf, entriesOf, integerOf, itemsOf, secondsOf, stringOf } from "./expect.ts";
 import { isOff } from "./unsupported.ts";
 
-/** Who the other side is: clients that come in, servers that come in and are dialled, or servers that only are dialled. */
+/** The peers that a block applies to: incoming clients, servers in both directions, or only outgoing connections. */
 type TlsPeers = "clients" | "servers" | "dialled";
 
 type Reading = { -readonly [Key in keyof TlsOptions]: TlsOptions[Key] } & {
@@ -38,7 +38,7 @@ type Reading = { -readonly [Key in keyof TlsOptions]: TlsOptions[Key] } & {
 
 type TlsKey = BlockKey<Reading>;
 
-/** As long as clients that begin with the handshake need to be heard. */
+/** The wait for a client's ClientHello before falling back to a plaintext INFO, with `handshake_first: auto`. */
 const autoFallbackMillis = 50;
 const pinnedKey = /^[0-9a-f]{64}$/;
 const ocspReason = "is not supported: this runtime has no OCSP";
@@ -139,14 +139,14 @@ const readers: BlockKeys<Reading> = {
 const pinnedForm =
   "does not look like hex-encoded sha256 of DER encoded SubjectPublicKeyInfo" as const;
 
-/** Revoked certificates cannot be told here, so nobody shall think that they are. */
+/** Rejects OCSP settings unless they are off. OCSP is unsupported, and operators must not assume that revocation is checked. */
 export function refuseOcsp(node: ConfigNode, diagnostics: Diagnostics): void {
   if (!isOff(node, plainValue)) {
     diagnostics.error(node, `${quote(node.key)} ${ocspReason}`);
   }
 }
 
-/** Of a listener for clients. Null with errors found when it cannot be had so. */
+/** Decodes the block of a listener for incoming clients. Records an error and returns null if it is unusable. */
 export function decodeTls(node: ConfigNode, diagnostics: Diagnostics): TlsOptions | null {
   const reading = readTls(node, "clients", diagnostics);
   return reading && finished(reading);
@@ -157,7 +157,7 @@ export interface LinkTls {
   readonly checksKnownUrls: boolean;
 }
 
-/** Of links between servers: each shows the other a certificate, so both sides are checked. */
+/** Decodes the block of a link between servers. Both sides present a certificate, so verification is always enabled. */
 export function decodeLinkTls(
   node: ConfigNode,
   peers: "servers" | "dialled",
@@ -283,7 +283,9 @@ function pairOf(node: ConfigNode, diagnostics: Diagnostics): CertificateFiles {
   return files;
 }
 
-/** Null: the greeting comes first. 0: the handshake does, whatever happens. Undefined: neither was said. */
+/**
+ * Reads handshake_first: null if INFO is sent first, 0 if there is no fallback, else the fallback delay. Undefined if invalid.
+ */
 function fallbackOf({ content }: ConfigNode): number | null | undefined {
   if (content.kind === "boolean") {
     return content.value ? 0 : null;

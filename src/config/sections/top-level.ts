@@ -1,4 +1,4 @@
-// The keys of a whole configuration: which section reads which, and what is left is refused.
+// Dispatches each top-level configuration key to its decoder, and rejects unknown and unsupported keys.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
@@ -90,7 +90,7 @@ export const topLevelKeys: readonly string[] = [
   ...unbuiltTopKeys.keys(),
 ];
 
-/** All that can be read is read; what is wrong is in the findings. */
+/** Decodes every key that it can, and records the errors in `diagnostics`. */
 export function* decodeTopLevel(entries: ConfigEntries, diagnostics: Diagnostics): Gradual<Draft> {
   const draft = newDraft();
   for (const node of entries) {

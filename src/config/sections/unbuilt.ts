@@ -1,10 +1,10 @@
-// What the configuration language has for features that are not built: their keys, the keys of their blocks, and when
-// a value switches the feature off. When a feature is built, its row leaves this table for a decoder of its own.
+// Lists the nats-server configuration keys for features that Midge does not implement, with the keys of their blocks. When a
+// feature is implemented, its row is replaced by a decoder.
 
 export interface UnbuiltKey {
-  /** The keys of its block; null when its value is no block, or one of free keys. */
+  /** The valid keys of its block. Null if the value is not a block, or is a block with arbitrary keys. */
   readonly blockKeys: ReadonlySet<string> | null;
-  /** An empty block does nothing. */
+  /** Whether an empty block leaves the feature disabled. */
   readonly isOffWhenEmpty: boolean;
 }
 

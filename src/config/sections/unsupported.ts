@@ -1,5 +1,5 @@
-// Refuses keys of features that are not built, so that nobody believes them in force; but not where the value switches
-// the feature off anyway.
+// Rejects the keys of unimplemented features, so that operators do not assume they are in effect. A value that disables the
+// feature is accepted.
 
 import type { ConfigEntries, ConfigNode } from "../syntax/tree.ts";
 import type { Diagnostics } from "./diagnostics.ts";
@@ -55,7 +55,7 @@ export function isOff(node: ConfigNode, unbuilt: UnbuiltKey): boolean {
   }
 }
 
-/** enabled: false, whatever else the block says. */
+/** Returns true if the block has `enabled: false`, regardless of its other keys. */
 function isSwitchedOff(entries: ConfigEntries): boolean {
   return entries.some(
     ({ key, content }) => switchName.test(key) && content.kind === "boolean" && !content.value,

@@ -1,4 +1,4 @@
-// The list of users of an account or of the authorization: by name and password, or by nkey.
+// Decodes the users of an account or of the authorization block. A user has either a name and password or an nkey.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { ConnectionType, PermissionOptions, UserOptions } from "../options/options.ts";
@@ -24,7 +24,7 @@ const connectionTypes: readonly ConnectionType[] = [
   "IN_PROCESS",
 ];
 
-/** Null with an error found when the list as a whole cannot be used. */
+/** Records an error and returns null if the list or any user in it is invalid. */
 export function* decodeUsers(
   node: ConfigNode,
   diagnostics: Diagnostics,
@@ -123,7 +123,7 @@ function decodeConnectionTypes(
   return connectionTypes.filter((type) => types.includes(type));
 }
 
-/** Those without permissions of their own get the defaults. */
+/** Applies the default permissions to the users that have none of their own. */
 export function withDefaults(
   users: readonly UserOptions[],
   permissions: PermissionOptions | null,

@@ -1,5 +1,4 @@
-// The websocket block: where browsers and others connect with NATS inside websocket frames, which pages may do so, and
-// how they say who they are.
+// Decodes the websocket block: the listener, the allowed origins and the authentication of WebSocket clients.
 
 import { defaultOptions } from "../options/options.ts";
 import { defaultWebsocketOptions, type WebsocketOptions } from "../options/websocket-options.ts";
@@ -29,7 +28,7 @@ import {
 import { decodeListen } from "./listen.ts";
 import { decodeTls } from "./tls.ts";
 
-/** The port as written: 0 is none, -1 any. */
+/** While the block is decoded, the port is kept as written: 0 means none and -1 any free port. */
 type Reading = Writable<WebsocketOptions>;
 
 type WebsocketKey = BlockKey<WebsocketOptions>;
@@ -84,7 +83,7 @@ const readers: BlockKeys<WebsocketOptions> = {
   },
 };
 
-/** Without a port there is no listener, whatever else the block says; as in the reference. */
+/** As in nats-server, there is no listener without a port, regardless of the other keys. */
 export function readWebsocket(node: ConfigNode, draft: Draft, diagnostics: Diagnostics): void {
   const options: Reading = { ...defaultWebsocketOptions };
   readBlock(node, readers, options, diagnostics);
@@ -109,7 +108,7 @@ const loginKeys: BlockKeys<WebsocketOptions> = {
   timeout: field("authTimeoutMillis", authTimeoutOf),
 };
 
-/** What is no number counts as one second, as in the reference. */
+/** As in nats-server, a value that is not a number counts as one second. */
 function authTimeoutOf({ content }: ConfigNode): number {
   return content.kind === "integer" || content.kind === "float"
     ? Number(content.value) * 1000

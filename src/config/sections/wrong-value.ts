@@ -1,4 +1,4 @@
-// The one text for a value that its key does not take: which key, what it takes, what it got.
+// Builds the error message for an invalid value, which names the key, the expected value and the actual one.
 
 import { withoutLogin } from "../options/link-url.ts";
 import { parseInteger } from "../syntax/quantity.ts";
@@ -18,17 +18,17 @@ const kinds: Readonly<Record<ConfigContent["kind"], string>> = {
 const longestShown = 60;
 const booleanWord = /^(?:true|false|on|off|yes|no)$/i;
 
-/** `takes` ends the sentence: `"port" takes ...`. The value is shown: not for keys that may hold a secret. */
+/** `takes` completes the sentence `"port" takes ...`. The value is shown, so do not use this for keys that may hold a secret. */
 export function wrongValue(node: ConfigNode, takes: string): string {
   return sentence(node, takes, valueIn(node.content));
 }
 
-/** The same where a list, a block or a key was wanted: text in its place may be a secret, and is not shown. */
+/** Like `wrongValue`, but shows only the type. Use it where a list, block or nkey is expected, as the value may be a secret. */
 export function wrongKind(node: ConfigNode, takes: string): string {
   return sentence(node, takes, kinds[node.content.kind]);
 }
 
-/** "a, b or c" */
+/** Joins words as "a, b or c". */
 export function alternatives(words: readonly string[]): string {
   return words.length < 2
     ? words.join("")
@@ -53,7 +53,7 @@ function valueIn(content: ConfigContent): string {
   }
 }
 
-/** Text that looks like a number or a boolean can only have been in quotes. */
+/** A string that looks like a number or a boolean must have been quoted, so the message suggests removing the quotes. */
 function textOf(text: string): string {
   if (text.length > longestShown) {
     return `${quote(text.slice(0, longestShown).toWellFormed())}...`;

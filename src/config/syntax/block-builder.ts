@@ -1,5 +1,5 @@
-// The keys of a block with their values while it is read, in the order they were written. Most blocks have a handful of
-// keys, and are many: those need no hash table.
+// Collects the entries of a block in source order during parsing. Most blocks have few keys, so a hash table is created only for
+// large ones.
 
 import type { ConfigEntries, ConfigNode } from "./tree.ts";
 
@@ -13,7 +13,7 @@ export class BlockBuilder {
     return this.#many === null ? this.#few[this.#find(key)] : this.#many.get(key);
   }
 
-  /** The last of equal keys wins, and stands where it was written. */
+  /** A repeated key replaces the earlier entry and takes the later position. */
   set(node: ConfigNode): void {
     if (this.#many === null && this.#few.length === maxKeysWithoutIndex) {
       this.#many = new Map(this.#few.map((one) => [one.key, one]));

@@ -1,17 +1,16 @@
-// A cursor over configuration text: characters, and the tokens cut from it. It knows kinds of characters, and no
-// grammar. Line ends of every system read as one line feed.
+// Provides the character-level cursor over configuration text that the lexer uses. All line endings are normalized to LF.
 
 import { ConfigError } from "../config-error.ts";
 import { SourceLines, type Token, type TokenKind } from "./token.ts";
 
-/** The end of the text reads as NUL, and a NUL in the text ends things like the end does. */
+/** The end of the text reads as NUL, and a NUL within the text terminates a token in the same way. */
 export const nothing = "\0";
 
 const wideSpace = /^\p{White_Space}$/u;
 const firstWide = 0x80;
 const firstSurrogate = 0xd800;
 
-/** Spaces of every kind, line breaks too. */
+/** Matches any whitespace, including line breaks. */
 const spaces = /[\s\x85]*/y;
 const whitespace = /[ \t]*/y;
 const comment = /(?:#|\/\/)[^\n\0]*/y;
@@ -26,7 +25,7 @@ export class Cursor {
     this.lines = new SourceLines(this.#text);
   }
 
-  /** Throws the error that names the current line. */
+  /** Throws a parse error for the current line. */
   fail(reason: string): never {
     throw new ConfigError(`Parse error on line ${this.lines.lineOf(this.#at)}: '${reason}'`);
   }
@@ -41,7 +40,7 @@ export class Cursor {
       : String.fromCodePoint(this.#text.codePointAt(this.#at) ?? 0);
   }
 
-  /** The UTF-16 unit so far from the next one; negative looks back. */
+  /** Returns the UTF-16 code unit at this offset from the cursor. A negative offset looks back. */
   unitAt(distance: number): string {
     return this.#text[this.#at + distance] ?? nothing;
   }
@@ -62,14 +61,14 @@ export class Cursor {
     this.skip(whitespace);
   }
 
-  /** Takes what the sticky pattern matches here; "" when it does not. */
+  /** Consumes and returns the match of a sticky pattern at the cursor, or "" if there is none. */
   takeMatch(pattern: RegExp): string {
     const start = this.#at;
     this.skip(pattern);
     return this.#text.slice(start, this.#at);
   }
 
-  /** Over what the sticky pattern matches. Patterns are fast at once, loops only when most of a file is read. */
+  /** Skips the match of a sticky pattern. A regular expression is fast at once, whereas a loop must first be JIT-compiled. */
   skip(pattern: RegExp): void {
     pattern.lastIndex = this.#at;
     if (pattern.test(this.#text)) {
@@ -77,12 +76,12 @@ export class Cursor {
     }
   }
 
-  /** Over what was taken last, which holds no line break. */
+  /** Moves back over text that was just consumed. That text must not contain a line break. */
   goBack(units: number): void {
     this.#at -= units;
   }
 
-  /** Over a comment up to its line break, if one stands here. */
+  /** Skips a comment up to its line break. Returns whether there was one. */
   skipComment(): boolean {
     const char = this.#text[this.#at];
     return (char === "#" || char === "/") && this.takeMatch(comment) !== "";
@@ -105,7 +104,7 @@ export class Cursor {
   }
 }
 
-/** How a character stands in an error text. */
+/** Formats a character for an error message. */
 export function shown(char: string): string {
   return char === "\n" ? "\\n" : char;
 }
@@ -131,7 +130,7 @@ function isWideSpace(code: number): boolean {
   return wideSpace.test(String.fromCharCode(code));
 }
 
-/** As one editor would have saved it: no byte-order mark, and line feeds alone. */
+/** Strips the byte-order mark and converts line endings to LF. */
 function plainText(source: string): string {
   const text = source.startsWith("\ufeff") ? source.slice(1) : source;
   return text.includes("\r") ? text.replace(/\r\n?/g, "\n") : text;

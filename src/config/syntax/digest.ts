@@ -1,5 +1,5 @@
-// The digest that tells two configurations apart: over the values alone, in the form the reference digests, so that one
-// file has the same digest there and here.
+// Computes the configuration digest. It covers only the values, encoded as nats-server encodes them, so that a file has the same
+// digest in both servers.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { Crypto } from "../../ports/crypto.ts";
@@ -44,7 +44,7 @@ function* write(node: ConfigNode, json: JsonBytes): Gradual<void> {
   }
 }
 
-/** A whole number with an exponent is text to the reference. */
+/** nats-server treats an integer with an exponent as a string. */
 function writeFloat(value: number, written: string | null, json: JsonBytes): void {
   if (written !== null && /^[0-9]+e/i.test(written)) {
     json.text(written);
@@ -63,7 +63,7 @@ function* writeItems(items: readonly ConfigNode[], json: JsonBytes): Gradual<voi
   json.raw(items.length === 0 ? "[]" : "]");
 }
 
-/** Keys stand in the order of their bytes. */
+/** Writes the entries sorted by the UTF-8 bytes of their keys. */
 function* writeMap(entries: ConfigEntries, json: JsonBytes): Gradual<void> {
   let separator = "{";
   for (const node of sorted(entries)) {
@@ -76,7 +76,7 @@ function* writeMap(entries: ConfigEntries, json: JsonBytes): Gradual<void> {
   json.raw(entries.length === 0 ? "{}" : "}");
 }
 
-/** Most blocks have few keys, or have them in order. */
+/** Skips the sort if the keys are already in order, which is common. */
 function sorted(nodes: ConfigEntries): ConfigEntries {
   const isSorted = nodes.every((node, index) => {
     const next = nodes[index + 1];
@@ -85,7 +85,7 @@ function sorted(nodes: ConfigEntries): ConfigEntries {
   return isSorted ? nodes : nodes.toSorted((one, other) => compareBytes(one.key, other.key));
 }
 
-/** As their UTF-8 would be ordered. */
+/** Compares two strings in the order of their UTF-8 encodings. */
 function compareBytes(a: string, b: string): number {
   const shared = Math.min(a.length, b.length);
   for (let index = 0; index < shared; index++) {
@@ -97,7 +97,7 @@ function compareBytes(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/** UTF-8 puts halves of pairs, which stand for the highest characters, behind all others. */
+/** Surrogates encode the highest code points, so in UTF-8 order they sort after all other code units. */
 function byteOrder(unit: number): number {
   return unit >= 0xd800 && unit < 0xe000 ? unit + 0x2800 : unit;
 }

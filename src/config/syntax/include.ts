@@ -1,5 +1,4 @@
-// Where text from outside a configuration file comes from: included files and variables of the environment. It guards
-// against files and variables that name each other in a circle.
+// Supplies included files and environment variables to the parser, and detects cycles among them.
 
 import type { Gradual } from "../../base/gradual.ts";
 import { DiskError } from "../../base/server-error.ts";
@@ -16,9 +15,9 @@ export interface SourceFile {
 }
 
 export class ConfigSources {
-  /** Hears of each key with its value, and of the one that it takes the place of. */
+  /** Called for each key and value, with the earlier entry that it overrides, if any. */
   onValue?: (node: ConfigNode, former: ConfigNode | undefined) => void;
-  /** Hears of values that came from the environment. */
+  /** Called for each value that comes from an environment variable. */
   onVariable?: (content: ConfigContent, name: string) => void;
   readonly #disk: ConfigDisk;
   readonly #environment: Environment;
@@ -30,7 +29,7 @@ export class ConfigSources {
     this.#environment = environment;
   }
 
-  /** Gives the file's text to `use`; while that runs, the file cannot be included again. */
+  /** Passes the file's text to `use`. While `use` runs, including the same file again is an error. */
   *withFile<T>(path: string, use: (file: SourceFile) => Gradual<T>): Gradual<T> {
     const absolute = this.#disk.absolute(path);
     if (this.#openFiles.includes(absolute)) {
@@ -45,7 +44,7 @@ export class ConfigSources {
     }
   }
 
-  /** Gives the variable's text to `use`, or null when there is none. */
+  /** Passes the variable's text to `use`. Returns null if the variable is not set. */
   withVariable<T>(name: string, use: (text: string) => T): T | null {
     if (this.#openVariables.has(name)) {
       throw new ConfigError(`variable reference cycle for '${name}'`);
@@ -62,7 +61,7 @@ export class ConfigSources {
     }
   }
 
-  /** The reference takes every path from the folder of the including file, even an absolute one; that goes first. */
+  /** nats-server resolves even an absolute path relative to the including file, so that location is tried first. */
   pathOf(included: string, from: string): string {
     const relative = this.#disk.beside(from, included.replace(/^\/+/, ""));
     return included.startsWith("/") && !this.#disk.exists(relative) ? included : relative;
@@ -80,7 +79,7 @@ export class ConfigSources {
   }
 }
 
-/** The port's own words, but for a folder: that opens, and only reading it fails. */
+/** Returns the disk error's message. A directory is reported as a read error, because opening it succeeds. */
 function reasonOf(path: string, error: DiskError): string {
   return error.code === "EISDIR" ? `read ${path}: is a directory` : error.message;
 }

@@ -1,10 +1,10 @@
-// JSON as bytes, written piece by piece into one buffer that grows.
+// Writes JSON incrementally as UTF-8 into a growing buffer.
 
 const encoder: TextEncoder = new TextEncoder();
 const firstSize = 4096;
 const quoteSign = 0x22;
 const longestEscape = 6;
-/** Of ASCII characters in a string: 1 stands as it is, 2 does too, but not inside HTML, 0 is written by others. */
+/** Classifies ASCII characters in a string: 1 is copied, 2 is escaped for HTML safety, 0 needs the general escaping path. */
 const forms: Uint8Array = Uint8Array.from({ length: 128 }, (_, code) => {
   const char = String.fromCharCode(code);
   if ("<>&".includes(char)) {
@@ -25,7 +25,7 @@ export class JsonBytes {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** Signs and numbers, in ASCII. */
+  /** Appends ASCII text, such as punctuation or a number, without escaping. */
   raw(text: string): void {
     this.#reserve(text.length);
     for (let index = 0; index < text.length; index++) {

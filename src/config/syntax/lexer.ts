@@ -1,11 +1,10 @@
-// Configuration text to tokens. It knows which characters end what in which surroundings; what keys mean, where
-// variables and included files come from is not its business.
+// Splits configuration text into tokens. Variables and included files are resolved by the parser.
 
 import { Cursor, isBreak, isDigit, isSpace, nothing, shown } from "./cursor.ts";
 import { readScalar } from "./scalars.ts";
 import type { SourceLines, Token, TokenKind } from "./token.ts";
 
-/** A block is a pair of braces around a whole file, as JSON has it. */
+/** A "block" here is a pair of braces around a whole file, as in JSON. */
 type Nesting = "top" | "block" | "map" | "array";
 type Expected = "entry" | "value" | "after value" | "block end";
 
@@ -17,7 +16,7 @@ const singleQuotedKey = /[^'\0]*/y;
 const includedFile = /[^\n \t;}'\0]*/y;
 const doubleQuotedKey = /[^"\\\0]*(?:\\[^\0][^"\\\0]*)*/y;
 
-/** Nobody asks where these stand. */
+/** Shared tokens, because the positions of these kinds are never reported. */
 const starts = {
   "map start": startOf("map start"),
   "array start": startOf("array start"),
@@ -36,7 +35,7 @@ export class Lexer {
     return this.#cursor.lines;
   }
 
-  /** The end token comes for ever once the text is read. */
+  /** Returns the next token. Once the text is exhausted, every call returns an end token. */
   next(): Token {
     for (;;) {
       const token = this.#step();
@@ -60,7 +59,7 @@ export class Lexer {
     }
   }
 
-  // What stands where an entry may begin.
+  // States at the start of an entry.
 
   #entry(inside: Nesting): Token | null {
     this.#cursor.skipSpace();
@@ -177,7 +176,7 @@ export class Lexer {
     return isDouble && written.includes("\\") ? { ...key, text: keyOfJson(written) } : key;
   }
 
-  // What stands where the value of a key may begin.
+  // States at the start of a key's value.
 
   #openValue(): Token {
     this.#cursor.skipSpace();
@@ -243,7 +242,7 @@ export class Lexer {
     this.#expected = this.#nesting.at(-1) === "block" ? "block end" : "entry";
   }
 
-  // What may stand behind a value.
+  // States after a value.
 
   #afterValue(inside: Nesting): Token | null {
     this.#cursor.skipWhitespace();
@@ -289,7 +288,7 @@ export class Lexer {
     );
   }
 
-  /** Behind an inner block: the outer one ends or goes on. */
+  /** Handles the text after an inner block, where the outer block either ends or continues. */
   #blockEnd(): null {
     while (" \t\n".includes(this.#cursor.peek())) {
       this.#cursor.take();
@@ -371,7 +370,7 @@ function startOf(kind: TokenKind): Token {
   return { kind, text: "", start: 0, end: 0, isCommented: false };
 }
 
-/** Escapes of JSON have their meaning; a key with any other backslash is what was written. */
+/** Decodes the JSON escapes in a key. A key with any other backslash sequence is kept as written. */
 function keyOfJson(written: string): string {
   try {
     const key: unknown = JSON.parse(`"${written}"`);

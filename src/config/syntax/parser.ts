@@ -1,5 +1,5 @@
-// Tokens to the tree: maps, arrays, variables and included files. Which keys exist, and what type their values should
-// have, is decided by the sections.
+// Parses tokens into the configuration tree, resolving variables and included files. The decoders in sections/ validate the keys
+// and the types of their values.
 
 import { atOnce, type Gradual } from "../../base/gradual.ts";
 import { ConfigError } from "../config-error.ts";
@@ -29,19 +29,19 @@ interface ArrayFrame {
   readonly items: ConfigNode[];
 }
 
-/** An unquoted password hash looks like a variable, and is not. */
+/** An unquoted bcrypt hash starts with $, but is not a variable reference. */
 const bcryptHash = /^2[abxy]\$/;
-/** What stands for bytes that are no text. */
+/** The replacement character, which marks bytes that could not be decoded. */
 const undecodable = "\ufffd";
 const sizeLimit = 1_000_000;
-/** Tokens read in one go: some tenths of a millisecond. */
+/** The number of tokens parsed between yields, which takes a few tenths of a millisecond. */
 const tokenBatchSize = 128;
-/** Under this key the text of an environment variable is parsed. */
+/** The placeholder key under which an environment variable's text is parsed. */
 const variableKey = "pk";
-/** A variable's text that begins a list, a block, quotes or another variable is configuration; any other is one value. */
+/** A variable whose text starts a list, block, quoted string or variable is parsed as configuration. Any other is one scalar. */
 const structured = /^[[{("'$]/;
 const zuluDate = /^(\d{4})-(\d\d)-(\d\d)T(\d\d):(\d\d):(\d\d)Z$/;
-/** Blocks whose keys are the user's own, so that "include" may be one. */
+/** Blocks with user-defined keys, in which "include" is an ordinary key. */
 const freeBlocks: ReadonlySet<string> = new Set([
   "feature_flags",
   "headers",
@@ -50,7 +50,7 @@ const freeBlocks: ReadonlySet<string> = new Set([
   "server_metadata",
 ]);
 
-/** Throws ConfigError with the text that shall be shown. */
+/** Throws ConfigError with a message for the operator. */
 export function parseFile(path: string, sources: ConfigSources): Gradual<ConfigEntries> {
   return sources.withFile(path, (file) => parseText(file, sources));
 }
@@ -67,7 +67,7 @@ class Parser {
   readonly #isDamaged: boolean;
   readonly #top: MapFrame = { kind: "map", block: new BlockBuilder() };
   readonly #frames: (MapFrame | ArrayFrame)[] = [this.#top];
-  /** Keys whose value is not there yet, the innermost last. */
+  /** The keys whose values have not been parsed yet, innermost last. */
   readonly #keys: Token[] = [];
 
   constructor(file: SourceFile, sources: ConfigSources) {
@@ -101,13 +101,13 @@ class Parser {
     return this.#source.lines.positionOf(token).line;
   }
 
-  /** In comments such characters do no harm. The text is not shown: it may be a secret. */
+  /** Rejects invalid UTF-8 in a token; comments may contain it. The message omits the text, which may be a secret. */
   #refuseEncoding(token: Token): never {
     const place = placeOf({ source: this.#source, token });
     throw new ConfigError(`${place}: invalid UTF-8: save the file with UTF-8 encoding`);
   }
 
-  /** A closing brace behind everything reads as a key; files that end so are taken. */
+  /** Rejects a final key without a value. A stray closing brace at the end of the file is lexed as a key, and is tolerated. */
   #refuseLeftOverKey(): void {
     const key = this.#keys.at(-1);
     if (key !== undefined && key.text !== "}") {
@@ -116,7 +116,7 @@ class Parser {
     }
   }
 
-  /** Gives the name of a file that is to be read here; null for anything else. */
+  /** Adds a token to the tree. Returns the token of a file to include at this point, or null. */
   #add(token: Token): Token | null {
     switch (token.kind) {
       case "key":
@@ -167,7 +167,7 @@ class Parser {
     return included;
   }
 
-  /** `"include": "file"`, as JSON wants every key; null where it is a key like any other. */
+  /** Recognizes the JSON form `"include": "file"`. Returns null where "include" is an ordinary key. */
   #included(key: Token, content: ConfigContent): Token | null {
     const deps = this.#keys.at(-1)?.text.toLowerCase() ?? "";
     return content.kind !== "string" || freeBlocks.has(deps)
@@ -175,7 +175,7 @@ class Parser {
       : { ...key, text: content.text };
   }
 
-  /** A few variables that each hold the one before twice would otherwise fill all memory. */
+  /** Limits a node's expanded size. Otherwise a few variables that each use the previous one twice could exhaust memory. */
   #node(token: Token, content: ConfigContent, key: string, isItem: boolean): ConfigNode {
     const node = nodeOf(content, this.#source, token, key, isItem);
     if (node.size > sizeLimit) {
@@ -206,7 +206,7 @@ class Parser {
     return content;
   }
 
-  /** From the innermost map outwards. */
+  /** Searches for a variable from the innermost map outwards. */
   #lookUp(name: string): ConfigNode | undefined {
     for (let index = this.#frames.length - 1; index >= 0; index--) {
       const frame = this.#frames[index];
@@ -259,7 +259,7 @@ function wrapped(error: unknown, before: string): unknown {
     : error;
 }
 
-/** A number too large, or a day that no calendar has, is text like other words. */
+/** A number that is too large, or an invalid date, becomes a string. */
 function contentOf({ kind, text, isCommented }: Token): ConfigContent {
   const written = isCommented ? null : text;
   switch (kind) {

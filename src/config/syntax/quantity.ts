@@ -1,4 +1,4 @@
-// Sizes and durations: how they are written in a configuration, and how they are shown. No key is known here.
+// Parses and formats the sizes and durations in a configuration.
 
 import { goDuration } from "../../base/go-time.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -15,7 +15,7 @@ const suffixes: ReadonlyMap<string, bigint> = new Map([
   ...powers("e", 6),
 ]);
 
-/** A bare letter counts in thousands, with b, i or ib in 1024s. */
+/** A bare letter is a power of 1000. Followed by b, i or ib, it is a power of 1024. */
 function powers(letter: string, power: number): readonly [string, bigint][] {
   const binary = 1024n ** BigInt(power);
   return [
@@ -26,7 +26,7 @@ function powers(letter: string, power: number): readonly [string, bigint][] {
   ];
 }
 
-/** A whole number with an optional unit, within 64 bits. */
+/** Parses an integer with an optional size suffix. The result must fit in a signed 64-bit integer. */
 export function parseInteger(text: string): Result<bigint, string> {
   const parts = /^(-?[0-9]+)\s*([a-z]*)$/i.exec(text);
   if (parts?.[1] === undefined) {
@@ -54,7 +54,7 @@ const nanosPerUnit: ReadonlyMap<string, number> = new Map([
 ]);
 const largestNanos = 2 ** 63;
 
-/** A sum of numbers with units, like 1h30m or -1.5s; in milliseconds, with a fraction when it is finer. */
+/** Parses a duration such as 1h30m or -1.5s into milliseconds, which may be fractional. */
 export function parseDuration(text: string): Result<number, string> {
   const isNegative = text.startsWith("-");
   let rest = /^[-+]/.test(text) ? text.slice(1) : text;
@@ -90,14 +90,14 @@ export function parseDuration(text: string): Result<number, string> {
   return accepted(isNegative ? -millis : millis);
 }
 
-/** As the reference shows durations: 2m0s, 1.5s, 250ms, 0s. */
+/** Formats a duration as nats-server does: 2m0s, 1.5s, 250ms, 0s. */
 export function formatDuration(millis: number): string {
   return goDuration(Math.round(millis * nanosPerMilli));
 }
 
 const byteUnits = ["K", "M", "G", "T", "P", "E"];
 
-/** As the reference shows sizes to people: 512 B, 1.50 GB. */
+/** Formats a size as nats-server does: 512 B, 1.50 GB. */
 export function friendlyBytes(bytes: number): string {
   if (bytes < 1024) {
     return `${bytes} B`;

@@ -1,4 +1,4 @@
-// Texts inside error messages, written as the reference writes them.
+// Quotes strings for error messages as nats-server does (Go's %q).
 
 const short: Readonly<Record<string, string>> = {
   "\x07": "\\a",
@@ -14,7 +14,7 @@ const short: Readonly<Record<string, string>> = {
 
 const unprintable = /[\p{C}\p{Z}]/u;
 
-/** In double quotes, with everything escaped that would not print; a space prints. */
+/** Wraps the text in double quotes and escapes unprintable characters. A space counts as printable. */
 export function quote(text: string): string {
   let quoted = "";
   for (const char of text) {
@@ -23,7 +23,7 @@ export function quote(text: string): string {
   return `"${quoted}"`;
 }
 
-/** Several quoted texts in brackets. */
+/** Formats a list as space-separated quoted strings in brackets. */
 export function quoteAll(texts: readonly string[]): string {
   return `[${texts.map(quote).join(" ")}]`;
 }

@@ -1,5 +1,4 @@
-// Reads one scalar where the cursor stands: quoted, block and bare strings, numbers, dates, booleans, names of
-// variables. What surrounds it is the lexer's business.
+// Reads one scalar for the lexer: a quoted, block or bare string, a number, a date, a boolean or a variable reference.
 
 import { Cursor, isBreak, isDigit, nothing, shown } from "./cursor.ts";
 import { StringParts } from "./string-parts.ts";
@@ -10,16 +9,16 @@ const booleanWord = /^(?:true|false|on|off|yes|no)$/i;
 const integer = /^-?[0-9]+(?:[kmgtpe][bi]*)?$/i;
 const float = /^-?[0-9]+(?:\.[0-9]+)?(?:e[-+]?[0-9]+)?$/i;
 const date = /^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}Z$/;
-/** A word without quotes up to what ends it. The reference does not end a number at a closing bracket: we can. */
+/** Matches an unquoted word. Unlike in nats-server, a closing bracket also ends a number. */
 const word = /[^\n \t\0;,\]}'\\]*/y;
 const wordWithEscapes = /^(?:[^\n \t\0;,\]}'\\]|\\(?:[tnr"\\]|x[0-9a-f]{2}))*$/i;
 const doubleQuotedRun = /[^"\\\0]*/y;
 const singleQuotedRun = /[^'\0]*/y;
-/** Behind these the reference takes a comment for one that has no blank before it. */
+/** Matches the values after which nats-server recognizes a comment that is not preceded by a space. */
 const commented =
   /^(-[0-9]+(?:[kmgtpe][bi]*)?|-?[0-9]+\.[0-9]+(?:\.[0-9.:-]*)?|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:]{8}Z)(?:#|\/\/)/i;
 
-/** What may be meant by `\` and this character; JSON's are among them. */
+/** The single-character escapes, which include all those of JSON. */
 const escapes: ReadonlyMap<string, string> = new Map([
   ["t", "\t"],
   ["n", "\n"],
@@ -47,7 +46,9 @@ export function readScalar(cursor: Cursor): Token {
   }
 }
 
-/** Of a text that is one bare value as a whole. Escapes count only where nothing else would end a bare value. */
+/**
+ * Reads a whole text as one bare value. Escapes are decoded only if the text contains no character that would end a bare value.
+ */
 export function readWhole(text: string): Token {
   const cursor = new Cursor(text);
   const start = cursor.mark();
@@ -76,7 +77,7 @@ function doubleQuoted(cursor: Cursor): Token {
   return token;
 }
 
-/** The rest of a quoted string that has escapes, behind its first run of plain characters. */
+/** Reads the rest of a double-quoted string that contains escapes. `first` is the text before the first escape. */
 function escaped(cursor: Cursor, first: string): string {
   const parts = new StringParts();
   parts.add(first);
@@ -88,7 +89,7 @@ function escaped(cursor: Cursor, first: string): string {
   return parts.text();
 }
 
-/** Until a closing parenthesis alone on its line. */
+/** Reads a block string, which ends at a closing parenthesis on a line of its own. */
 function blockString(cursor: Cursor): Token {
   cursor.take();
   const start = cursor.mark();
@@ -98,7 +99,7 @@ function blockString(cursor: Cursor): Token {
     }
   }
   if (cursor.unitAt(1) === nothing) {
-    // The reference keeps the parenthesis when nothing follows it: kept, for equal digests.
+    // nats-server includes the parenthesis if the file ends there. Do the same, so that the digests match.
     cursor.take();
     return cursor.token("string", cursor.since(start), start);
   }
@@ -107,13 +108,13 @@ function blockString(cursor: Cursor): Token {
   return token;
 }
 
-/** A word without quotes. A single quote ends it, and is taken along. */
+/** Reads an unquoted word. A single quote ends the word and is consumed. */
 function bare(cursor: Cursor): Token {
   const start = cursor.mark();
   let text = cursor.takeMatch(word);
   let next = cursor.peek();
   if ((next === "'" || next === "\\") && /^[0-9]+$/.test(text)) {
-    // Directly behind digits these are characters like any other.
+    // Directly after digits, a single quote or backslash is an ordinary character.
     text += cursor.take() + cursor.takeMatch(word);
     next = cursor.peek();
   }
@@ -157,7 +158,7 @@ function bareWithEscapes(cursor: Cursor, first: string, start: number): Token {
   return token;
 }
 
-/** What a bare value looks like; a key that takes text takes it as text all the same. */
+/** Classifies a bare value by its appearance. A key that expects a string still accepts it as a string. */
 function kindOf(text: string): TokenKind {
   if (!mayBeNumber(text)) {
     return kindOfWord(text);
@@ -214,7 +215,7 @@ function byte(cursor: Cursor): number {
 const fourDigits = /[0-9a-f]{4}/iy;
 const lowSurrogate = /\\u(?=d[c-f])/iy;
 
-/** As JSON writes it: what needs more than four digits is a pair of surrogates. */
+/** Decodes a \u escape. As in JSON, a code point above U+FFFF is written as a surrogate pair. */
 function codePoint(cursor: Cursor): string {
   const first = unit(cursor);
   const isHigh = first >= "\ud800" && first < "\udc00";

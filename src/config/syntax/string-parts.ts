@@ -1,4 +1,4 @@
-// The pieces of a quoted or bare string while it is read. Escaped bytes may together be one UTF-8 character.
+// Assembles a string from text and escaped bytes. Consecutive escaped bytes may form one UTF-8 character.
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });

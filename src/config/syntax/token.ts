@@ -1,4 +1,4 @@
-// What the lexer cuts from a text. Where a token stands is worked out when somebody asks: most are never asked.
+// Defines the lexer's tokens. Their lines and columns are computed on demand, because most are never needed.
 
 export type TokenKind =
   | "key"
@@ -21,7 +21,7 @@ export interface Token {
   readonly text: string;
   readonly start: number;
   readonly end: number;
-  /** A comment begins without a blank, so where the value ends is known only if it is no text. */
+  /** A comment follows without a space. If the key expects a string, it is then ambiguous where the value ends. */
   readonly isCommented: boolean;
 }
 
@@ -30,24 +30,24 @@ export interface Position {
   readonly column: number;
 }
 
-/** Where things stand in a text. */
+/** Converts offsets in a text to lines and columns. */
 export class SourceLines {
   readonly #text: string;
-  /** Where line breaks stand, in order. */
+  /** The offsets of the line breaks, in ascending order. */
   #breaks: readonly number[] | null = null;
-  /** Of every UTF-16 unit, how many UTF-8 bytes stand before it; null when all are ASCII. */
+  /** The UTF-8 byte offset of each UTF-16 code unit, or null if the text is all ASCII. */
   #byteOffsets: Uint32Array | null | undefined;
 
   constructor(text: string) {
     this.#text = text;
   }
 
-  /** From 1. */
+  /** Returns the 1-based line number of an offset. */
   lineOf(at: number): number {
     return this.#breaksBefore(at) + 1;
   }
 
-  /** The column is that of the reference: counted back from the end of the token by the length of its value. */
+  /** As in nats-server, a value's column is found by subtracting its length from the end of its token. */
   positionOf({ kind, text, start, end }: Token): Position {
     const lineStart = this.#lineStartOf(start);
     const column =
@@ -57,7 +57,7 @@ export class SourceLines {
     return { line: this.lineOf(end), column };
   }
 
-  /** The line break before it; 0 on the first line. */
+  /** Returns the offset of the preceding line break, or 0 on the first line. */
   #lineStartOf(at: number): number {
     const count = this.#breaksBefore(at);
     return this.#breaks?.[count - 1] ?? 0;
@@ -93,13 +93,13 @@ function breaksOf(text: string): readonly number[] {
   return breaks;
 }
 
-/** In UTF-8, of a whole text or of one code point. */
+/** Returns the length of the text in UTF-8 bytes. */
 function byteLength(text: string): number {
   let bytes = text.length;
   for (let index = 0; index < text.length; index++) {
     const code = text.charCodeAt(index);
     if (code >= 0x80) {
-      // A surrogate is half of four bytes.
+      // Each surrogate accounts for two bytes of a four-byte sequence.
       bytes += code < 0x800 || (code >= 0xd800 && code < 0xe000) ? 1 : 2;
     }
   }

@@ -1,12 +1,11 @@
-// The tree a configuration text becomes: every value knows the file, line and column it is reported by. What a key
-// means is not known here.
+// Defines the parsed configuration tree. Every value records its file, line and column for error messages.
 
 import type { SourceLines, Token } from "./token.ts";
 
-/** The values of a block with their keys, in the order they were written; no key stands twice. */
+/** The entries of a block in source order. Keys are unique. */
 export type ConfigEntries = readonly ConfigNode[];
 
-/** As it stands in the file, for keys that take text; null where a comment may have cut it short. */
+/** A value's source text, for keys that expect a string. Null if an adjacent comment may have truncated it. */
 type Written = string | null;
 
 export type ConfigContent =
@@ -16,30 +15,30 @@ export type ConfigContent =
   | { readonly kind: "boolean"; readonly value: boolean; readonly written: Written }
   /** RFC 3339, in seconds and UTC. */
   | { readonly kind: "date"; readonly text: string; readonly written: Written }
-  /** JSON's null; the reference has it for text, and so has the digest. */
+  /** JSON's null. nats-server treats it as a string, so the digest does too. */
   | { readonly kind: "null" }
   | { readonly kind: "array"; readonly items: readonly ConfigNode[] }
   | { readonly kind: "map"; readonly entries: ConfigEntries };
 
-/** A text that values came from. */
+/** A file or other text that values were parsed from. */
 export interface Source {
   readonly path: string;
   readonly lines: SourceLines;
 }
 
-/** One value. In a map its place is that of its key. There are many: they are plain records, made in one step. */
+/** One value. In a map, its location is that of its key. Nodes are plain records built in one step, because there are many. */
 export interface ConfigNode {
   readonly content: ConfigContent;
   readonly source: Source;
   readonly token: Token;
-  /** The key it stands under, as written; that of its list for an item of one. */
+  /** The value's key as written. For a list item, this is the key of the list. */
   readonly key: string;
   readonly isItem: boolean;
-  /** How many values it holds, itself included; what a variable gave counts each time it is used. */
+  /** The number of values in this subtree, including this one. A variable's value is counted each time it is used. */
   readonly size: number;
-  /** Some $NAME took its value from here, so an unknown key is no mistake. */
+  /** True if a $NAME reference used this value, in which case its key is not reported as unknown. */
   isUsedVariable: boolean;
-  /** Its key takes text, so what looked like a number, a date or a boolean is none. */
+  /** True if the key expects a string, so that a value that looks like a number, date or boolean is treated as text. */
   isText: boolean;
 }
 
@@ -54,7 +53,7 @@ export function nodeOf(
   return { content, source, token, key, isItem, size, isUsedVariable: false, isText: false };
 }
 
-/** What was written, for a key that takes text; null for lists, blocks and what a comment may have cut short. */
+/** Returns the value as a string and marks it as text. Null for lists, blocks, null, and values that a comment may truncate. */
 export function takeText(node: ConfigNode): string | null {
   const { content } = node;
   switch (content.kind) {
@@ -84,7 +83,7 @@ export function valueUnder(key: string, entries: ConfigEntries): ConfigNode | un
   return entries.find((node) => node.key === key);
 }
 
-/** file:line:column. Columns count bytes; on the first line from 0, on all others from 1, as the reference has them. */
+/** Returns file:line:column. As in nats-server, columns count bytes, from 0 on the first line and from 1 on all others. */
 export function placeOf({ source, token }: Pick<ConfigNode, "source" | "token">): string {
   const { line, column } = source.lines.positionOf(token);
   return `${source.path}:${line}:${column}`;
