@@ -1,5 +1,6 @@
-// The only way a stream changes, on whatever server it is. An entry is applied whole, in one call, and never refused: whatever
-// could speak against it was asked before it was committed. What the stream has already is not done again.
+// Applies committed entries to a stream. This is the only way a stream changes, on the leader and on followers. An entry is
+// applied completely in one call and is never rejected, because it was validated before it was committed. Changes that the stream
+// already has are skipped.
 
 import { unreachable } from "../../base/assert.ts";
 import { emptyMessage, type MessageStore, type NewMessage } from "../store/message-store.ts";
@@ -24,9 +25,9 @@ export interface ApplyDeps {
 }
 
 export class Apply {
-  /** Set by the stream, where it has them. */
+  /** Set by the stream if it has the mirror and source feature. */
   origins: OriginFeature | null = null;
-  /** They hear of messages only where there may be schedules. */
+  /** The feature to notify of stored messages. Null unless the configuration allows schedules. */
   #schedules: ScheduleFeature | null = null;
   #mayHaveSchedules: ScheduleFeature | null = null;
   readonly #deps: ApplyDeps;
@@ -56,7 +57,7 @@ export class Apply {
     return this.#deps.removal.wasPurged;
   }
 
-  /** Gives how many messages a removal or purge took away. */
+  /** Returns the number of messages that a removal or purge deleted. */
   apply(entry: StreamEntry): number {
     const removed = this.#do(entry);
     this.#account();
@@ -128,7 +129,10 @@ export class Apply {
     view.lastMessageId = draft.messageId;
   }
 
-  /** The stream is past it. What came with the message may be missing nevertheless: that was not written at once with it. */
+  /**
+   * Reapplies a message whose sequence the stream has already passed. Its side effects (message ID, rollup) may still be missing,
+   * because they are not written atomically with it.
+   */
   #takeAgain(draft: MessageDraft): void {
     const { view } = this.#deps;
     const { messageId, sequence, timeMicros } = draft;
@@ -189,7 +193,7 @@ export class Apply {
     view.lastMessageId = run.lastMessageId;
   }
 
-  /** Some of them are there already: the run is applied again. */
+  /** Reapplies a run of which some messages are already stored. */
   #appendRest(run: DraftRun): void {
     const { groups, visibility, view } = this.#deps;
     const store = this.#store;
@@ -227,7 +231,7 @@ export class Apply {
     }
   }
 
-  /** What the message replaces goes together with its coming. */
+  /** Removes the messages that a rollup replaces, as part of the entry that stores it. */
   #rollUp({ rollup, subject, sequence, purgesSchedule }: MessageDraft): void {
     const { removal } = this.#deps;
     if (rollup !== "") {

@@ -7,16 +7,16 @@ import type { StreamConfig } from "./config/stream-config.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
-/** The entry is applied; `removed` is how many messages it took away. */
+/** Called once the entry is applied. `removed` is the number of messages it deleted. */
 export type OnCommitted = (removed: number) => void;
 
-/** "full": too much is not committed yet. "leaving": somebody else is about to decide. */
+/** "full": too many entries are uncommitted. "leaving": leadership is being transferred to another server. */
 export type CommitRefusal = "full" | "leaving";
 
 export interface Committer {
-  /** Why nothing new should be proposed now. What follows from something that was committed is proposed all the same. */
+  /** The reason why no new work should be proposed now. Entries that result from a committed entry are proposed regardless. */
   readonly refusal: CommitRefusal | null;
-  /** Gives how many messages a removal took away; 0 also when the entry is not applied yet. */
+  /** Returns the number of messages that a removal deleted, or 0 if the entry is not applied yet. */
   propose(entry: StreamEntry, onCommitted?: OnCommitted): number;
   /**
    * Removes the oldest message of the stream or of a subject from the view at once. Returns false if it cannot be read.
@@ -27,34 +27,34 @@ export interface Committer {
   endEvictions(): void;
   /** Calls back when everything proposed so far has been applied or abandoned, at once if it already is. */
   whenApplied(onDone: () => void): void;
-  /** The place of the last entry: what is answered because of it waits until that is settled. */
+  /** The ticket of the last proposed entry. A reply that depends on the entry waits until this ticket is settled. */
   readonly proposed: number;
-  /** All up to this place is committed, applied, and survives a loss of power. */
+  /** All entries up to this ticket are committed, applied and durable. */
   readonly settled: number;
-  /** The stream as it will be behind what is proposed and not applied; null: nothing is in flight. */
+  /** The stream as it will be once all proposed entries are applied. Null if no entry is in flight. */
   readonly inFlight: RetentionView | null;
-  /** Messages in flight. */
+  /** The number of messages that are proposed but not applied. */
   readonly waitingMessages: number;
 }
 
-/** The stream, as its committer sees it. */
+/** The parts of a stream that its committer uses. */
 export interface CommitTarget {
   readonly config: StreamConfig;
   readonly store: MessageStore;
-  /** What is applied. */
+  /** A view of the applied state, without the entries in flight. */
   readonly stored: RetentionView;
   apply(entry: StreamEntry): number;
   /** Lets the leader act on an entry that was applied. It may propose further entries. */
   follow(entry: StreamEntry): void;
-  /** `settled` has moved. */
+  /** Called when `settled` has advanced. */
   onSettled(): void;
-  /** What is not settled may be decided elsewhere: nobody here is told of it any more. */
+  /** Called when another leader may decide the outcome of the unsettled entries. Their acknowledgements must not be sent. */
   onAbandoned(): void;
 }
 
 /** Observes the entries of an unreplicated stream. Tests use it to check that a replica reaches the same state from them. */
 export interface EntryLog {
-  /** Before the entry is applied. It may be read until this returns. */
+  /** Called before the entry is applied. The entry is only valid during the call. */
   add(entry: StreamEntry): void;
 }
 

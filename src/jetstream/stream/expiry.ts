@@ -1,5 +1,5 @@
-// Messages that grow too old: by the stream's max_age, or by their own Nats-TTL (ADR-43). One timer per stream. Where the
-// stream wants markers, the last message of a subject leaves one behind instead of vanishing.
+// Removes messages that have expired under the stream's max_age or their own Nats-TTL (ADR-43), using one timer per stream. If
+// the stream has subject delete markers enabled, the last message of a subject is replaced by a marker.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go-time.ts";
@@ -21,13 +21,16 @@ import type { StoredView } from "./stored-view.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 import type { RetentionView } from "./stream-view.ts";
 
-/** Timers fire no sooner: what expires meanwhile goes together. */
+/** The minimum timer delay. Messages that expire within it are removed together. */
 const minWaitMillis = 25;
-/** Checked one by one and removed in one go; the rest in the next turn. */
+/** The most messages that are checked and removed individually in one turn. */
 const maxPerTurn = 500;
-/** Removed without looking at them; more if more came since the last time, so that they never get ahead. */
+/**
+ * The most messages removed in one step without being read. The limit rises with the number stored since the last step, so that
+ * publishers cannot outpace expiry.
+ */
 const maxUncheckedRemovals = 5000;
-/** Whoever holds messages that are too old is asked again so often. */
+/** The interval at which consumers that hold expired messages are checked again. */
 const askAgainMicros = 1_000_000;
 const purged = "PURGE";
 
@@ -40,7 +43,7 @@ export interface ExpiryDeps {
   readonly longWork: TurnWork;
   readonly commit: (entry: StreamEntry) => void;
   readonly committer: Committer;
-  /** Admits and stores a marker; false when it cannot be stored. */
+  /** Admits and stores a subject delete marker. Returns false if it cannot be stored. */
   readonly mark: (draft: MessageDraft) => boolean;
 }
 
@@ -48,19 +51,19 @@ export class Expiry {
   readonly #deps: ExpiryDeps;
   readonly #message: MessageView = new MessageView();
   readonly #headers: NatsHeaders = new NatsHeaders();
-  /** For when the disk does not give what may be too old. */
+  /** Retries expiry after a disk read has failed. */
   readonly #retry: RetryTimer;
   #timer: Disposable | null = null;
   #dueMicros = Number.POSITIVE_INFINITY;
   #isRunning = false;
-  /** Something expired just now: if more is due, nothing keeps it from going, too. */
+  /** True right after messages were removed. If more are due, expiry continues without the minimum timer delay. */
   #isAdvancing = false;
-  /** All before it bear `Nats-TTL: never`. */
+  /** All messages below this sequence have `Nats-TTL: never`. */
   #agesFrom = 1;
   #maxAgeMicros = 0;
-  /** The last message when ages were looked at. */
+  /** The stream's last sequence at the previous max_age check. */
   #lastSeen = 0;
-  /** When those that are held were asked for. */
+  /** When the held messages were last checked. */
   #askedMicros = 0;
 
   constructor(deps: ExpiryDeps) {
@@ -94,7 +97,7 @@ export class Expiry {
     }
   }
 
-  /** A message was stored. */
+  /** Sets the timer for a message that was just stored. */
   stored(draft: MessageDraft): void {
     if (this.#maxAgeMicros > 0) {
       this.#arm(draft.timeMicros + this.#maxAgeMicros);
@@ -123,7 +126,7 @@ export class Expiry {
     );
   }
 
-  /** In the next turn that has time for it. */
+  /** Continues expiry in the next turn that has time for background work. */
   #goOnSoon(): Disposable {
     let isWanted = true;
     this.#deps.longWork.add(() => {
@@ -226,7 +229,7 @@ export class Expiry {
     return due;
   }
 
-  /** Of those with a time of their own. What is held stands first among them. */
+  /** Returns the time at which the next per-message TTL expires, or Infinity if all messages that are already due are held. */
   #nextExpiry(): number {
     const { store, clock, held } = this.#deps;
     const next = store.nextExpiryMicros;
@@ -239,7 +242,7 @@ export class Expiry {
 
   #expireAges(now: number): void {
     const { store, view, held } = this.#deps;
-    // A message as old as the limit goes.
+    // A message whose age equals the limit is expired.
     const before = now - this.#maxAgeMicros + 1;
     const { config } = view;
     const mayStay = config.allowMessageTtl || config.mirror !== null || config.sources.length > 0;
@@ -249,7 +252,7 @@ export class Expiry {
       return;
     }
     const { failedReads } = store;
-    // What is removed may be there until that is committed.
+    // A removed message stays in the store until its removal is committed, so the scan keeps its own position.
     let from = 0;
     for (let done = 0; done < maxPerTurn && !held.isFull && this.#nextAged(from); done++) {
       if (this.#message.timeMicros >= before || store.failedReads !== failedReads) {
@@ -276,7 +279,7 @@ export class Expiry {
     }
   }
 
-  /** The oldest message from `from` on that may age, into #message. */
+  /** Reads the oldest message at or after `from` that is subject to max_age into #message. Returns false if there is none. */
   #nextAged(from = 0): boolean {
     const message = this.#message;
     let isFirst = from <= this.#agesFrom;
@@ -326,7 +329,7 @@ export class Expiry {
     }
   }
 
-  /** One that cannot be read now is asked about later. */
+  /** A message that cannot be read now counts as held and is checked again later. */
   #isHeld(sequence: number): boolean {
     const { store, held } = this.#deps;
     if (!held.hasGuards) {
@@ -338,7 +341,7 @@ export class Expiry {
       : store.isPresent(sequence);
   }
 
-  /** The last of its subject does, unless it is a marker itself. */
+  /** Only the last message of a subject leaves a marker, and only if it is not a marker itself. */
   #leavesMarker(sequence: number): boolean {
     const { store } = this.#deps;
     const message = this.#message;
@@ -369,7 +372,7 @@ export class Expiry {
   }
 }
 
-/** Made by a server, or the purge of a key-value bucket's key. */
+/** Whether the message is a server-generated marker or the purge marker of a key-value key. */
 function isMarker(headers: NatsHeaders): boolean {
   const operation = headers.value(natsHeader.keyValueOperation);
   return (

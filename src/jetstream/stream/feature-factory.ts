@@ -1,4 +1,5 @@
-// Makes the features of a stream beside the plain path, and holds what all streams of a server share in them.
+// Creates the optional features of a stream (batches, counters, schedules, mirror and sources) and holds the state that they
+// share across all streams of a server.
 
 import { Batches } from "./batch/batch.ts";
 import type { BatchTotals } from "./batch/batch-limits.ts";
@@ -16,7 +17,7 @@ export class FeatureFactory {
     this.#deps = deps;
   }
 
-  /** `openOrigins`: where a stream keeps that whose files are not below its name. */
+  /** `openOrigins` overrides where the origin journal is stored, for a stream whose directory is not derived from its name. */
   make(
     core: StreamCore,
     openOrigins: OriginDeps["openOrigins"] = this.#deps.openOrigins,

@@ -1,5 +1,6 @@
-// The listeners of a stream by what they want: one group per distinct filter, found per message by its subject, so that
-// a message costs what wants it, however many filters there are. An idle listener costs a place in a list.
+// Groups the listeners of a stream by subject filter, with one group per distinct filter. Groups are looked up by a message's
+// subject, so the cost of a message depends on the filters that match it, not on how many exist. An idle listener costs only a
+// list element.
 
 import { collide } from "../../subjects/overlap.ts";
 import { PatternSet } from "../../subjects/pattern-set.ts";
@@ -7,9 +8,9 @@ import { hasWildcard } from "../../subjects/subject.ts";
 import type { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
-/** How many subjects are remembered with their groups, twice: the young ones and those before. */
+/** The number of subjects in each of the two generations of the subject-to-groups cache. */
 export const rememberedSubjects = 4096;
-/** Groups that are gone stay in the index until they are as many as this and as those that live. */
+/** Removed groups stay in the pattern index until they outnumber the live groups by more than this. */
 const toleratedGone = 64;
 
 const noGroups: readonly FilterGroup[] = [];
@@ -18,12 +19,12 @@ export class FilterGroup {
   readonly filter: SubjectFilter;
   readonly listeners: StreamListener[] = [];
   readonly awake: StreamListener[] = [];
-  /** Messages that matched since the group was made. */
+  /** The number of matching messages stored since the group was created. */
   stored = 0;
-  /** The last of them, or the last message of any subject before the group was made; and the one before it. */
+  /** The sequences of the last two matching messages. Both start as the stream's last sequence when the group is created. */
   lastStored = 0;
   previousStored = 0;
-  /** Its awake listeners are to be woken, when messages from here on are visible. */
+  /** The awake listeners are notified once this sequence is visible. */
   wakesFrom = 0;
   isWaking = false;
 
@@ -34,9 +35,9 @@ export class FilterGroup {
 
 interface Membership {
   readonly group: FilterGroup;
-  /** The group's counter when the listener came. */
+  /** The group's `stored` count when the listener was added. */
   readonly base: number;
-  /** In the group's lists; -1 is not awake. */
+  /** Indexes into the group's `listeners` and `awake` lists. `awakePlace` is -1 if the listener is not awake. */
   place: number;
   awakePlace: number;
 }
@@ -49,7 +50,7 @@ export class FilterGroups {
   #gone = 0;
   #young: Map<string, readonly FilterGroup[]> = new Map();
   #old: Map<string, readonly FilterGroup[]> = new Map();
-  /** When every group wants every message: all of them. */
+  /** All groups, if none of them has a filter. Otherwise null. */
   #unfiltered: readonly FilterGroup[] | null = noGroups;
   #waking: FilterGroup[] = [];
 
@@ -65,12 +66,12 @@ export class FilterGroups {
     return this.#members.keys();
   }
 
-  /** Whether some listener wants less than all. */
+  /** Whether any listener has a subject filter. */
   get isFiltering(): boolean {
     return this.#unfiltered === null;
   }
 
-  /** `storedUpTo`: what was stored before, and may not be visible yet, the listener must be woken for too. */
+  /** `storedUpTo` is the last stored sequence. The listener must also be woken for stored messages that are not visible yet. */
   add(listener: StreamListener, storedUpTo = 0): void {
     const key = keyOf(listener.filter);
     let group = this.#byFilter.get(key);
@@ -110,7 +111,7 @@ export class FilterGroups {
     return member === undefined ? 0 : member.group.stored - member.base;
   }
 
-  /** No message that the listener wants lies between `from` and this; Infinity: there is none from there on. */
+  /** Returns a lower bound for the listener's next matching sequence at or after `from`, or Infinity if there is none. */
   earliestFor(listener: StreamListener, from: number): number {
     const group = this.#members.get(listener)?.group;
     if (group === undefined || from <= group.previousStored) {
@@ -139,7 +140,7 @@ export class FilterGroups {
     member.awakePlace = -1;
   }
 
-  /** Counts a message for all who want it, or as many as end at `sequence`; they are woken when it is visible. */
+  /** Counts `messages` messages, ending at `sequence`, for each matching group. Listeners are woken when they become visible. */
   stored(subject: string, sequence: number, messages = 1): void {
     const groups = this.#unfiltered ?? this.matching(subject);
     for (let at = 0; at < groups.length; at++) {
@@ -155,7 +156,7 @@ export class FilterGroups {
     }
   }
 
-  /** Calls onStored of those whose messages became visible: once each. */
+  /** Calls `onStored` once on each awake listener whose messages have become visible. */
   wake(visibleSequence: number): void {
     const waking = this.#waking;
     if (waking.length === 0) {
@@ -171,7 +172,7 @@ export class FilterGroups {
       if (group.lastStored > visibleSequence) {
         this.#willWake(group, group.lastStored);
       }
-      // While they are told, listeners come, go, and fall asleep.
+      // The list is copied because the callbacks may add, remove or suspend listeners.
       for (const listener of [...group.awake]) {
         listener.onStored(visibleSequence);
       }
@@ -193,7 +194,7 @@ export class FilterGroups {
     return this.matching(subject).length > 0;
   }
 
-  /** Groups that want at least one subject of the pattern; "" is all. */
+  /** Returns the groups whose filter overlaps the pattern. An empty pattern means all subjects. */
   touching(pattern: string): Iterable<FilterGroup> {
     if (pattern === "" || pattern === ">" || this.#unfiltered !== null) {
       return this.#byFilter.values();
@@ -250,7 +251,7 @@ export class FilterGroups {
     }
   }
 
-  /** What was remembered counts no more: a group came or went. */
+  /** Invalidates the subject cache after a group was added or removed. */
   #forget(): void {
     this.#young = new Map();
     this.#old = new Map();
@@ -302,7 +303,7 @@ function patternsOf(group: FilterGroup): readonly string[] {
   return group.filter.isAll ? [">"] : group.filter.patterns;
 }
 
-/** The last one takes the place; it is given when it had to move. */
+/** Removes an item by moving the last item into its position. Returns the moved item, if any. */
 function takeOut<Item>(list: Item[], place: number): Item | undefined {
   const last = list.pop();
   if (last === undefined || place === list.length) {

@@ -2,7 +2,7 @@
 
 import type { TurnWork } from "../../base/turn-work.ts";
 
-/** Messages that one step removes. That takes a few milliseconds at most. */
+/** The most messages that one step removes. That takes a few milliseconds at most. */
 export const maxRemovalsPerStep = 250;
 /** After this many steps, the next one waits until their entries are applied. This bounds the work of one commit. */
 const maxUnappliedSteps = 16;

@@ -1,13 +1,13 @@
-// Copies a stored header block but for lines that the server writes itself: a message that was republished, or came that
-// way from another server, brings those of before.
+// Copies a stored header block without the lines that the server is about to write itself. A message that was republished, here
+// or on another server, may already have such lines.
 
 import { lineStop } from "./publish/nats-headers.ts";
 
 const lineEndLength = 2;
 
 /**
- * Copies whole lines, from `start` to `end`, to `at`, and gives where they end there. `omitted` are keys with their colon;
- * they are case-sensitive.
+ * Copies the whole lines between `start` and `end` into `to` at offset `at`, and returns the offset after them. `omitted` lists
+ * the keys to skip, each with its colon. Keys are case-sensitive.
  */
 export function copyLinesBut(
   omitted: readonly string[],
@@ -45,7 +45,7 @@ function startsWithAny(
 }
 
 function startsAt(bytes: Uint8Array, start: number, end: number, key: string): boolean {
-  // Most lines differ in the middle of a key, if at all, so the last character is asked first.
+  // Most keys share a prefix, so the last character is compared first.
   const last = key.length - 1;
   if (start + last >= end || bytes[start + last] !== key.charCodeAt(last)) {
     return false;

@@ -1,20 +1,23 @@
-// Messages that are too old and stay a little: a consumer that was not done with them has them stored elsewhere first. It
-// does not know where, nor why a message goes.
+// Tracks expired messages whose removal is delayed because a consumer must first store a dead letter for them. This file does not
+// know where dead letters go or why a message is being removed.
 
 import type { FilterGroups } from "./filter-groups.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
-/** As long as so many stay, no others are looked at: the stream keeps what is too old. */
+/** While this many messages are held, expiry pauses and the stream keeps its other expired messages. */
 const maxHeld = 1000;
 
-/** Whoever has a say before a message of a listener goes. */
+/** Lets a listener delay the removal of a message that matches its filter. */
 export interface RemovalGuard {
-  /** The listener wants the subject, and the message is too old. True: it stays, until released or asked for again. */
+  /**
+   * Called for an expired message that matches the listener's filter. Returning true keeps it until it is released or checked
+   * again.
+   */
   holds(sequence: number): boolean;
 }
 
 export class HeldMessages {
-  /** A message may go, unless others hold it. */
+  /** Called when a message is released. It may be removed unless another guard holds it. */
   onReleased: (sequence: number) => void = () => undefined;
   readonly #groups: FilterGroups;
   readonly #guards: Map<StreamListener, RemovalGuard> = new Map();
@@ -24,7 +27,7 @@ export class HeldMessages {
     this.#groups = groups;
   }
 
-  /** Whether somebody is to be asked. */
+  /** Whether any listener must be consulted before an expired message is removed. */
   get hasGuards(): boolean {
     return this.#guards.size > 0;
   }
@@ -45,13 +48,13 @@ export class HeldMessages {
     return this.#held.has(sequence);
   }
 
-  /** Disposing ends it. What was held for it goes when it is asked for again. */
+  /** Registers a guard until the result is disposed. Messages that it still holds then are removed at their next check. */
   keep(listener: StreamListener, guard: RemovalGuard): Disposable {
     this.#guards.set(listener, guard);
     return { [Symbol.dispose]: (): void => void this.#guards.delete(listener) };
   }
 
-  /** Asks all whom it concerns, so that none waits for another. */
+  /** Calls every matching guard, without stopping at the first that holds the message, so that none waits for another. */
   holds(sequence: number, subject: string): boolean {
     let isHeld = false;
     for (const group of this.#groups.matching(subject)) {
@@ -73,7 +76,7 @@ export class HeldMessages {
     }
   }
 
-  /** It is gone, by whatever. */
+  /** Stops tracking a message that has been removed for any reason. */
   forget(sequence: number): void {
     this.#held.delete(sequence);
   }

@@ -8,7 +8,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import type { MessageDraft } from "./publish/message-draft.ts";
 import type { PurgeEntry, RemoveEntry, StreamEntry } from "./stream-entry.ts";
 
-/** Of purges, and of single removals. Further ones are not retried. */
+/** The most purges, and separately the most single removals, that are queued for a retry. Further ones are not retried. */
 const maxUnfinished = 10_000;
 
 export interface LaterRemovalsDeps {

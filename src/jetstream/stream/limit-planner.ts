@@ -31,10 +31,10 @@ export class LimitPlanner {
   #hasLimits = false;
   /** Subjects that may have too many messages, because the limit was lowered or a read failed. */
   #subjectsOver: string[] = [];
-  /** More has to go than one step removes, and a gradual change is working on it. */
+  /** True while a gradual change removes a backlog that is too large for one step. */
   #isBehind = false;
   readonly #waiting: (() => void)[] = [];
-  /** The store's count when the current round of evictions began. */
+  /** The store's count of failed reads when the current round of evictions began. */
   #failedReads = 0;
 
   constructor(deps: LimitPlannerDeps) {
@@ -67,13 +67,13 @@ export class LimitPlanner {
     this.#endRound();
   }
 
-  /** Checks every limit. For a stream that starts, or whose leader this server has become. */
+  /** Checks every limit. Called when the stream starts or this server becomes its leader. */
   enforceAll(): void {
     this.#findSubjectsOver();
     this.enforce();
   }
 
-  /** The limits may be lower than before. */
+  /** Applies a new configuration and enforces its limits, which may be lower than before. */
   reconfigure(config: StreamConfig): void {
     const former = this.#config.maxMessagesPerSubject;
     const max = config.maxMessagesPerSubject;
@@ -116,7 +116,7 @@ export class LimitPlanner {
     return this.#store.failedReads !== this.#failedReads;
   }
 
-  /** Returns whether more has to go. */
+  /** Evicts one step's worth of messages. Returns whether more must be evicted. */
   #step(): boolean {
     this.#failedReads = this.#store.failedReads;
     let left = maxRemovalsPerStep - this.#makeRoom(maxRemovalsPerStep);

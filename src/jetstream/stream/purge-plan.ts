@@ -1,5 +1,5 @@
-// Turns a request to purge, which may say how many messages stay, into what it means for the messages that are there: all
-// on these subjects below a sequence.
+// Translates a purge request, which may give a number of messages to keep, into an entry that removes all messages on the
+// filter's subjects below a sequence.
 
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -10,7 +10,7 @@ import { maxIndividualNotifications } from "./removal.ts";
 import type { PurgeRequest } from "./stream-access.ts";
 import type { PurgeEntry } from "./stream-entry.ts";
 
-/** Null: nothing would go. `lastSequence` is that of the last message, which may be on its way. */
+/** Returns null if nothing would be removed. `lastSequence` includes messages that are still in flight. */
 export function purgeEntryOf(
   request: PurgeRequest,
   store: MessageStore,
@@ -31,7 +31,7 @@ export function purgeEntryOf(
   if (found <= keep) {
     return null;
   }
-  // What is stored later is not meant.
+  // Messages stored after the request must not be purged.
   const limit = sequence > 0 ? Math.min(sequence, lastSequence + 1) : lastSequence + 1;
   const { below } =
     keep === 0 ? { below: limit } : cutBehind(store, wanted, 1, found - keep, limit);
@@ -45,12 +45,14 @@ export function purgeEntryOf(
 }
 
 export interface Cut {
-  /** Behind the last of them. */
+  /** The sequence after the last message counted. */
   readonly below: number;
   readonly messages: number;
 }
 
-/** Where to cut so that the first `most` wanted messages from `from` on lie before it, or fewer: all below `limit`. */
+/**
+ * Finds the sequence just after the first `max` matching messages at or after `from`. Only messages below `limit` are counted.
+ */
 export function cutBehind(
   store: MessageStore,
   wanted: SubjectFilter,

@@ -1,4 +1,4 @@
-// What a stream finds again in its messages after a restart: the ids of the last minutes, and its schedules.
+// Rebuilds a stream's duplicate window and schedules from its stored messages after a restart.
 
 import type { Log } from "../../ports/log.ts";
 import { type MessageStore, messageTag } from "../store/message-store.ts";
@@ -40,7 +40,7 @@ function recoverIds(store: MessageStore, view: StoredView, journaled: readonly R
   const hash = new IdHash();
   const gone = journaled.filter(({ timeMicros }) => timeMicros >= since);
   let next = 0;
-  /** In the order in which they came. */
+  /** Adds the journaled IDs of removed messages below `sequence`, so that the window stays in sequence order. */
   const addGoneBelow = (sequence: number): void => {
     for (let id = gone[next]; id !== undefined && id.sequence < sequence; id = gone[next]) {
       hash.set(id.one, id.two, id.three);
@@ -48,7 +48,7 @@ function recoverIds(store: MessageStore, view: StoredView, journaled: readonly R
       next++;
     }
   };
-  // The last one is read, however old it is: publishers may expect its id.
+  // The last message is read regardless of its age, because publishers may name its ID in Nats-Expected-Last-Msg-Id.
   const from = Math.min(store.sequenceAt(since), lastSequence);
   store.eachTagged(messageTag.messageId, from, (message) => {
     addGoneBelow(message.sequence);
@@ -66,7 +66,7 @@ function recoverIds(store: MessageStore, view: StoredView, journaled: readonly R
   });
   addGoneBelow(lastSequence + 1);
   if (next < gone.length) {
-    // A crash took them from the stream, and their sequences are given again.
+    // These IDs belong to messages lost in a crash. Their sequences will be reused, so the journal is rewritten without them.
     view.gone?.removedMany();
   }
 }

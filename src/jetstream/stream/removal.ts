@@ -1,5 +1,4 @@
-// How messages leave a stream, and who hears of it: consumers that want the subject, and schedules. Called by apply.ts
-// alone.
+// Removes messages from a stream and notifies the schedules and the consumers whose filter matches. Only apply.ts calls it.
 
 import { hasWildcard } from "../../subjects/subject.ts";
 import type { MessageStore } from "../store/message-store.ts";
@@ -10,18 +9,18 @@ import type { RemovedIds } from "./publish/removed-ids.ts";
 import type { ClearEntry, RemoveEntry } from "./stream-entry.ts";
 import type { ScheduleFeature } from "./stream-features.ts";
 
-/** Up to so many removals are told one by one; more only as a purge. */
+/** Up to this many removals are reported to listeners individually. More are reported as one purge. */
 export const maxIndividualNotifications = 16;
 
 export class Removal {
-  /** All subjects were purged since the stream was opened. */
+  /** Whether an unfiltered purge has been applied since the stream was opened. */
   wasPurged = false;
   schedules: ScheduleFeature | null = null;
   readonly #store: MessageStore;
   readonly #groups: FilterGroups;
   readonly #gone: RemovedIds | null;
   readonly #message: MessageView = new MessageView();
-  /** What goes now is purged. */
+  /** True while messages are being removed by a purge. */
   #isPurging = false;
 
   constructor(store: MessageStore, groups: FilterGroups, gone: RemovedIds | null) {
@@ -30,13 +29,15 @@ export class Removal {
     this.#gone = gone;
   }
 
-  /** False when there is no such message. */
+  /** Removes one message. Returns false if it does not exist. */
   one({ sequence, erases, isAcknowledged }: RemoveEntry): boolean {
     const hasNoInterest = isAcknowledged && this.schedules === null;
     return hasNoInterest ? this.#take(sequence, erases) : this.#remove(sequence, erases);
   }
 
-  /** All on these subjects below the sequence; "" is all. Gives how many messages went. */
+  /**
+   * Removes all matching messages with a sequence less than `below` and returns their number. An empty filter means all subjects.
+   */
   purge(filter: string, below: number, isFew: boolean, isEviction = false): number {
     this.#isPurging = !isEviction;
     this.wasPurged ||= isAll(filter);
@@ -47,21 +48,24 @@ export class Removal {
     return removed;
   }
 
-  /** A message comes that takes the place of all others: while it is not there, very many go in one go. */
+  /**
+   * Called before a rollup of all subjects is stored. A large stream is purged first, because emptying it is a single bulk
+   * operation.
+   */
   makeWay(sequence: number): void {
     if (this.#store.state.messages > maxIndividualNotifications) {
       this.purge("", sequence, false);
     }
   }
 
-  /** A message takes the place of those before it. */
+  /** Removes the earlier messages that a rollup message replaces. */
   rollUp(filter: string, below: number): void {
     const { messages } = this.#store.state;
     const found = isAll(filter) ? messages - 1 : (this.#store.subjectTotals(filter)?.messages ?? 0);
     this.purge(filter, below, found <= maxIndividualNotifications);
   }
 
-  /** A step of a purge; consumers hear of all steps together. */
+  /** Applies one step of a wide purge. Consumers are notified once, after the last step. */
   clear({ filter, from, below }: ClearEntry): number {
     if (isAll(filter)) {
       return this.#takeBelow(below);
@@ -71,7 +75,7 @@ export class Removal {
       : this.#removeSubject(filter, below, false);
   }
 
-  /** Many went. */
+  /** Notifies the schedules and the affected listeners of a bulk removal. */
   notifyPurged(filter: string): void {
     this.schedules?.purged();
     for (const group of [...this.#groups.touching(filter)]) {
@@ -157,7 +161,7 @@ export class Removal {
     return removed;
   }
 
-  /** By the index alone: nothing of a large message is read. */
+  /** Uses only the subject index, so no message data is read. */
   #removeSubject(subject: string, below: number, notifiesEach: boolean): number {
     const shouldNotify = notifiesEach && this.#hasListeners;
     let removed = 0;

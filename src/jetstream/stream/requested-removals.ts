@@ -1,5 +1,5 @@
-// Removals that somebody asks for and waits for: one message, or a purge. Who asks is told when it is durable, or that not
-// all of it could be read.
+// Handles requests to delete one message or to purge a stream. The caller is notified when the removal is durable, or with an
+// error if some messages could not be read.
 
 import type { Timers } from "../../ports/timers.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../api-error.ts";
@@ -21,7 +21,7 @@ export interface RemovalTarget {
   whenDurable(onDone: OnStreamDone): void;
 }
 
-/** False when there is no such message. */
+/** Returns false if the message does not exist. */
 export function removeRequested(
   target: RemovalTarget,
   sequence: number,
@@ -30,7 +30,7 @@ export function removeRequested(
 ): boolean {
   const { store, timers } = target;
   const { failure } = store;
-  // What is not there is not proposed: done again later, it would take a message that came since.
+  // The removal of an absent message is not proposed, because a later replay could delete a message stored since.
   const result = failure === null ? readMessage(store, sequence, new MessageView()) : "absent";
   const isThere = result === "found";
   if (isThere) {
@@ -46,7 +46,7 @@ export function removeRequested(
   return isFound || isUnread;
 }
 
-/** Many messages go bit by bit. */
+/** A large purge is spread over several turns. */
 export function purgeRequested(
   target: RemovalTarget,
   changes: GradualChanges,

@@ -11,7 +11,7 @@ import { type GradualChanges, maxRemovalsPerStep } from "./gradual-changes.ts";
 import type { RemoveEntry, StreamEntry } from "./stream-entry.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
-/** Messages asked about in one turn, if most are still needed: a millisecond or two. */
+/** The most messages checked in one turn. That takes a millisecond or two. */
 const maxScanned = 1000;
 
 export interface RetentionDeps {
@@ -48,7 +48,7 @@ export class Retention {
     return this.#deps.stored.config;
   }
 
-  /** A consumer is done with the message. Gives whether nobody else needs it. */
+  /** Called when consumer `by` has finished with a message. Returns whether no other consumer needs it. */
   isDone(sequence: number, by: StreamListener): boolean {
     switch (this.#config.retention) {
       case "limits":
@@ -63,7 +63,7 @@ export class Retention {
     }
   }
 
-  /** Messages from `from` on that nobody needs; `leaving` counts no more. Many go step by step. */
+  /** Removes the messages at or after `from` that no consumer other than `leaving` needs. Large removals take several turns. */
   removeUnneeded(from: number, leaving: StreamListener | null): void {
     const { changes, isAlive, propose } = this.#deps;
     const others = this.#groups.listenerCount - (leaving === null ? 0 : 1);
@@ -76,7 +76,7 @@ export class Retention {
     }
     let next = this.#removeSome(from, leaving);
     if (next > 0) {
-      // The one that leaves is gone by then.
+      // By the next step, the `leaving` consumer has been removed.
       changes.add(() => {
         next = isAlive() && this.#config.retention !== "limits" ? this.#removeSome(next, null) : 0;
         return next > 0;
@@ -84,7 +84,7 @@ export class Retention {
     }
   }
 
-  /** Gives where to go on; 0 is the end. */
+  /** Returns the sequence to continue from, or 0 when finished. */
   #removeSome(from: number, leaving: StreamListener | null): number {
     const found: number[] = [];
     const { failedReads } = this.#store;
@@ -100,8 +100,9 @@ export class Retention {
   }
 
   /**
-   * Into `found`: messages from `from` on that nobody needs, in order, as many as one turn may look for. Gives where to go
-   * on; 0 is the end. `leaving` counts no more. What no consumer of a work queue wants waits for one.
+   * Appends to `found`, in order and within one turn's limits, the sequences at or after `from` that no consumer other than
+   * `leaving` needs. Returns the sequence to continue from, or 0 when finished. A work queue keeps messages that match no
+   * consumer.
    */
   #unneeded(from: number, leaving: StreamListener | null, found: number[]): number {
     const isQueue = this.#config.retention === "workqueue";
@@ -124,7 +125,7 @@ export class Retention {
     if (!this.#groups.isFiltering) {
       return isNeededBy(this.#groups.matching(""), sequence, leaving);
     }
-    // A message that is not there needs no decision: it counts as needed.
+    // A message that cannot be read counts as needed, so that no removal is proposed for it.
     return (
       !this.#store.read(sequence, this.#message) ||
       isNeededBy(this.#groups.matching(this.#message.subject), sequence, leaving)

@@ -1,4 +1,4 @@
-// The view of what is stored. The local committer leaves nothing in flight, so that this is all there is.
+// Implements the view of a stream's applied state. An unreplicated stream has no entries in flight, so this is its only view.
 
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { hasWildcard } from "../../subjects/subject.ts";
@@ -18,14 +18,14 @@ import type { RetentionView } from "./stream-view.ts";
 type StoredViewDeps = Pick<StreamDeps, "store" | "config" | "timers" | "openIds">;
 
 export class StoredView implements RetentionView {
-  /** This and the configuration are set by apply.ts alone. */
+  /** Only apply.ts sets this field and the configuration. */
   lastMessageId = "";
   #config: StreamConfig;
   readonly bytesInLine = 0;
   readonly proposedSubjects: Iterable<string> = [];
   #windowMicros = 0;
   readonly duplicates: DuplicateWindow = new DuplicateWindow();
-  /** Null: ids end with the process when their messages are gone. */
+  /** Persists the IDs of removed messages. If null, those IDs are lost on restart. */
   readonly gone: RemovedIds | null;
   readonly #store: MessageStore;
   readonly #clock: MessageClock;
@@ -76,12 +76,12 @@ export class StoredView implements RetentionView {
     return this.#store.state.bytes;
   }
 
-  /** Whatever is older has left the window. */
+  /** Messages older than this time are outside the duplicate window. */
   get windowStartMicros(): number {
     return this.#clock.nowMicros() - this.#windowMicros + 1;
   }
 
-  /** Ids that were out of the window at that time. */
+  /** Drops the IDs that were already outside the duplicate window at `timeMicros`. */
   forgetBefore(timeMicros: number): void {
     this.duplicates.forgetBefore(timeMicros - this.#windowMicros + 1);
   }
@@ -90,12 +90,12 @@ export class StoredView implements RetentionView {
     return this.#inWindow(this.duplicates.find(id));
   }
 
-  /** Of an id that was hashed. */
+  /** Whether the ID with this hash is in the duplicate window. */
   knowsId(hash: IdHash): boolean {
     return this.#inWindow(this.duplicates.findHashed(hash)) > 0;
   }
 
-  /** If a later message is lost and awaited, the result is uncertain, and the store counts a failed read. */
+  /** If a later message is lost and awaiting repair, the result is uncertain, and the store counts a failed read. */
   lastSequenceOf(subject: string): number {
     const last = this.#lastFoundOf(subject);
     isAwaited(this.#store, last + 1);
@@ -133,7 +133,7 @@ export class StoredView implements RetentionView {
   }
 
   #inWindow(found: number): number {
-    // The clock is asked for no message that is new.
+    // The clock is only read for a known ID, so new messages do not pay for it.
     return found > 0 && this.duplicates.foundMicros >= this.windowStartMicros ? found : 0;
   }
 }

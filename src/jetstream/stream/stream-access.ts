@@ -1,4 +1,4 @@
-// What consumers and the API ask of a stream. The stream itself is in stream.ts.
+// Defines the interface through which consumers and the JetStream API use a stream. It is implemented in stream.ts.
 
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -8,53 +8,55 @@ import type { HeldMessages } from "./held-messages.ts";
 import type { StreamListener } from "./stream-listener.ts";
 
 export interface PurgeRequest {
-  /** "" is all. */
+  /** An empty filter means all subjects. */
   readonly filter: string;
-  /** Purges all below it; 0 is not given. */
+  /** Purges the messages below this sequence. 0 if not set. */
   readonly sequence: number;
-  /** Keeps so many; 0 is not given. */
+  /** The number of messages to keep. 0 if not set. */
   readonly keep: number;
 }
 
 export interface StreamAccess {
-  /** All subjects were purged since the stream was opened. */
+  /** Whether an unfiltered purge has been applied since the stream was opened. */
   readonly wasPurged?: boolean;
   readonly account: string;
   readonly name: string;
   readonly config: StreamConfig;
   readonly createdNanos: bigint;
-  /** For reading. Nobody but stream/apply.ts writes to it. */
+  /** For reading only. All writes go through stream/apply.ts. */
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
-  /** What grows too old, and is not to go at once. Without, nothing does. */
+  /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly held?: HeldMessages;
-  /** Messages up to here are durable and may be shown. */
+  /** Messages up to this sequence are durable and may be delivered. */
   readonly visibleSequence: number;
   /**
-   * How many messages that match the listener's filter were stored since the listener was added, those included that are
-   * not visible yet, as store.count includes them: one counter for all listeners of the same filter, so that idle
-   * consumers cost nothing.
+   * Returns the number of matching messages stored since the listener was added. Like store.count, it includes messages that are
+   * not visible yet. Listeners with the same filter share one counter, so idle consumers cost nothing.
    */
   storedFor(listener: StreamListener): number;
-  /** What is known without a search: no message that the listener wants lies between `from` and this; Infinity is none. */
+  /**
+   * Returns, without a search, a lower bound for the listener's next matching sequence at or after `from`. Infinity if there is
+   * none.
+   */
   earliestFor(listener: StreamListener, from: number): number;
-  /** Disposing takes the listener off. */
+  /** Registers a listener until the result is disposed. */
   listen(listener: StreamListener): Disposable;
-  /** Whether onStored is wanted: an idle consumer (nobody waits) costs nothing. */
+  /** Sets whether the listener's `onStored` is called. A consumer with no waiting client turns it off and costs nothing. */
   setAwake(listener: StreamListener, isAwake: boolean): void;
-  /** A consumer is done with the message: interest and work-queue retention may remove it. */
+  /** Reports that a consumer has finished with a message, so interest or work-queue retention may remove it. */
   acknowledged(listener: StreamListener, sequence: number): void;
   /**
-   * The consumer is deleted, not only stopped, and still listens: an interest stream lets go of what nobody else needs,
-   * from this sequence on.
+   * Called when a consumer is deleted (not merely stopped), while it is still registered. An interest stream removes the messages
+   * at or after `from` that no other consumer needs.
    */
   retire(listener: StreamListener, from: number): void;
-  /** onDone is called when it is durable, never before this returns. False: there is no such message. */
+  /** Returns false if the message does not exist. `onDone` is called asynchronously, once the removal is durable. */
   removeMessage(sequence: number, erases: boolean, onDone: OnStreamDone): boolean;
-  /** onDone is called when it is durable, never before this returns. Many messages go bit by bit. */
+  /** `onDone` is called asynchronously, once the purge is durable. A large purge takes several turns. */
   purge(request: PurgeRequest, onDone: OnPurged): void;
 }
 
-/** Null is done. */
+/** `failure` is null on success. */
 export type OnStreamDone = (failure: ApiError | null) => void;
 export type OnPurged = (failure: ApiError | null, removed: number) => void;

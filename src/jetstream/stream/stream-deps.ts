@@ -1,4 +1,4 @@
-// What a stream is built from, and the small requests it has to those around it.
+// Defines the dependencies and settings that a stream is constructed with.
 
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -14,33 +14,36 @@ import type { StreamConfig } from "./config/stream-config.ts";
 import type { OpenIds } from "./publish/removed-ids.ts";
 import type { StreamCore, StreamFeatures } from "./stream-features.ts";
 
-/** The account's and the server's limits of storage, as the stream meets them. */
+/** The storage limits of the account and the server, as they apply to one stream. */
 export interface StorageBudget {
-  /** Whether so many bytes more may be stored behind those in line; asked for every publish. Null is yes. */
+  /**
+   * Checks that `bytes` fit in addition to the `bytesInLine` that are in flight. Called for every publish. Returns null if they
+   * do.
+   */
   mayStore(bytes: number, bytesInLine: number): ApiError | null;
-  /** So many bytes may be stored before anything need be asked. */
+  /** Returns the number of bytes that may be stored without calling `mayStore`. */
   room(): number;
-  /** What the stream now holds more, or less. */
+  /** Reports a change in the stream's usage. The values may be negative. */
   changed(messages: number, bytes: number): void;
 }
 
 export interface StreamEvents {
   /** A `configure` entry was applied, on the leader or on a follower. */
   onConfigured?(config: StreamConfig): void;
-  /** The store failed: once. The stream takes no more publishes. */
+  /** Called once when the store fails. The stream then rejects all publishes. */
   onFailed(reason: string): void;
-  /** A batch was given up: its id and why ("timeout", "large", "incomplete", "unsupported"). */
+  /** Called when a batch is abandoned. The reason is "timeout", "large", "incomplete" or "unsupported". */
   onBatchAbandoned(batchId: string, reason: string): void;
 }
 
-/** Settings of the server, as they count when the stream asks. */
+/** The server settings that affect a stream. A configuration reload can replace them. */
 export interface StreamSettings {
-  /** "" is none. */
+  /** The JetStream domain, or "" if there is none. */
   readonly domain: string;
   readonly maxPayload: number;
-  /** What a direct get sends at most when the request says nothing. */
+  /** The default byte limit for the response to a direct get. */
   readonly maxPending: number;
-  /** Publishes that wait to be durable: above, they are refused (`max_buffered_msgs`, `max_buffered_size`). */
+  /** Limits on publishes waiting to become durable (`max_buffered_msgs`, `max_buffered_size`). Further publishes are rejected. */
   readonly maxBufferedMessages: number;
   readonly maxBufferedBytes: number;
   readonly batches: {
@@ -49,14 +52,14 @@ export interface StreamSettings {
     readonly maxMessages: number;
     readonly timeoutMillis: number;
   };
-  /** Of fast batches, which cost less. */
+  /** Fast batches have their own limits because they cost less than atomic ones. */
   readonly fastBatches: {
     readonly maxInflightPerStream: number;
     readonly maxInflightTotal: number;
   };
 }
 
-/** As the server ships. */
+/** The settings of a server with the default configuration. */
 export const defaultStreamSettings: StreamSettings = {
   domain: "",
   maxPayload: 1024 * 1024,
@@ -72,33 +75,33 @@ export const defaultStreamSettings: StreamSettings = {
   fastBatches: { maxInflightPerStream: 1000, maxInflightTotal: 50_000 },
 };
 
-/** Gives the observer of a stream's entries, if it has one. */
+/** Returns the observer of a stream's entries, if it has one. */
 export type RecorderOf = (
   stream: Pick<StreamCore, "account" | "name" | "config" | "createdNanos" | "store">,
 ) => EntryLog | null;
 
 export interface StreamDeps {
   readonly place: StreamLocation;
-  /** Checked, defaults filled in. */
+  /** Already validated, with defaults filled in. */
   readonly config: StreamConfig;
   readonly createdNanos: bigint;
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Shared by all streams of a server: changes that take many turns. */
+  /** Runs changes that take many turns. All streams of a server share it. */
   readonly longWork: TurnWork;
   readonly random: Random;
   readonly log: Log;
   readonly budget: StorageBudget;
   readonly events: StreamEvents;
   readonly settings: StreamSettings;
-  /** Left out: entries are applied at once. */
+  /** If omitted, entries are applied immediately by a LocalCommitter. */
   readonly makeCommitter?: (target: CommitTarget) => Committer;
-  /** Hears all that happens to the stream, in order, when they are. */
+  /** Receives every entry in order. Only used with the LocalCommitter. */
   readonly entries?: EntryLog | null;
-  /** Where ids are kept whose messages are gone; left out: nowhere. */
+  /** Opens the journal for the IDs of removed messages. If omitted, they are not persisted. */
   readonly openIds?: OpenIds;
-  /** Left out: a stream without batches, counters, schedules, mirror and sources. */
+  /** If omitted, the stream has no batches, counters, schedules, mirror or sources. */
   readonly makeFeatures?: (core: StreamCore) => StreamFeatures;
 }

@@ -1,6 +1,6 @@
-// Everything that can happen to a stream, as data: what the committer carries and apply.ts does. An entry says what happened,
-// numbers and times included, and nothing that would have to be decided again: applied once more, to a stream that has come
-// further since, it changes nothing.
+// Defines the entries that describe every change to a stream. The committer carries them and apply.ts applies them. An entry
+// records all decisions, including sequences and timestamps, so applying it again to a stream that has since advanced changes
+// nothing.
 
 import type { StreamConfig } from "./config/stream-config.ts";
 import type { DraftRun } from "./publish/draft-run.ts";
@@ -18,7 +18,7 @@ export type StreamEntry =
   | ConfigureEntry
   | OriginsEntry;
 
-/** Messages that are stored together, or not at all. */
+/** Messages that are stored atomically. */
 export interface BatchEntry {
   readonly kind: "batch";
   readonly drafts: readonly MessageDraft[];
@@ -30,40 +30,43 @@ export interface SkipEntry {
   readonly next: number;
 }
 
-/** Who makes many of them reuses one. */
+/** Removes one message. `sequence` is mutable so that frequent callers can reuse one object. */
 export interface RemoveEntry {
   readonly kind: "remove";
   sequence: number;
   readonly erases: boolean;
-  /** A consumer was the last to need the message: no other one has to hear of it. */
+  /** The last consumer that needed the message acknowledged it, so no other consumer has to be notified. */
   readonly isAcknowledged: boolean;
 }
 
-/** All messages on these subjects went, below a sequence; one behind the last lets the stream go on there. */
+/**
+ * Removes all matching messages with a sequence less than `below`. If `below` is past the end, the stream continues at that
+ * sequence.
+ */
 export interface PurgeEntry {
   readonly kind: "purge";
-  /** "" is all. */
+  /** An empty filter means all subjects. */
   readonly filter: string;
   readonly below: number;
-  /** Few enough to tell consumers of each. */
+  /** Whether few enough messages are removed to notify consumers of each one. */
   readonly isFew: boolean;
   /** Limits pushed the messages out: consumers treat each like a single removal. Older servers ignore this. */
   readonly isEviction?: boolean;
 }
 
-/** A step of a purge that is too wide for one entry: between these sequences, and nobody is told. */
+/** One step of a purge that is too large for one entry. It covers a range of sequences and does not notify consumers. */
 export interface ClearEntry {
   readonly kind: "clear";
-  /** "" is all. */
+  /** An empty filter means all subjects. */
   readonly filter: string;
   readonly from: number;
   readonly below: number;
 }
 
-/** The steps are done: whom they concern is told. */
+/** Follows the last step of such a purge and notifies the affected consumers. */
 export interface PurgedEntry {
   readonly kind: "purged";
-  /** "" is all. */
+  /** An empty filter means all subjects. */
   readonly filter: string;
 }
 
@@ -72,9 +75,9 @@ export interface ConfigureEntry {
   readonly config: StreamConfig;
 }
 
-/** Where the stream stands in its mirror's origin or in its sources, as far as its messages do not say it. */
+/** Records the stream's position in its mirror origin or sources, where the stored messages do not show it. */
 export interface OriginsEntry {
   readonly kind: "origins";
-  /** As source/origin-journal.ts has it. */
+  /** In the format of source/origin-journal.ts. */
   readonly state: readonly unknown[];
 }

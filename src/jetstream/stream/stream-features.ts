@@ -1,5 +1,5 @@
-// Where the features beside the plain path plug in: batches, counters, schedules, mirrors and sources. A stream knows
-// them by these interfaces alone; they know the stream as a StreamCore.
+// Defines the interfaces between a stream and its optional features: batches, counters, schedules, mirrors and sources. The
+// stream uses the features only through these interfaces, and the features use the stream as a StreamCore.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
@@ -16,7 +16,7 @@ import type { StreamEvents, StreamSettings } from "./stream-deps.ts";
 import type { StreamEntry } from "./stream-entry.ts";
 import type { StreamView } from "./stream-view.ts";
 
-/** What a feature may ask of its stream. */
+/** The stream operations that are available to a feature. */
 export interface StreamCore extends StreamAccess {
   readonly clock: Clock;
   readonly timers: Timers;
@@ -27,40 +27,43 @@ export interface StreamCore extends StreamAccess {
   readonly committer: Committer;
   /** The stream including its entries in flight. */
   readonly view: StreamView;
-  /** Null: it works. Else why nothing can be stored. */
+  /** The reason why the store has failed, or null if it is healthy. */
   readonly failure: string | null;
   /**
-   * All rules, in order; the first refusal wins. Fills in the draft's decisions; the subject must be set (not yet
-   * transformed: this does it) and the headers read. Nothing is stored. A duplicate gives `duplicateOf` > 0.
+   * Runs the admission rules in order, stopping at the first rejection, and records their decisions in the draft. The draft must
+   * have its untransformed subject set and its headers parsed. Nothing is stored. For a duplicate, `duplicateOf` is greater than
+   * 0.
    */
   admit(draft: MessageDraft, view: StreamView): Admission;
-  /** Stores what was admitted. The draft's sequence is set then; nothing is acknowledged. */
+  /** Stores an admitted message and sets the draft's sequence. Sends no acknowledgement. */
   commit(draft: MessageDraft): void;
-  /** The same for messages that are stored together, or not at all. */
+  /** Like `commit`, for messages that are stored atomically. */
   commitBatch(drafts: readonly MessageDraft[]): void;
-  /** Admits, without what only clients are refused for, and stores. The draft may bring sequence and time. */
+  /**
+   * Admits and stores a message, skipping the rules that apply only to clients. The draft may have its sequence and time preset.
+   */
   storeFromOrigin(draft: MessageDraft): ApiError | null;
   /** All sequences below `next` count as deleted. */
   skipTo(next: number): void;
-  /** For what whoever leads the stream next has to know of a feature. */
+  /** Proposes an entry with feature state that the next leader will need. */
   propose(entry: StreamEntry, onCommitted: OnCommitted): number;
-  /** Removes because the server itself wants it, whatever the configuration denies. */
+  /** Purges on the server's own behalf, even if the configuration denies purges. */
   purgeNow(request: PurgeRequest): number;
-  /** Queued behind all acknowledgements before it; leaves when all that was stored up to now is durable. */
+  /** Queues a reply after all earlier acknowledgements. It is sent once everything stored so far is durable. */
   reply(draft: MessageDraft, body: Uint8Array): void;
   replyError(draft: MessageDraft, error: ApiError): void;
-  /** Answers direct gets under this name too: the origin's, for a mirror. Disposing ends it. */
+  /** Also serves direct gets under another stream name, such as a mirror's origin, until the result is disposed. */
   serveDirect(stream: string): Disposable;
-  /** Called when all that was stored up to now is durable, or can never be; never before this returns. */
+  /** Calls back asynchronously once everything stored so far is durable, or with an error if it never will be. */
   whenDurable(onDone: OnStreamDone): void;
 }
 
-/** One per stream, filled by `admit`, valid until the next call of it. */
+/** The result of `admit`. Each stream reuses one object, so it is only valid until the next call. */
 export interface Admission {
   readonly error: ApiError | null;
-  /** The message is known already under this sequence; 0 is new. */
+  /** The sequence of the earlier message with the same ID, or 0 if the message is not a duplicate. */
   readonly duplicateOf: number;
-  /** Nobody wants it and the stream keeps only what is wanted: commit() gives it a number and stores nothing. */
+  /** The stream has interest retention and no consumer matches. `commit` assigns a sequence but stores nothing. */
   readonly isUnwanted: boolean;
 }
 
@@ -68,9 +71,9 @@ export interface StreamFeatures {
   readonly batches: BatchFeature | null;
   readonly counter: CounterFeature | null;
   readonly schedules: ScheduleFeature | null;
-  /** Mirror, sources: whatever lives beside the stream. Schedules and batches too, if they hold timers. */
+  /** The features that start and stop with the stream: mirror and sources, and also schedules and batches, which hold timers. */
   readonly lifecycles: readonly FeatureLifecycle[];
-  /** How far mirror and sources have come. */
+  /** Tracks the progress of the mirror or the sources. */
   readonly origins?: OriginFeature;
 }
 
@@ -82,58 +85,61 @@ export const noFeatures: StreamFeatures = {
 };
 
 export interface OriginFeature {
-  /** Null is no mirror. */
+  /** Returns null if the stream is not a mirror. */
   mirrorStatus(): OriginStatus | null;
   sourceStatus(): readonly OriginStatus[];
-  /** Of a replica that is not led here: the origin whose direct gets it may answer, too; "" is none. */
+  /** On a follower, returns the name of the origin whose direct gets this replica may also serve, or "" if there is none. */
   answersFor(): string;
-  /** Other servers are reached anew. */
+  /** Called when a link to another server has been established. */
   linked(): void;
-  /** What was proposed of them, here or where the stream is led. */
+  /** Applies the state from an `origins` entry, proposed by this server or by the leader. */
   applied(state: readonly unknown[]): void;
-  /** Of a replicated stream: what was applied, messages of sources perhaps. */
+  /** Observes each applied entry of a replicated stream, because it may contain sourced messages. */
   followed(entry: StreamEntry): void;
-  /** As it would be proposed now, of what is applied. Null: there is nothing to know. */
+  /** Returns the state for an `origins` entry, based on the applied entries. Null if there is nothing to record. */
   state(): readonly unknown[] | null;
 }
 
 export interface FeatureLifecycle {
-  /** The stream takes messages from now on; what is stored is recovered. */
+  /** Called after recovery, when the stream starts accepting messages. */
   start(): void;
   stop(): void;
-  /** Before the last stop of a stream that is deleted: takes away what it had made elsewhere. */
+  /** Called before the final `stop` of a deleted stream, to remove what the feature created elsewhere. */
   abandon?(): void;
-  /** After the stream took the new configuration. */
+  /** Called after the stream has applied a new configuration. */
   configured(former: StreamConfig, current: StreamConfig): void;
-  /** After the stream's messages are closed: closes what it holds open itself. */
+  /** Called after the message store is closed, to close the feature's own files. */
   close?(): Promise<void>;
 }
 
 export interface BatchFeature {
   /**
-   * Asked for a publish with Nats-Batch-Id, or whose reply ends in `.$FI`, before any rule. True: it is taken, answered
-   * by the feature; false: an ordinary message.
+   * Called before the admission rules for a publish that has Nats-Batch-Id or a reply subject ending in `.$FI`. Returns true if
+   * the feature handles and replies to it, or false if it is an ordinary message.
    */
   take(draft: MessageDraft): boolean;
-  /** While the stream is led elsewhere: what was applied, messages of a batch perhaps. */
+  /** Observes each applied entry on a follower, because it may contain messages of a batch. */
   followed(entry: StreamEntry): void;
 }
 
 export interface CounterFeature {
-  /** First of the rules: whether Nats-Incr may stand here. Also asked without it, as a counter stream requires it. */
+  /** Validates the Nats-Incr header. This is the first of the header rules. */
   check(draft: MessageDraft): ApiError | null;
-  /** Last but the sizes: sets the body to the new total, and counterValue. */
+  /** Sets the body and `counterValue` to the new total. Runs after the header rules and before the final size checks. */
   apply(draft: MessageDraft, view: StreamView): ApiError | null;
 }
 
 export interface ScheduleFeature {
-  /** Between the expected sequences and the duplicates. Sets tags, rollup and purgesSchedule where it must. */
+  /**
+   * Validates the schedule headers, after the expected sequences. Sets the draft's `tags`, `rollup` and `purgesSchedule` as
+   * needed.
+   */
   check(draft: MessageDraft, view: StreamView): ApiError | null;
-  /** A message stands in the stream that was tagged as schedule, or that ends or renews one. */
+  /** Called after a message is stored. It may define, end or renew a schedule. */
   stored(draft: MessageDraft): void;
-  /** At recovery, for every message tagged as schedule. */
+  /** Called during recovery for every message tagged as a schedule. */
   recovered(message: MessageView): void;
   removed(sequence: number, subject: string): void;
-  /** Many are gone. */
+  /** Called after a bulk removal. */
   purged(): void;
 }

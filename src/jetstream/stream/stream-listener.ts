@@ -1,18 +1,19 @@
-// Who wants to know what happens to a stream's messages: consumers. A stream knows them by this alone.
+// Defines the interface through which a stream notifies its consumers of stored and removed messages. It is all that a stream
+// knows of them.
 
 import type { SubjectFilter } from "../store/subject-filter.ts";
 
 export interface StreamListener {
   readonly filter: SubjectFilter;
   /**
-   * Messages are durable and may be delivered, up to this sequence; at least one of them matches the filter. Called at
-   * most once a turn and listener, whatever number was stored.
+   * Messages up to this sequence are durable and may be delivered, and at least one new message matches the filter. Called at
+   * most once per turn and listener, however many messages were stored.
    */
   onStored(lastSequence: number): void;
-  /** One message is gone, not by this listener's own doing; with others, by a purge, or by itself. */
+  /** A message was removed by something other than this listener's acknowledgement. `isPurged` is true if a purge removed it. */
   onRemoved(sequence: number, subject: string, isPurged?: boolean): void;
-  /** Many are gone: count again. */
+  /** Many messages were removed, so the listener must recount its pending messages. */
   onPurged(): void;
-  /** Has it yet to be done with this message, which its filter wants? For interest and work-queue retention. */
+  /** Whether the listener still needs this message, which matches its filter. Used by interest and work-queue retention. */
   needs(sequence: number): boolean;
 }

@@ -1,21 +1,21 @@
-// What the rules may know of a stream: what is stored, and what stands before it in line. Read only.
+// Defines the read-only view of a stream that the admission rules use. It covers stored messages and those still in flight.
 
 export interface StreamView {
   readonly lastSequence: number;
-  /** Of the last message; "" when it had none. */
+  /** The ID of the last message, or "" if it had none. */
   readonly lastMessageId: string;
-  /** The sequence under which a message of this id was stored within the window; 0 is none. */
+  /** Returns the sequence of the message with this ID in the duplicate window, or 0 if there is none. */
   sequenceOfMessageId(id: string): number;
-  /** The last message of a subject, or of any subject that a pattern matches; 0 is none. */
+  /** Returns the last sequence on a subject, which may contain wildcards, or 0 if there is none. */
   lastSequenceOf(subject: string): number;
-  /** Messages of one literal subject. */
+  /** Returns the number of messages on a literal subject. */
   messagesOf(subject: string): number;
-  /** What the oldest message of the subject costs; 0 is none. */
+  /** Returns the accounted size of the subject's oldest message, or 0 if there is none. */
   oldestCostOf(subject: string): number;
   readonly messages: number;
-  /** As the limits count them. */
+  /** The size of the stream as its limits count it. */
   readonly bytes: number;
-  /** Those of them that stand in line: no store and no budget knows them yet. */
+  /** The part of `bytes` that is still in flight, and so not yet known to the store or the storage budget. */
   readonly bytesInLine: number;
 }
 

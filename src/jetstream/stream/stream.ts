@@ -1,4 +1,5 @@
-// One stream: its parts, joined, and its life. It knows listeners, no consumers and no API, and changes by apply.ts alone.
+// Assembles a stream from its components and manages its lifecycle. A stream knows consumers only as listeners, does not depend
+// on the JetStream API, and changes only through apply.ts.
 
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -75,14 +76,14 @@ export class Stream implements StreamCore, PublishedStream {
     erases: false,
     isAcknowledged: true,
   };
-  /** The configuration whose consequences were drawn. */
+  /** The last configuration that the stream's components were updated for. */
   #followed: StreamConfig;
   #isRunning = false;
   #isClosed = false;
   /** True while the gradual changes of a lost leadership are being cancelled. */
   #isAbandoning = false;
 
-  /** Reads what is stored; takes no messages before start(). */
+  /** Recovers the stored state. The stream accepts no messages until `start` is called. */
   constructor(deps: StreamDeps) {
     const { config, store, accountClient, budget, settings } = deps;
     this.#deps = deps;
@@ -230,7 +231,7 @@ export class Stream implements StreamCore, PublishedStream {
     return this.#deps.budget;
   }
 
-  /** What is stored, and what is on its way. */
+  /** The stream including its entries in flight. */
   get view(): StreamView {
     return this.committer.inFlight ?? this.#view;
   }
@@ -251,19 +252,19 @@ export class Stream implements StreamCore, PublishedStream {
     return this.#groups.listenerCount;
   }
 
-  /** Publishes that are not answered yet. */
+  /** The number of stored messages that are not durable yet. */
   get waitingMessages(): number {
     return this.#visibility.waitingMessages;
   }
 
-  /** Message ids in the window of duplicates, and those that outlive their messages. */
+  /** The message IDs in the duplicate window, and the journal for the IDs of removed messages. */
   get ids(): Pick<StoredView, "duplicates" | "gone"> {
     return this.#view;
   }
 
-  // --- life
+  // --- lifecycle
 
-  /** Subscribes: messages and direct gets are taken from now on. Called after the consumers were recovered. */
+  /** Subscribes to publishes and direct gets. Called after the consumers have been recovered. */
   start(): void {
     if (this.#isRunning || this.#isClosed) {
       return;
@@ -277,7 +278,7 @@ export class Stream implements StreamCore, PublishedStream {
     }
   }
 
-  /** Takes no messages any more; what is stored and written stays. May be started again. */
+  /** Stops accepting messages and keeps the stored data. The stream can be started again. */
   stop(): void {
     if (!this.#isRunning) {
       return;
@@ -290,7 +291,7 @@ export class Stream implements StreamCore, PublishedStream {
     this.#subscribe();
   }
 
-  /** It is deleted: what it had made elsewhere goes, too. */
+  /** Stops a stream that is being deleted and removes what its features created elsewhere. */
   abandon(): void {
     for (const life of this.features.lifecycles) {
       life.abandon?.();
@@ -304,7 +305,7 @@ export class Stream implements StreamCore, PublishedStream {
     this.committer.whenApplied(() => this.#limits.whenEnforced(onDone));
   }
 
-  /** What was decided elsewhere, while the stream does not run here: nothing follows from it. */
+  /** Applies an entry that another leader committed, while the stream is not running here. No follow-up entries are proposed. */
   replay(entry: StreamEntry): void {
     assert(!this.#isRunning, "entries cannot be replayed into a running stream");
     this.#later.apply(entry);
@@ -318,7 +319,7 @@ export class Stream implements StreamCore, PublishedStream {
     }
   }
 
-  /** Settings of the server that a reload changed. */
+  /** Applies the server settings after a configuration reload. */
   reconfigure(settings: StreamSettings): void {
     this.#settings = settings;
     this.#queue.setDomain(settings.domain);
@@ -331,7 +332,7 @@ export class Stream implements StreamCore, PublishedStream {
     }
   }
 
-  /** Stops, and closes the store; what becomes durable by that is still answered. */
+  /** Stops the stream and closes the store. Publishes that become durable during the close are still acknowledged. */
   async close(): Promise<void> {
     this.stop();
     this.#isClosed = true;
@@ -379,7 +380,7 @@ export class Stream implements StreamCore, PublishedStream {
     }
   }
 
-  // --- changes by request
+  // --- requested removals
 
   removeMessage(sequence: number, erases: boolean, onDone: OnStreamDone): boolean {
     return removeRequested(this, sequence, erases, onDone);
@@ -389,7 +390,7 @@ export class Stream implements StreamCore, PublishedStream {
     purgeRequested(this, this.#changes, request, onDone);
   }
 
-  // --- for features
+  // --- operations for features
 
   isWanted(subject: string): boolean {
     return this.#groups.isWanted(subject);
@@ -446,7 +447,7 @@ export class Stream implements StreamCore, PublishedStream {
     return this.direct.serve(stream);
   }
 
-  // --- what the store tells
+  // --- proposals and store events
 
   get isAlive(): boolean {
     return this.failure === null && !this.#isClosed && !this.#isAbandoning;
@@ -479,7 +480,7 @@ export class Stream implements StreamCore, PublishedStream {
     };
   }
 
-  /** What follows from an entry is decided here, where the stream is led, and proposed in its turn. */
+  /** Runs on the leader after an entry is applied, and proposes any entries that result from it. */
   #follow(entry: StreamEntry): void {
     if (entry.kind === "configure") {
       const former = this.#followed;
@@ -528,7 +529,7 @@ export class Stream implements StreamCore, PublishedStream {
     }
   }
 
-  /** To all that the configuration names while the stream runs, else to nothing. */
+  /** Subscribes to the configured subjects while the stream is running, and unsubscribes otherwise. */
   #subscribe(): void {
     const { config, accountClient } = this;
     this.ingest.listenTo(accountClient, this.#isRunning ? config.subjects : []);

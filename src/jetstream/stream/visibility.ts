@@ -1,5 +1,5 @@
-// Which messages are durable and may be shown: each was stored with a ticket, and the store tells up to which ticket all
-// is safe. It also knows how much waits.
+// Tracks which messages are durable and may therefore be delivered. Each message is stored with a ticket, and the store reports
+// the highest durable ticket. It also counts the messages and bytes that are still waiting.
 
 import type { ApiError } from "../api-error.ts";
 import type { OnStreamDone } from "./stream-access.ts";
@@ -15,10 +15,10 @@ interface Waiting {
 }
 
 export class Visibility {
-  /** All up to here may be shown. */
+  /** Messages up to this sequence may be delivered. */
   visibleSequence: number;
   waitingMessages = 0;
-  /** What they cost. */
+  /** The accounted size of the waiting messages. */
   waitingBytes = 0;
   #tickets: Float64Array = noDoubles;
   #sequences: Float64Array = noDoubles;
@@ -33,7 +33,7 @@ export class Visibility {
     this.visibleSequence = lastSequence;
   }
 
-  /** `sequence` is the last of so many messages that were stored with the ticket. */
+  /** Records `messages` messages, ending at `sequence`, that were stored with this ticket. */
   stored(ticket: number, sequence: number, cost: number, messages = 1): void {
     if (this.#count > this.#mask) {
       this.#resize(Math.max(firstCapacity, (this.#mask + 1) * 2));
@@ -52,7 +52,7 @@ export class Visibility {
     this.#waiting.push({ ticket, onDone });
   }
 
-  /** Gives whether something became visible. */
+  /** Advances to the durable ticket. Returns whether any message became visible. */
   release(durable: number): boolean {
     const before = this.visibleSequence;
     while (this.#count > 0 && (this.#tickets[this.#first] ?? 0) <= durable) {
@@ -69,21 +69,21 @@ export class Visibility {
     return this.visibleSequence !== before;
   }
 
-  /** Calls those who waited for it, in order. */
+  /** Runs, in order, the callbacks whose ticket is durable. */
   releaseWaiting(durable: number): void {
     while ((this.#waiting[0]?.ticket ?? Number.POSITIVE_INFINITY) <= durable) {
       this.#waiting.shift()?.onDone(null);
     }
   }
 
-  /** Those who wait hear that, and nothing else changes. */
+  /** Passes the error to all waiting callbacks and changes nothing else. */
   abandon(error: ApiError): void {
     for (const { onDone } of this.#waiting.splice(0)) {
       onDone(error);
     }
   }
 
-  /** Nothing gets durable any more. */
+  /** Called when the store has failed and nothing more can become durable. */
   fail(error: ApiError): void {
     this.abandon(error);
     this.waitingMessages = 0;

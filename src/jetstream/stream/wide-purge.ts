@@ -1,4 +1,4 @@
-// A purge of more messages than one turn should remove, as a row of entries. What is stored after it began stays.
+// Splits a purge that is too large for one turn into a series of entries. Messages stored after the purge began are kept.
 
 import type { MessageStore } from "../store/message-store.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -9,7 +9,7 @@ import { cutBehind } from "./purge-plan.ts";
 import type { PurgeRequest } from "./stream-access.ts";
 import type { ClearEntry, PurgedEntry } from "./stream-entry.ts";
 
-/** Sequences that a step goes over, if few of them are wanted: some milliseconds. */
+/** The most sequences that one step scans when few of them match. That takes a few milliseconds. */
 const maxScanned = 10_000;
 
 type Propose = (entry: ClearEntry | PurgedEntry, onCommitted?: OnCommitted) => void;
@@ -21,7 +21,7 @@ export class WidePurge {
   readonly #filter: string;
   readonly #wanted: SubjectFilter;
   readonly #below: number;
-  /** What is wanted and lies before it is gone. */
+  /** The matching messages below this sequence were covered by earlier steps. */
   #from = 1;
   #left: number;
 
@@ -33,7 +33,7 @@ export class WidePurge {
     this.#left = max;
   }
 
-  /** Null: it is done as quickly in one go. */
+  /** Returns null if the purge is fast enough as a single entry. */
   static of({ filter, sequence, keep }: PurgeRequest, store: MessageStore): WidePurge | null {
     const { messages, lastSequence } = store.state;
     const isAll = filter === "" || filter === ">";
@@ -44,7 +44,7 @@ export class WidePurge {
     const below = sequence > 0 ? sequence : lastSequence + 1;
     const wanted = wantedBy(filter);
     if (!isAll && keep === 0) {
-      // How many they are is not asked: a pattern may match very many subjects.
+      // The matches are not counted in full, because a wildcard may match a very large number of subjects.
       return hasMore(store, wanted, maxRemovalsPerStep)
         ? new WidePurge(store, filter, below, Number.POSITIVE_INFINITY)
         : null;
@@ -55,7 +55,7 @@ export class WidePurge {
       : new WidePurge(store, isAll ? "" : filter, below, matching - keep);
   }
 
-  /** Gives whether there is more to do. */
+  /** Proposes the next step. Returns whether there is more to do. */
   step(propose: Propose): boolean {
     const filter = this.#filter;
     const from = this.#nextPresent(this.#from);
@@ -77,7 +77,7 @@ export class WidePurge {
     return false;
   }
 
-  /** Over what was deleted before, however much that is. */
+  /** Skips deleted sequences, however many there are. */
   #nextPresent(from: number): number {
     const message = new MessageView();
     return this.#store.next(SubjectFilter.all, from, message) ? message.sequence : this.#below;

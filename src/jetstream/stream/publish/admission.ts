@@ -1,5 +1,5 @@
-// The rules for a message that wants into a stream, in order: the first refusal wins. They decide and change nothing but
-// the draft. Messages of a mirror, a source or the server itself are spared what only clients are refused for.
+// Runs the admission rules for a message in order and stops at the first rejection. The rules change nothing but the draft.
+// Messages from a mirror, a source or the server itself skip the rules that apply only to clients.
 
 import type { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors, unreadableNow } from "../../api-error.ts";
@@ -27,22 +27,22 @@ import {
 } from "./rules/limits.ts";
 import { rollupRefusal } from "./rules/rollup.ts";
 
-/** What the rules ask of the stream around them. */
+/** The parts of the stream that the rules use. */
 export interface AdmissionDeps {
   readonly config: StreamConfig;
   readonly budget: StorageBudget;
   readonly transform: SubjectTransform | null;
   readonly counter: CounterFeature | null;
   readonly schedules: ScheduleFeature | null;
-  /** Of the store. */
+  /** The store's count of failed reads. */
   readonly failedReads: number;
-  /** Whether some consumer wants this subject. */
+  /** Whether any consumer's filter matches this subject. */
   isWanted(subject: string): boolean;
   /** Logs an unexpected exception from a rule, and returns the error for the publisher. */
   contain(error: unknown): ApiError;
 }
 
-/** Reused: the answer stands in its fields until the next call. */
+/** Holds the result of `admit` in its own fields, which are valid until the next call. */
 export class AdmissionRules implements Admission {
   error: ApiError | null = null;
   duplicateOf = 0;
@@ -65,7 +65,7 @@ export class AdmissionRules implements Admission {
       this.error = this.#deps.contain(error);
     }
     if (this.#deps.failedReads !== failedReads) {
-      // Whatever was decided, it was not by what is stored.
+      // A read failed, so the rules may have decided on incomplete data.
       this.duplicateOf = 0;
       this.error = apiErrors.streamStoreFailed(unreadableNow);
     }
@@ -91,7 +91,7 @@ export class AdmissionRules implements Admission {
       }
     }
     const broken = config.allowCounter ? (counter?.apply(draft, view) ?? null) : null;
-    // Counters and schedules make a message longer than its publisher did.
+    // The size is checked again because counters and schedules can enlarge a message.
     return (
       broken ??
       sizeRefusal(draft, config) ??
@@ -111,7 +111,8 @@ export class AdmissionRules implements Admission {
     if (early !== null) {
       return early;
     }
-    // Before the expected sequences: a retry of what was stored is a duplicate, not a conflict with itself.
+    // Duplicates are checked before expected sequences, so that a retried publish is reported as a duplicate and not as a
+    // conflict.
     const known = duplicateOf(draft, view);
     if (known > 0 && config.mirror === null) {
       this.duplicateOf = known;

@@ -1,5 +1,6 @@
-// Counters (ADR-49): a message is an increment, what is stored is the total. Totals are of any size. What came from a
-// source does not count as an increment: the origin's total is remembered beside ours, and the difference counts.
+// Implements counter streams (ADR-49). A publish carries an increment, and the stream stores the new total, which may be of any
+// size. For a sourced message, the origin's total is stored next to the local one, and the increment is the change in the
+// origin's total.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
@@ -17,7 +18,7 @@ import { NatsHeaders, natsHeader } from "./nats-headers.ts";
 const wholeNumber = /^[+-]?\d+$/;
 const plainTotal = /^\{"val":"(-?\d+)"\}$/;
 
-/** Of each origin stream, of each of its subjects, the last total: decimal text. */
+/** The last total, as decimal text, by origin stream and then by subject. */
 export type CounterSources = Map<string, Map<string, string>>;
 
 export interface CounterState {
@@ -25,7 +26,7 @@ export interface CounterState {
   readonly sources: CounterSources;
 }
 
-/** Headers that ask for what a counter cannot promise. */
+/** Headers that cannot be combined with a counter increment. */
 const incompatible = [
   natsHeader.rollup,
   natsHeader.expectedStream,
@@ -37,7 +38,7 @@ const incompatible = [
 
 export class Counter implements CounterFeature {
   readonly #core: StreamCore;
-  /** Made for the first counter. */
+  /** Created on first use. */
   #view: MessageView | null = null;
   #headers: NatsHeaders | null = null;
 
@@ -92,7 +93,9 @@ export class Counter implements CounterFeature {
       : null;
   }
 
-  /** What the message adds. Of a sourced one: what its origin's total grew by; remembers that total. */
+  /**
+   * Returns the amount to add. For a sourced message, that is the change in the origin's total, and the new total is recorded.
+   */
   #stepOf(draft: MessageDraft, increment: bigint, state: CounterState): bigint | null {
     const source = readableText(draft.headers.text(natsHeader.streamSource));
     if (source === "") {
@@ -111,7 +114,7 @@ export class Counter implements CounterFeature {
     return step;
   }
 
-  /** Where the counter of a subject stands; null when what is stored is no counter. */
+  /** Returns the current state of a subject's counter, or null if its last message is not a valid counter. */
   #stateOf(subject: string, view: StreamView): CounterState | null {
     const sequence = view.lastSequenceOf(subject);
     if (sequence === 0) {
@@ -133,7 +136,7 @@ export class Counter implements CounterFeature {
   }
 }
 
-/** Null when there is none, or when it is no number. */
+/** Returns null if the Nats-Incr header is missing or is not an integer. */
 function incrementOf(draft: MessageDraft): bigint | null {
   const text = draft.headers.text(natsHeader.increment);
   return wholeNumber.test(text) ? BigInt(text.startsWith("+") ? text.slice(1) : text) : null;
@@ -145,7 +148,9 @@ function stateIn(body: Uint8Array, headers: NatsHeaders): CounterState | null {
   return total === null || sources === null ? null : { total, sources };
 }
 
-/** `{"val":"17"}`. What it does not say, or says in another way, counts as 0; null when it is not of that form. */
+/**
+ * Parses a body such as `{"val":"17"}`. A missing or non-numeric value counts as 0. Returns null if the body has another form.
+ */
 export function totalOf(body: Uint8Array): bigint | null {
   const text = utf8Text(body);
   const plain = plainTotal.exec(text)?.[1];
@@ -165,7 +170,7 @@ function wholeNumberOf(text: string): bigint {
   return wholeNumber.test(text) ? BigInt(text.startsWith("+") ? text.slice(1) : text) : 0n;
 }
 
-/** The value of Nats-Counter-Sources; null when it is not of its form. */
+/** Parses the value of Nats-Counter-Sources. Returns null if it is malformed. */
 export function sourcesIn(value: Uint8Array | null): CounterSources | null {
   const sources: CounterSources = new Map();
   if (value === null || value.length === 0) {
@@ -191,7 +196,7 @@ export function sourcesIn(value: Uint8Array | null): CounterSources | null {
   return sources;
 }
 
-/** JSON with its keys in order. */
+/** Serializes the sources as JSON with sorted keys. */
 export function sourcesText(sources: CounterSources): string {
   const streams = sortedEntries(sources).map(([stream, subjects]) => {
     const totals = sortedEntries(subjects).map(

@@ -1,9 +1,10 @@
-// Decimal digits written as bytes, for what is written per message. It knows no limits: whoever calls counted the digits.
+// Writes decimal digits into byte buffers on the per-message path. There are no bounds checks: the caller counts the digits
+// first.
 
 const zero = 0x30;
 const maxInt32 = 0x7fffffff;
 
-/** The digits of 0 to 999, the first one in the highest of three bytes. */
+/** The ASCII digits of 0 to 999, packed into three bytes with the first digit in the highest. */
 const threeDigits: Uint32Array = Uint32Array.from({ length: 1000 }, (_, value) => {
   const tens = Math.trunc(value / 10);
   const hundreds = Math.trunc(value / 100);
@@ -12,7 +13,7 @@ const threeDigits: Uint32Array = Uint32Array.from({ length: 1000 }, (_, value) =
   );
 });
 
-/** Of a number below 1000. */
+/** `value` must be less than 1000. */
 export function writeThreeDigits(bytes: Uint8Array, start: number, value: number): void {
   const digits = threeDigits[value] ?? 0;
   bytes[start] = digits >>> 16;
@@ -20,7 +21,7 @@ export function writeThreeDigits(bytes: Uint8Array, start: number, value: number
   bytes[start + 2] = digits;
 }
 
-/** Exactly `count` digits from `start` on; a shorter number gets zeros before it. */
+/** Writes exactly `count` digits at `start`, padded with leading zeros. */
 export function writeDigits(bytes: Uint8Array, start: number, count: number, value: number): void {
   let at = start + count - 1;
   let left = value;
@@ -29,7 +30,7 @@ export function writeDigits(bytes: Uint8Array, start: number, count: number, val
     bytes[at] = zero + rest;
     left = (left - rest) / 10;
   }
-  // The rest in whole numbers of 32 bits: remainders of others are a call each.
+  // The remaining digits use 32-bit integer arithmetic, because each floating-point remainder costs a function call.
   for (let whole = left | 0; at >= start; at--) {
     const tens = (whole / 10) | 0;
     bytes[at] = zero + whole - tens * 10;

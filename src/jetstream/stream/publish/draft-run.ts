@@ -1,5 +1,6 @@
-// Publishes that came one behind the other, without headers or each with a message id, on their way into a stream. What those
-// on one subject have in common is said once, and their bytes lie where they came from. Mutable and reused, as a draft is.
+// Represents a run: consecutive publishes that are stored as one entry. Either none has headers or each has only a message ID.
+// Adjacent messages on one subject form a group that shares its fields, and no bytes are copied. Like a draft, a run is mutable
+// and reused.
 
 import { byteTextAt } from "../../../base/byte-text.ts";
 import {
@@ -11,7 +12,7 @@ import {
 import { MessageDraft } from "./message-draft.ts";
 import { idEnd, idStart, RunIds } from "./run-ids.ts";
 
-/** Messages as they came, by where their parts lie. */
+/** Locates the parts of received messages in their buffer. */
 export interface PublishRows {
   readonly bytes: Uint8Array;
   headerStart(row: number): number;
@@ -24,12 +25,12 @@ export interface PublishRows {
 
 export class DraftRun implements MessageRun {
   readonly kind = "run" as const;
-  /** Of all messages. */
+  /** The number of messages in the whole run. */
   total = 0;
-  /** Each has a message id and no other header: they are in `ids`, in order. */
+  /** True if each message has a message ID and no other header. `ids` then holds the IDs in order. */
   hasHeaders = false;
   #ids: RunIds | null = null;
-  // Of those on one subject that `next` went on to.
+  // These fields describe the same-subject group that `next` last advanced to.
   count = 0;
   contentBytes = 0;
   firstSequence = 0;
@@ -46,7 +47,7 @@ export class DraftRun implements MessageRun {
     this.#subjectAt = subjectAt;
   }
 
-  /** Of a run that has headers. */
+  /** Only meaningful if the run has headers. */
   get ids(): RunIds {
     this.#ids ??= new RunIds();
     return this.#ids;
@@ -60,12 +61,14 @@ export class DraftRun implements MessageRun {
     return this.firstSequence + this.count - 1;
   }
 
-  /** Of the last message; "" when there is none. */
+  /** The ID of the last message, or "" if it has none. */
   get lastMessageId(): string {
     return this.hasHeaders ? this.#rowId(this.#lastRow) : "";
   }
 
-  /** The first message gets this number and time; each next one has one more, and came a microsecond later. */
+  /**
+   * Starts a run at this sequence and time. Each further message gets the next sequence and a timestamp one microsecond later.
+   */
   begin(firstRow: number, total: number, firstSequence: number, firstMicros: number): void {
     this.total = total;
     this.hasHeaders = this.#rows.headerLength(firstRow) > 0;
@@ -108,7 +111,7 @@ export class DraftRun implements MessageRun {
     return draft;
   }
 
-  /** Goes on to the next messages that are on one subject. False: there are no more. */
+  /** Advances to the next group of messages on one subject. Returns false at the end of the run. */
   next(): boolean {
     const { count } = this;
     this.firstSequence += count;

@@ -1,41 +1,41 @@
-// Message ids of the last minutes, and under which sequence each was stored. It keeps 96 bits of each id instead of the
-// id, in columns outside of the collector's sight. When an entry is too old is told it with every question.
+// Maps the message IDs in the duplicate window to their sequences. It keeps a 96-bit hash of each ID in typed arrays, which the
+// garbage collector does not scan. The caller decides when an entry is too old.
 //
-//   entries   1 2 3 ... in order of arrival, round and round in columns
-//   index     the newest entry of each bucket, and from each entry the next older one. Behind one that is gone all are
-//             gone, so that forgetting costs nothing.
+//   entries   Numbered 1, 2, 3 ... in order of arrival, in ring buffers with one array per column.
+//   index     Each bucket points to its newest entry, and each entry to the next older one. A chain ends at the first
+//             expired entry, so expiry does not touch the index.
 //
-// When the columns have grown, a wider index is built beside the one in use, a few entries with every new one. What a search
-// looks at in an entry lies together: in a large window each place is a miss in the processor's cache.
+// After the columns grow, a larger index is built next to the current one, a few entries per insertion. The fields that a lookup
+// reads are adjacent, because in a large window every separate access is a CPU cache miss.
 
 import { IdHash } from "./id-hash.ts";
 
-/** Of an id as `write` leaves it: three parts of its hash (u32), sequence and time in microseconds (f64). */
+/** The size of an ID as `write` encodes it: three hash words (u32), then the sequence and the time in microseconds (f64). */
 export const writtenIdBytes = 28;
 
-/** More ids than this are not remembered: the oldest are forgotten before their time. */
+/** The most IDs kept. Beyond this, the oldest are dropped before they expire. */
 export const maxRememberedIds: number = 2 ** 23;
 
 const firstCapacity = 32;
 const entryBytes = 44;
-/** Of an entry: three parts of the id's hash, then the next older entry in the index and in the other one. */
+/** An entry has three hash words and two links to the next older entry: one for the current index and one for the next. */
 const wordsPerEntry = 5;
 const nextAt = 3;
-/** Entered into a new index with every entry that comes. */
+/** The number of entries added to the new index with each insertion. */
 const rehashBatchSize = 4;
-/** Of windows that remember nothing. */
+/** Shared by all empty windows. */
 const noInts: Int32Array = new Int32Array(0);
 const noDoubles: Float64Array = new Float64Array(0);
-/** As much of an entry's number as the index holds, beside a bit that says that there is one. */
+/** A link holds the low 31 bits of an entry's number. The top bit is set to distinguish it from an empty link. */
 const numberMask = 0x7fffffff;
 const present: number = ~numberMask;
 
-/** Two places for each entry: few buckets are shared. */
+/** A hash index with two buckets per entry, so that collisions are rare. */
 class IdIndex {
-  /** Marks of entries; 0 is none. */
+  /** The link to the newest entry of each bucket, or 0 if it is empty. */
   readonly buckets: Int32Array;
   readonly mask: number;
-  /** Which of an entry's words leads to the next one. */
+  /** Which word of an entry holds this index's link to the next entry. */
   readonly nextWord: number;
 
   constructor(capacity: number, nextWord: number) {
@@ -52,22 +52,22 @@ class IdIndex {
   }
 }
 
-/** Nothing is ever written to it: the first entry makes a wider one. */
+/** Shared by all empty windows. It is never written to, because the first insertion replaces it. */
 const noIndex: IdIndex = new IdIndex(0, nextAt);
 
 export class DuplicateWindow {
   readonly #hash: IdHash = new IdHash();
-  /** wordsPerEntry for each. */
+  /** Holds `wordsPerEntry` words for each entry. */
   #ids: Int32Array = noInts;
   #sequences: Float64Array = noDoubles;
   #times: Float64Array = noDoubles;
-  /** An entry's place is its number under this mask. */
+  /** An entry's position in the columns is its number ANDed with this mask. */
   #mask = -1;
   #oldest = 1;
-  /** The next one's number. */
+  /** The number that the next entry will get. */
   #next = 1;
   #index: IdIndex = noIndex;
-  /** Being built: the entries below #moving are in it. */
+  /** The larger index under construction. It contains the entries below #moving. */
   #wider: IdIndex | null = null;
   #moving = 0;
   #highestSequence = 0;
@@ -78,7 +78,7 @@ export class DuplicateWindow {
     return this.#next - this.#oldest;
   }
 
-  /** 0 when there is none. */
+  /** The time of the oldest entry, or 0 if the window is empty. */
   get oldestMicros(): number {
     return this.size === 0 ? 0 : this.#timeOf(this.#oldest);
   }
@@ -87,10 +87,10 @@ export class DuplicateWindow {
     return this.#times.length * entryBytes;
   }
 
-  /** When the one that `find` gave was stored. */
+  /** The time of the entry that `find` last returned. */
   foundMicros = 0;
 
-  /** The sequence under which it was stored last; 0 is not known. Whether that is too long ago the caller decides. */
+  /** Returns the latest sequence stored with this ID, or 0 if it is unknown. The caller checks `foundMicros` for expiry. */
   find(id: string): number {
     if (this.size === 0) {
       return 0;
@@ -150,7 +150,7 @@ export class DuplicateWindow {
     }
   }
 
-  /** The entry of the message's id; 0: it had none, or is older than all. */
+  /** Returns the entry number for a sequence, or 0 if the message had no ID or has left the window. */
   entryOf(sequence: number): number {
     this.#sort();
     if (this.size === 0 || sequence < this.#sequenceOf(this.#oldest)) {
@@ -160,7 +160,7 @@ export class DuplicateWindow {
     return entry < this.#next && this.#sequenceOf(entry) === sequence ? entry : 0;
   }
 
-  /** The first entry of this sequence or a later one; behind the newest: there is none. */
+  /** Returns the first entry at or after this sequence, or one past the newest entry if there is none. */
   entryFrom(sequence: number): number {
     this.#sort();
     let low = this.#oldest;
@@ -185,7 +185,7 @@ export class DuplicateWindow {
     into.setFloat64(at + 20, this.#timeOf(entry), true);
   }
 
-  /** Forgets those that are older; all memory when none is left. */
+  /** Drops the entries older than `since`, and frees the memory if none remain. */
   forgetBefore(since: number): void {
     while (this.size > 0 && this.#timeOf(this.#oldest) < since) {
       this.#oldest += 1;
@@ -225,7 +225,7 @@ export class DuplicateWindow {
     this.#isSorted = true;
   }
 
-  /** 0 when the mark is none, or that of an entry that is gone. */
+  /** Resolves a link to an entry number. Returns 0 if the link is empty or its entry has expired. */
   #entryOf(mark: number): number {
     if (mark === 0) {
       return 0;
@@ -273,7 +273,7 @@ export class DuplicateWindow {
   }
 }
 
-/** A full ring into one of twice the size, where its oldest comes to stand at `to`. */
+/** Copies a full ring buffer into one of twice the size. The oldest element moves from position `from` to position `to`. */
 function moved<Column extends Int32Array | Float64Array>(
   wider: Column,
   column: Column,

@@ -1,8 +1,8 @@
-// 96 bits of a message id, in three numbers, made in one pass. One object is reused: whoever keeps the numbers copies
+// Computes a 96-bit hash of a message ID as three integers, in one pass. The object is reused, so callers copy the values to keep
 // them.
 
 const primeOne = 0x01000193;
-// As signed numbers: what is larger than 31 bits would be taken for a fraction, and be slow.
+// The constants are signed because the engine treats values above 31 bits as floating point, which is slow.
 const primeTwo: number = 0x85ebca6b | 0;
 const primeThree: number = 0xc2b2ae35 | 0;
 const seedOne: number = 0x811c9dc5 | 0;
@@ -12,11 +12,11 @@ export class IdHash {
   one = 0;
   two = 0;
   three = 0;
-  /** What was asked last is often asked again at once: known, then added. */
+  /** The ID last hashed. It is cached because a lookup is usually followed by an insertion of the same ID. */
   #id: string | null = null;
   #text: Uint8Array = new Uint8Array(64);
 
-  /** Byte text. */
+  /** `id` is byte text, with one character per byte. */
   ofText(id: string): void {
     if (id === this.#id) {
       return;
@@ -42,7 +42,7 @@ export class IdHash {
       three = Math.imul((three << 7) ^ (three >> 25) ^ (byte * 0x9f), primeThree);
     }
     this.#id = null;
-    // The low bits choose the place in a table: let the high ones have a say.
+    // The low bits select the hash bucket, so the high bits are mixed into them.
     this.one = Math.imul(one ^ (one >> 15), primeTwo) ^ (one >> 13);
     this.two = (two ^ (two >> 13)) | 0;
     this.three = (three ^ (three >> 16)) | 0;

@@ -1,5 +1,5 @@
-// Where publishes enter a stream: one subscriber under all its subjects. It turns the passing message into the stream's
-// draft, without copying it, and hands it on.
+// Receives the publishes of a stream, as one internal subscriber on all of its subjects. It points the stream's draft at each
+// message, without copying it, and passes the draft to Publishing.
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { Fields, parseJsonObject } from "../../../base/decode.ts";
@@ -16,7 +16,7 @@ import type { Publishing } from "./publishing.ts";
 
 const versionLength = 8;
 const carriageReturn = 0x0d;
-/** No subject: whoever gets the stored message starts no trace. */
+/** Replaces the value of Nats-Trace-Dest. It is not a valid subject, so delivering the stored message starts no trace. */
 const traceDisabled = "trace disabled";
 
 export class Ingest implements Subscriber {
@@ -31,7 +31,7 @@ export class Ingest implements Subscriber {
     this.#publishRuns = publishRuns;
   }
 
-  /** Subscribes to these subjects, and to these alone. */
+  /** Subscribes to exactly these subjects and drops any other subscriptions. */
   listenTo(accountClient: AccountClient, subjects: readonly string[]): void {
     const wanted = new Set(subjects);
     for (const [subject, subscription] of this.#subscriptions) {
@@ -50,7 +50,10 @@ export class Ingest implements Subscriber {
     }
   }
 
-  /** What is on its way is taken, and other servers send no more. */
+  /**
+   * Switches to local-only subscriptions. Messages already in transit are still accepted, but other servers stop sending new
+   * ones.
+   */
   listenHere(accountClient: AccountClient): void {
     for (const [subject, subscription] of this.#subscriptions) {
       this.#subscriptions.set(
@@ -114,7 +117,7 @@ export class Ingest implements Subscriber {
   }
 }
 
-/** Status and request information of the way here are not stored. */
+/** Parses the headers, removes the status and Nats-Request-Info, which must not be stored, and disables tracing. */
 function readHeaders(draft: MessageDraft): void {
   if (draft.headerBytes[draft.headerStart + versionLength] !== carriageReturn) {
     draft.setHeaders(withoutStatus(draft.headerBlock));
@@ -133,13 +136,16 @@ function readHeaders(draft: MessageDraft): void {
   }
 }
 
-/** The way of a service import gives the publish another reply: that of a fast batch is needed as it was. */
+/**
+ * Extracts the original reply subject of a fast batch from Nats-Request-Info, because a service import replaces the reply
+ * subject.
+ */
 function fastReplyIn(info: string): string {
   const parsed = info.includes(".$FI") ? parseJsonObject(readableText(info)) : null;
   return parsed?.ok === true ? byteTextOf(new Fields(parsed.value).string("reply", "")) : "";
 }
 
-/** A block that then says nothing becomes an empty one. */
+/** Removes the status from a header block. Returns an empty block if no header remains. */
 function withoutStatus(block: Uint8Array): Uint8Array {
   const end = block.indexOf(carriageReturn);
   if (end <= versionLength) {

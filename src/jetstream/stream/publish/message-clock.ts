@@ -1,18 +1,18 @@
-// The time that messages are stamped with: microseconds, cheap to ask for each message. It follows the wall clock, which
-// it looks at anew every few milliseconds, and the monotonic clock between.
+// Provides message timestamps in microseconds, cheaply enough to call for each message. It reads the wall clock every few
+// milliseconds and interpolates with the monotonic clock in between.
 
 import { bigNanosPerMicro, microsPerMilli } from "../../../base/time-units.ts";
 import type { Clock } from "../../../ports/clock.ts";
 
-/** How long the monotonic clock is trusted alone: a jump of the wall clock is seen that late. */
+/** The interval between wall clock readings. A jump of the wall clock is noticed up to this much later. */
 const calibrationMillis = 20;
-/** A wall clock that is set back by less than this is only slewing: stamps wait for it. */
+/** If the wall clock moves back by less than this, it is treated as slewing, and timestamps hold still until it catches up. */
 const slewMicros = 1_000_000;
 
 export class MessageClock {
   readonly #clock: Clock;
   #calibratedMillis = Number.NEGATIVE_INFINITY;
-  /** Wall time in micros when the monotonic clock was at zero. */
+  /** The wall time in microseconds at which the monotonic clock was zero. */
   #originMicros = 0;
   #lastMicros = 0;
   #round = 0;
@@ -22,8 +22,8 @@ export class MessageClock {
   }
 
   /**
-   * The time of a message. The clock is looked at for the first message of a round; those behind it, which came with it,
-   * get a microsecond more each. Round 0 is looked at each time.
+   * Returns the timestamp for a message. A round is a set of messages that arrived together. The clock is read for the first of
+   * them, and each later one is stamped one microsecond after the previous. For round 0 the clock is always read.
    */
   stamp(round: number): number {
     if (round !== 0 && round === this.#round) {
@@ -34,7 +34,7 @@ export class MessageClock {
     return this.nowMicros();
   }
 
-  /** Of `count` messages that follow one which was stamped in this round: gives the first, the others come behind it. */
+  /** Reserves `count` consecutive timestamps after the last one issued, and returns the first. */
   stampRun(count: number): number {
     const first = this.#lastMicros + 1;
     this.#lastMicros += count;

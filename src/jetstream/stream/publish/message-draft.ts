@@ -1,5 +1,6 @@
-// A message on its way into a stream, while the rules look at it and features rewrite it. Mutable and reused: one per
-// stream serves the publishes, whoever stages messages makes its own. The bytes lie where they came from.
+// Represents a message that is not stored yet, while the admission rules check it and features rewrite it. A draft is mutable and
+// points into the buffers that the message arrived in. Each stream reuses one for its publishes; code that stages messages
+// creates its own.
 
 import { NatsHeaders } from "./nats-headers.ts";
 
@@ -9,19 +10,19 @@ export type Rollup = "" | "sub" | "all";
 
 export class MessageDraft {
   readonly kind = "append" as const;
-  /** 0 until stored; what comes from the origin of a mirror brings its own. */
+  /** 0 until the message is committed. A mirrored message has the origin's sequence preset. */
   sequence = 0;
-  /** 0 is: now, when it is committed. */
+  /** If 0, the message is stamped when it is committed. */
   timeMicros = 0;
   restNanos = 0;
-  /** Messages that came together have the same; 0 is alone. */
+  /** Messages that arrived together share a round. 0 if the message arrived alone. */
   round = 0;
-  /** As it will be stored: transformed. Byte text. */
+  /** The subject to store, after any subject transform, as byte text. */
   subject = "";
   replyBytes: Uint8Array = noBytes;
   replyStart = 0;
   replyLength = 0;
-  /** Behind a service import: the reply that the publisher gave, where it means something; byte text, "" is none. */
+  /** The original reply subject of a fast batch that came through a service import, as byte text. Otherwise "". */
   publisherReply = "";
   headerBytes: Uint8Array = noBytes;
   headerStart = 0;
@@ -29,27 +30,27 @@ export class MessageDraft {
   bodyBytes: Uint8Array = noBytes;
   bodyStart = 0;
   bodyLength = 0;
-  /** Came from a mirror's or a source's origin, or from the server itself: what clients must not say it may. */
+  /** True for a message from a mirror, a source or the server itself. It may use headers that clients may not. */
   isFromOrigin = false;
-  /** The headers the server knows, read from the header block by `read`. */
+  /** The headers that the server recognizes, parsed from the header block. */
   readonly headers: NatsHeaders = new NatsHeaders();
 
-  // --- what the rules found, and the decisions: an entry says them all, so that applying it needs no clock.
+  // --- decisions of the admission rules. The entry carries all of them, so applying it needs no clock.
   messageId = "";
-  /** Seconds; 0 is none, -1 is never. */
+  /** 0 means no TTL, and -1 means that the message never expires. */
   ttlSeconds = 0;
   expiresMicros = 0;
   rollup: Rollup = "";
-  /** Subject of the schedule that goes when this is stored; "" is none. */
+  /** The subject of a schedule to purge when this message is stored, or "". */
   purgesSchedule = "";
-  /** Sum of messageTag. */
+  /** A bit set of `messageTag` values. */
   tags = 0;
-  /** Nobody wants it, and the stream keeps only what is wanted: it gets a number and is not stored. */
+  /** The stream has interest retention and no consumer matches, so the message gets a sequence but is not stored. */
   isUnwanted = false;
-  /** Of a counter: the new value, decimal; "" is none. */
+  /** The new total of a counter as decimal text, or "" if the message is not a counter increment. */
   counterValue = "";
 
-  /** Forgets the former message. */
+  /** Resets the draft for the next message. */
   clear(): void {
     this.sequence = 0;
     this.timeMicros = 0;
@@ -90,7 +91,7 @@ export class MessageDraft {
     this.replyLength = reply.length;
   }
 
-  /** The header block where it lies. */
+  /** A view of the header block, not a copy. */
   get headerBlock(): Uint8Array {
     return this.headerBytes.subarray(this.headerStart, this.headerStart + this.headerLength);
   }

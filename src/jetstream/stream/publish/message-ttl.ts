@@ -1,4 +1,4 @@
-// How long a message lives by its own request (ADR-43): what Nats-TTL may say, and when the message then expires.
+// Parses and validates the per-message TTL header Nats-TTL (ADR-43), and computes when a message expires.
 
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
 import { bigNanosPerSecond, microsPerSecond } from "../../../base/time-units.ts";
@@ -12,7 +12,7 @@ const digits = /^\d+$/;
 
 export const neverExpires = -1;
 
-/** Seconds, neverExpires, or 0 for none; null when it is no TTL at all. */
+/** Returns the TTL in seconds, `neverExpires`, 0 for an empty value, or null for an invalid one. */
 export function parseTtl(text: string): number | null {
   if (text === "") {
     return 0;
@@ -28,7 +28,7 @@ export function parseTtl(text: string): number | null {
   return nanos === null || nanos < bigNanosPerSecond ? null : Number(nanos / bigNanosPerSecond);
 }
 
-/** Asked early: whoever may not set one is told so before anything else. What cannot be read is no TTL here. */
+/** Rejects a TTL on a stream that does not allow one. This runs before most other rules, and ignores an invalid TTL. */
 export function ttlDisabledRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
   if (config.allowMessageTtl || draft.isFromOrigin || !draft.headers.has(natsHeader.ttl)) {
     return null;
@@ -38,8 +38,8 @@ export function ttlDisabledRefusal(draft: MessageDraft, config: StreamConfig): A
 }
 
 /**
- * Reads the TTL into the draft. A message must outlive the marker its subject may get, else the marker of one before it
- * could be missed.
+ * Parses the TTL into the draft. A TTL shorter than the subject delete marker TTL is raised to it, because otherwise the marker
+ * of an earlier message could be missed.
  */
 export function ttlRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
   if (!draft.headers.has(natsHeader.ttl)) {
@@ -58,7 +58,7 @@ export function ttlRefusal(draft: MessageDraft, config: StreamConfig): ApiError 
   return null;
 }
 
-/** When a message of that time expires; 0 is never. */
+/** Returns the expiry time of a message stored at `timeMicros`, or 0 if it has no TTL. */
 export function expiryOf(timeMicros: number, ttlSeconds: number): number {
   return ttlSeconds > 0
     ? Math.min(timeMicros + ttlSeconds * microsPerSecond, Number.MAX_SAFE_INTEGER)

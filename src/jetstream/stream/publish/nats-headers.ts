@@ -1,10 +1,10 @@
-// The headers of a publish that the server knows, found in one pass over the block: where each value lies. Keys are
-// case-sensitive and the first of a key counts. It knows no meaning of any.
+// Locates the values of the headers that the server recognizes, in one pass over a header block. Keys are case-sensitive, and the
+// first occurrence of a key wins. Callers interpret the values.
 
 import { byteTextAt } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 
-/** Numbers of the headers; their names stand below in the same order. */
+/** The index of each header in `natsHeaderNames`. */
 export const natsHeader = {
   messageId: 0,
   expectedStream: 1,
@@ -87,12 +87,12 @@ export class NatsHeaders {
   readonly #ends: Int32Array = new Int32Array(natsHeaderNames.length);
   #found = 0;
 
-  /** How many of the known headers are there. */
+  /** The number of recognized headers that are present. */
   get count(): number {
     return this.#found;
   }
 
-  /** Whether this is the only known one. */
+  /** Whether this is the only recognized header that is present. */
   hasOnly(header: NatsHeader): boolean {
     return this.#found === 1 && this.has(header);
   }
@@ -104,7 +104,7 @@ export class NatsHeaders {
     }
   }
 
-  /** Forgets what was read before. The block may start with any status line. */
+  /** Parses a header block and replaces the previous result. The block may start with any status line. */
   read(bytes: Uint8Array, start: number, length: number): void {
     this.clear();
     this.#bytes = bytes;
@@ -121,13 +121,13 @@ export class NatsHeaders {
     return (this.#starts[header] ?? absent) !== absent;
   }
 
-  /** Whether it is there and says something. */
+  /** Whether the header is present and not empty. */
   hasValue(header: NatsHeader): boolean {
     const start = this.#starts[header] ?? absent;
     return start !== absent && (this.#ends[header] ?? 0) > start;
   }
 
-  /** Byte text, "" when it is not there. */
+  /** Returns the value as byte text, or "" if the header is absent. */
   text(header: NatsHeader): string {
     const start = this.#starts[header] ?? absent;
     return start === absent
@@ -135,13 +135,13 @@ export class NatsHeaders {
       : byteTextAt(this.#bytes, start, (this.#ends[header] ?? 0) - start);
   }
 
-  /** A view of the value where it lies; null when it is not there. */
+  /** Returns a view of the value, or null if the header is absent. */
   value(header: NatsHeader): Uint8Array | null {
     const start = this.#starts[header] ?? absent;
     return start === absent ? null : this.#bytes.subarray(start, this.#ends[header]);
   }
 
-  /** The value as a number of digits only; -1 when it is none, null when it is empty or not there. */
+  /** Returns the value as an unsigned integer, -1 if it is not one, or null if the header is empty or absent. */
   number(header: NatsHeader): number | null {
     const start = this.#starts[header] ?? absent;
     const end = this.#ends[header] ?? 0;
@@ -170,7 +170,7 @@ export class NatsHeaders {
   }
 }
 
-/** -1 when it is no number, or one too large to be any. */
+/** Parses decimal digits. Returns -1 for any other character or for a value above the largest safe integer. */
 export function digitsIn(bytes: Uint8Array, start: number, end: number): number {
   let value = 0;
   for (let at = start; at < end; at++) {
@@ -205,7 +205,7 @@ function isAt(bytes: Uint8Array, start: number, wanted: Uint8Array): boolean {
   return true;
 }
 
-/** Where the line ends, without its CRLF. */
+/** Returns the offset at which the line ends, excluding its CRLF. */
 export function lineStop(bytes: Uint8Array, start: number, end: number): number {
   for (let at = start; at < end; at++) {
     if (bytes[at] === carriageReturn && bytes[at + 1] === lineFeed && at + 1 < end) {

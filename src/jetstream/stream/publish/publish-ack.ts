@@ -1,6 +1,5 @@
-// What a stream has to say and may not say yet: acknowledgements, refusals, answers and republished messages, in order.
-// Each waits until the store's ticket it was queued with is durable; all that may go leave in one go. The waiting is the
-// account client's; here stands what is said.
+// Queues a stream's acknowledgements, errors, replies and republished messages in order. Each waits until its ticket is durable,
+// and all that are ready are sent together. The account client holds the queue; this file builds the messages.
 
 import { type Answers, answerFate, type ReplyRows } from "../../../base/answers.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
@@ -10,7 +9,7 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
 
 const none: Uint8Array = new Uint8Array(0);
-/** The one refusal that says it in a status, too. */
+/** The only error that is also reported in a status header. */
 const busy = apiErrors.streamTooManyRequests.errCode;
 const tooManyRequests = utf8Bytes("NATS/1.0 429 Too Many Requests\r\n\r\n");
 const noResponders = utf8Bytes("NATS/1.0 503\r\n\r\n");
@@ -37,7 +36,7 @@ export class AckQueue implements Disposable {
     this.#answers.setText(utf8Bytes(`${this.#opening()}"seq":`));
   }
 
-  /** The plain acknowledgement; the bytes are those of the reply subject. */
+  /** Queues a plain acknowledgement. `to`, `toStart` and `toLength` locate the reply subject. */
   acknowledge(
     ticket: number,
     sequence: number,
@@ -48,7 +47,7 @@ export class AckQueue implements Disposable {
     this.#answers.addNumber(ticket, sequence, to, toStart, toLength);
   }
 
-  /** The same for each of these rows that has a reply; the sequence counts up with them. */
+  /** Queues an acknowledgement for each row that has a reply subject. The rows have consecutive sequences. */
   acknowledgeRows(
     ticket: number,
     firstSequence: number,
@@ -59,7 +58,7 @@ export class AckQueue implements Disposable {
     this.#answers.addNumbers(ticket, firstSequence, rows, firstRow, count);
   }
 
-  /** `more` stands behind the sequence: `,"duplicate": true`. */
+  /** `more` is JSON text to insert after the sequence, such as `,"duplicate": true`. */
   acknowledgeWith(ticket: number, sequence: number, to: Uint8Array, more: string): void {
     const body = utf8Bytes(`${this.#opening()}"seq":${sequence}${more}}`);
     this.sendAcknowledgement(ticket, to, body);
@@ -70,45 +69,45 @@ export class AckQueue implements Disposable {
     this.#answers.add(ticket, answerFate.refusal, to, headers, this.#refusalBody(error));
   }
 
-  /** Out of line and at once: when the queue must not grow. */
+  /** Sends an error immediately, bypassing the queue. Used when the queue must not grow. */
   refuseNow(to: Uint8Array, error: ApiError): void {
     const headers = error.errCode === busy ? tooManyRequests : none;
     this.#accountClient.deliver(outgoing(to, headers, this.#refusalBody(error)));
   }
 
-  /** As if nobody had been there: clients try again by themselves, and somebody else takes it then. */
+  /** Sends a 503 no responders status. Clients retry on their own and then reach the new leader. */
   sendNoResponders(to: Uint8Array): void {
     this.#accountClient.deliver(outgoing(to, noResponders, none));
   }
 
-  /** Any message; it is dropped when what was stored before cannot become durable. */
+  /** Queues an arbitrary message. It is dropped if its ticket cannot become durable. */
   send(ticket: number, to: Uint8Array, headers: Uint8Array, body: Uint8Array): void {
     this.#answers.add(ticket, answerFate.report, to, headers, body);
   }
 
-  /** An acknowledgement whose text the caller wrote. */
+  /** Queues an acknowledgement with a body that the caller built. */
   sendAcknowledgement(ticket: number, to: Uint8Array, body: Uint8Array): void {
     this.#answers.add(ticket, answerFate.promise, to, none, body);
   }
 
-  /** Delivers all whose ticket is durable. */
+  /** Sends all queued messages whose ticket is durable. */
   release(durable: number): void {
     this.#answers.release(durable);
   }
 
-  /** Nothing gets durable any more: acknowledgements become refusals. */
+  /** Turns the queued acknowledgements into errors after the store has failed. */
   fail(reason: string): void {
     this.#answers.fail(this.#refusalBody(apiErrors.streamStoreFailed(reason)));
   }
 
-  /** What waits is never said. */
+  /** Discards the queued messages without sending them. */
   forget(): void {
     this.#answers[Symbol.dispose]();
     this.#answers = this.#accountClient.openAnswers();
     this.setDomain(this.#domain);
   }
 
-  /** Nothing is said any more. */
+  /** Closes the queue. Nothing more is sent. */
   [Symbol.dispose](): void {
     this.#answers[Symbol.dispose]();
   }

@@ -1,6 +1,6 @@
-// Publishes right behind one that was just stored, as a client sends them that publishes fast: without headers, or each with
-// a message id that is new. What the rules found of the first holds for them, and they are stored together. Whatever is not like
-// it, or might meet a limit, goes the whole path alone.
+// Stores consecutive publishes from one client as a single entry (a run), without repeating the admission checks that the
+// preceding publish passed. The messages must have no headers, or each only a new message ID. A message that differs, or that
+// might reach a limit, takes the normal publish path.
 
 import type { ReplyRows } from "../../../base/answers.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -16,7 +16,7 @@ import type { PublishingDeps } from "./publishing.ts";
 import { largestJump } from "./rules/limits.ts";
 import { idEnd, idStart, RunIds } from "./run-ids.ts";
 
-/** A longer message costs so much by itself that nothing is won. */
+/** Larger messages cost so much individually that a run gains nothing. */
 const longestMessage = 64 * 1024;
 
 export class PublishRuns {
@@ -24,7 +24,7 @@ export class PublishRuns {
   readonly #view: StoredView;
   readonly #id: IdHash = new IdHash();
   #run: DraftRun | null = null;
-  /** The configuration that was judged last, and whether its rules look at each message for itself. */
+  /** The configuration last examined, and whether it allows runs. */
   #validated: StreamConfig | null = null;
   #isPlain = false;
 
@@ -33,13 +33,13 @@ export class PublishRuns {
     this.#view = view;
   }
 
-  /** Stores those behind the message, which was published just now as the draft. */
+  /** Stores the messages that follow `message`, which has just been published as `draft`. */
   take(draft: MessageDraft, message: PassingMessage): void {
     const { rows, row } = message;
     const { committer, failure } = this.#deps.stream;
     const isStored = draft.sequence > 0 && !draft.isUnwanted && failure === null;
     const hasHeaders = rows.headerLength(row) > 0;
-    // Of ids that are in flight the view has no hashes.
+    // The view has no hashes for IDs in flight, so a run with IDs requires that nothing is in flight.
     const isKnown = committer.inFlight === null && draft.headers.hasOnly(natsHeader.messageId);
     const isPlain = !hasHeaders || isKnown;
     if (!isStored || !isPlain || !this.#hasPlainRules) {
@@ -62,7 +62,7 @@ export class PublishRuns {
     return this.#run;
   }
 
-  /** How many have an id that is new, before one has not. */
+  /** Returns the number of leading rows whose message ID is new. */
   #takeIds(ids: RunIds, rows: PassingMessage["rows"], firstRow: number, max: number): number {
     const view = this.#view;
     const id = this.#id;
@@ -89,7 +89,7 @@ export class PublishRuns {
     for (let later = mayHaveOne ? count : 0; later > 0; later--) {
       count = rows.subjectLength(row + later) > maxSubjectLength ? later - 1 : count;
     }
-    // What another subject is shown as, and whether somebody wants it, would have to be asked.
+    // A different subject would need its own check for import renaming or consumer interest, so the run keeps to one subject.
     const hasSubjectRules = isShown || retention === "interest";
     return hasSubjectRules && count > 0 ? rows.sameSubject(row, count + 1) - 1 : count;
   }
@@ -107,7 +107,7 @@ export class PublishRuns {
     return this.#isPlain;
   }
 
-  /** So many more there is room for, before somebody would have to be asked. */
+  /** The number of further messages that fit within the buffering limit. */
   get #maxMessages(): number {
     const { stream, visibility, queue } = this.#deps;
     const isNearEnd = stream.store.state.lastSequence > largestJump;
@@ -134,11 +134,11 @@ export class PublishRuns {
   }
 }
 
-/** Whether what is right for one message is right for the next, but for sizes and ids. */
+/** Whether the admission result for one message also holds for the next, apart from sizes and message IDs. */
 function hasPlainRules(config: StreamConfig): boolean {
   const { discard, maxMessages, maxBytes, maxMessagesPerSubject } = config;
   const isLimited = maxMessages > 0 || maxBytes > 0;
-  // Of two limits that push out messages, each must be met in turn.
+  // If both a stream limit and a per-subject limit evict messages, they must be enforced after each message.
   const mayKeepUp = discard === "old" ? !(isLimited && maxMessagesPerSubject > 0) : !isLimited;
   return (
     mayKeepUp &&

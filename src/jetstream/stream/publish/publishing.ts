@@ -1,5 +1,5 @@
-// The path of a publish through its stream: is there room, is it part of a batch, may it in, committed, answered. What
-// is answered waits in the queue until it is durable.
+// Implements the path of a publish through a stream: check the buffering limits, divert batch messages, run the admission rules,
+// commit, and reply. Replies wait in the AckQueue until the message is durable.
 
 import { containedError, unexpectedErrorText } from "../../../base/input-guard.ts";
 import type { KeptTrace } from "../../../broker/subscriber.ts";
@@ -24,7 +24,7 @@ import { natsHeader } from "./nats-headers.ts";
 import type { AckQueue } from "./publish-ack.ts";
 import { Republisher, type RepublishingStream } from "./republish.ts";
 
-/** The stream, as this path sees it. */
+/** The parts of the stream that the publish path uses. */
 export interface PublishedStream extends RepublishingStream {
   readonly config: StreamConfig;
   readonly settings: StreamSettings;
@@ -70,7 +70,7 @@ export class Publishing {
     this.#rules = new AdmissionRules(this);
   }
 
-  /** How the configuration names what is stored, and published once more. */
+  /** Sets up the subject transform and republishing from the configuration. */
   configure({ subjectTransform, republish }: StreamConfig, random: RandomNumbers): void {
     const parsed =
       subjectTransform === null
@@ -80,7 +80,7 @@ export class Publishing {
     this.republisher = republish === null ? null : new Republisher(this.#stream, republish, random);
   }
 
-  // --- what the rules ask
+  // --- dependencies of the admission rules
 
   get config(): StreamConfig {
     return this.#stream.config;
@@ -113,7 +113,7 @@ export class Publishing {
     return apiErrors.streamStoreFailed(unexpectedErrorText);
   }
 
-  /** What a trace tells of a message on this subject. */
+  /** Returns the data that message tracing reports for a publish on this subject. */
   traceOf(subject: string): KeptTrace {
     const { config } = this.#stream;
     const kept = this.transform?.apply(subject) ?? subject;
@@ -121,7 +121,7 @@ export class Publishing {
     return { stream: config.name, subject: kept, hasNoInterest };
   }
 
-  // --- the path
+  // --- the publish path
 
   publish(draft: MessageDraft): void {
     if (this.#isBusy(draft) || this.#isOfBatch(draft)) {
@@ -151,7 +151,7 @@ export class Publishing {
     return this.#rules.admit(draft, view);
   }
 
-  /** Gives the draft its number and time, and lets it be applied. */
+  /** Assigns the draft's sequence and timestamp, and proposes it. */
   commit(draft: MessageDraft): void {
     this.#settle(draft, this.#stream.view.lastSequence + 1);
     if (this.republisher === null || draft.isUnwanted) {
@@ -164,7 +164,7 @@ export class Publishing {
     }
   }
 
-  /** The same for messages that are stored together, or not at all. */
+  /** Like `commit`, for messages that are stored atomically. */
   commitBatch(drafts: readonly MessageDraft[]): void {
     const next = this.#stream.view.lastSequence + 1;
     for (const [index, draft] of drafts.entries()) {
@@ -195,7 +195,7 @@ export class Publishing {
     }
   }
 
-  /** From a mirror, a source, or the server itself. A duplicate is left out in silence. */
+  /** Stores a message from a mirror, a source or the server itself. Duplicates are dropped silently. */
   storeFromOrigin(draft: MessageDraft): ApiError | null {
     const { failure, view } = this.#stream;
     if (failure !== null) {
@@ -223,7 +223,7 @@ export class Publishing {
     }
   }
 
-  /** More waits than may, or nothing can be stored: answered at once. */
+  /** Rejects the publish immediately if too much is buffered, the store has failed or leadership is being transferred. */
   #isBusy(draft: MessageDraft): boolean {
     const { failure, settings, committer } = this.#stream;
     const { waitingMessages, waitingBytes } = this.#visibility;
@@ -290,7 +290,7 @@ export class Publishing {
     }
   }
 
-  /** Nothing waits to be durable: what was said needs not wait either. */
+  /** Sends the queued replies immediately if no entry is waiting to become durable. */
   #releaseIdle(): void {
     const { proposed, settled } = this.#stream.committer;
     if (settled >= proposed) {

@@ -12,7 +12,7 @@ import type { StateJournal } from "../../store/state-journal.ts";
 import { type DuplicateWindow, writtenIdBytes } from "./duplicate-window.ts";
 
 const version = 1;
-/** Only the newest are written anew, when others are to be left out. */
+/** When the journal is rewritten, at most this many of the newest IDs are kept. */
 const maxKeptIds = 65_536;
 const maxChangeBytes: number = maxKeptIds * writtenIdBytes * 2;
 const syncAfterMillis = 1000;
@@ -20,7 +20,7 @@ const firstIds = 16;
 const markerSequence = 0;
 const timeAt = 20;
 
-/** Null: there is none, and `isWanted` is false. */
+/** Opens the journal. Returns null if it does not exist and `isWanted` is false. */
 export type OpenIds = (isWanted: boolean) => StateJournal | null;
 
 export interface RemovedId {
@@ -39,10 +39,10 @@ export class RemovedIds {
   readonly #open: OpenIds;
   readonly #onTurnEnd: () => void = () => this.#write();
   #journal: StateJournal | null;
-  /** Those that went in this turn. */
+  /** The IDs of the messages removed in this turn. */
   #gone: DataView<ArrayBuffer> = idsView(0);
   #count = 0;
-  /** Many went at once: all are written anew. */
+  /** True if the whole journal must be rewritten, for example after a bulk removal. */
   #isStale = false;
   #timer: Disposable | null = null;
   /** The ids of all lower sequences are in a checkpoint. */
@@ -56,7 +56,7 @@ export class RemovedIds {
     this.#journal = open(false);
   }
 
-  /** What was written, by sequence; each once. */
+  /** Returns the journaled IDs in sequence order, without duplicates. */
   takeRecovered(): readonly RemovedId[] {
     const recovered = this.#journal?.takeRecovered() ?? null;
     const found: Map<number, RemovedId> = new Map();
@@ -72,7 +72,7 @@ export class RemovedIds {
     return [...found.values()].sort((one, other) => one.sequence - other.sequence);
   }
 
-  /** A message is gone. */
+  /** Records the ID of a removed message. */
   removed(sequence: number): void {
     const entry = this.#duplicates.entryOf(sequence);
     if (entry === 0) {
@@ -91,7 +91,7 @@ export class RemovedIds {
     this.#count++;
   }
 
-  /** Many messages are. */
+  /** Schedules a rewrite of the journal after a bulk removal. */
   removedMany(): void {
     if (this.#duplicates.size > 0 || this.#journal !== null) {
       this.#isStale = true;
@@ -188,7 +188,7 @@ export class RemovedIds {
   }
 }
 
-/** Of messages with these sequences; the newest, if there are very many. */
+/** Encodes the IDs of the messages in this sequence range, limited to the newest `maxKeptIds`. */
 export function idsBetween(duplicates: DuplicateWindow, from: number, below: number): Uint8Array {
   const [first, last] = [duplicates.entryFrom(from), duplicates.entryFrom(below) - 1];
   const count = Math.min(Math.max(last - first + 1, 0), maxKeptIds);
@@ -199,7 +199,7 @@ export function idsBetween(duplicates: DuplicateWindow, from: number, below: num
   return new Uint8Array(view.buffer);
 }
 
-/** Room for so many, behind the version. */
+/** Allocates a buffer with the version byte and space for `count` IDs. */
 function idsView(count: number): DataView<ArrayBuffer> {
   const view = new DataView(new ArrayBuffer(1 + count * writtenIdBytes));
   view.setUint8(0, version);

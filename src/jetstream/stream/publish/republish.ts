@@ -1,5 +1,5 @@
-// What was stored is published once more under another subject (ADR-28), with headers that tell where it stands; those
-// who only listen find gaps by Nats-Last-Sequence.
+// Republishes stored messages on another subject (ADR-28), with headers that give their position in the stream. Subscribers can
+// detect gaps with Nats-Last-Sequence.
 
 import { readableText } from "../../../base/byte-text.ts";
 import type { Log } from "../../../ports/log.ts";
@@ -14,7 +14,7 @@ import type { AckQueue } from "./publish-ack.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 const space = /[\t\n\f\r ]/;
-/** No reserved subject begins so, and no wildcard or function does. */
+/** A destination that starts like this cannot start with a reserved subject, a wildcard or a mapping function. */
 const plainBeginning = /^[A-Za-z0-9]/;
 
 export interface RepublishingStream {
@@ -40,7 +40,7 @@ export class Republisher {
     this.#mayBeReserved = !plainBeginning.test(config.dest);
   }
 
-  /** Where the message goes; null is nowhere. Asked before it is stored. */
+  /** Returns the subject to republish on, or null if there is none. Called before the message is stored. */
   destinationOf(subject: string): string | null {
     const destination = this.#transform?.apply(subject) ?? null;
     const isUsable =
@@ -63,7 +63,7 @@ export class Republisher {
     }
   }
 
-  /** `lastOfSubject` is the sequence that this subject had before; 0 is none. */
+  /** `lastOfSubject` is the previous sequence on this subject, or 0 if there is none. */
   send(
     queue: AckQueue,
     ticket: number,

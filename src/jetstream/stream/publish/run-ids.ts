@@ -1,22 +1,25 @@
-// The message ids of publishes that are about to be stored together, as hashes: each is told from those before it.
+// Holds the hashed message IDs of a run of publishes and detects duplicates within the run.
 
 import type { IdHash } from "./id-hash.ts";
 
-/** Where the id stands in headers that `alikeBehind` of HandoffRows counts: "NATS/1.0\r\nNats-Msg-Id: " comes before it. */
+/**
+ * The offset of the ID in a header block that HandoffRows.alikeBehind accepts: the length of the version line and "Nats-Msg-Id:
+ * ".
+ */
 export const idStart = 23;
-/** Two ends of lines come behind it. */
+/** The length of the two CRLFs after the ID. */
 export const idEnd = 4;
 
 const partsPerId = 3;
-/** Places, a power of two: many more than ids, so that few are shared. */
+/** The size of the hash table. It is a power of two and much larger than the capacity, so that collisions are rare. */
 const placeCount = 1024;
 
 export class RunIds {
-  /** So many may be added. */
+  /** The most IDs that may be added. */
   static readonly capacity = 256;
   #count = 0;
   readonly #parts: Int32Array = new Int32Array(RunIds.capacity * partsPerId);
-  /** Where the number of an id stands, counted from one; other runs have left theirs. */
+  /** An open-addressing hash table of ID numbers, which start at 1. An empty position holds 0. */
   readonly #places: Int32Array = new Int32Array(placeCount);
 
   clear(): void {
@@ -24,7 +27,7 @@ export class RunIds {
     this.#places.fill(0);
   }
 
-  /** False: it is there already. */
+  /** Returns false if the ID has already been added. */
   add(hash: IdHash): boolean {
     const place = this.#placeOf(hash);
     if (this.#places[place] !== 0) {
@@ -44,7 +47,7 @@ export class RunIds {
     into.set(this.#parts[at] ?? 0, this.#parts[at + 1] ?? 0, this.#parts[at + 2] ?? 0);
   }
 
-  /** Where the id stands, or would. */
+  /** Returns the table position that holds the ID, or the empty position where it belongs. */
   #placeOf({ one, two, three }: IdHash): number {
     const mask = placeCount - 1;
     let place = one & mask;

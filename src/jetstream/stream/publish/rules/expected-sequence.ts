@@ -1,12 +1,12 @@
-// What a publisher expects to be the last message: of the stream, of a subject, or by its id. Pure: of the message and
-// the view.
+// Checks the headers with which a publisher expects a last stream sequence, last subject sequence or last message ID. The result
+// depends only on the message and the view.
 
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import type { StreamView } from "../../stream-view.ts";
 import type { MessageDraft } from "../message-draft.ts";
 import { natsHeader } from "../nats-headers.ts";
 
-/** The subject asked for may be another one, also a pattern. */
+/** The expectation may refer to a different subject, which may contain wildcards. */
 export function expectedSubjectSequenceRefusal(
   draft: MessageDraft,
   view: StreamView,

@@ -1,10 +1,10 @@
-// Which headers may stand in a publish, whatever the stream holds. Pure: of the message and the configuration.
+// Checks the header rules that do not depend on the stream's contents, only on the message and the configuration.
 
 import { type ApiError, apiErrors } from "../../../api-error.ts";
 import type { MessageDraft } from "../message-draft.ts";
 import { natsHeader } from "../nats-headers.ts";
 
-/** More than that does not fit where a header's length is written down. */
+/** The largest header length that fits the length field of a stored record. */
 export const maxHeaderBytes = 65_535;
 
 export function expectedStreamRefusal(draft: MessageDraft, name: string): ApiError | null {
@@ -12,7 +12,7 @@ export function expectedStreamRefusal(draft: MessageDraft, name: string): ApiErr
   return expected === "" || expected === name ? null : apiErrors.streamNotMatch;
 }
 
-/** Only the server says where a message was sourced from. */
+/** Only the server may set Nats-Stream-Source. */
 export function sourceHeaderRefusal(draft: MessageDraft): ApiError | null {
   return !draft.isFromOrigin && draft.headers.hasValue(natsHeader.streamSource)
     ? apiErrors.messageSourceHdrNotAllowed

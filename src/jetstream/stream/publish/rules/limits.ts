@@ -1,5 +1,5 @@
-// What does not fit: a message too large, or a stream that is full and discards what is new. Pure: of the message, the
-// configuration and the view.
+// Rejects a message that is too large, or that does not fit into a full stream with the discard policy "new". The result depends
+// only on the message, the configuration and the view.
 
 import { maxSubjectLength } from "../../../../storage/log/record.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
@@ -10,10 +10,10 @@ import type { MessageDraft } from "../message-draft.ts";
 import { natsHeader } from "../nats-headers.ts";
 import { maxHeaderBytes } from "./headers.ts";
 
-/** A record of a file that is larger is taken for damaged by the reference: it is refused. */
+/** Larger records are rejected because nats-server treats them as corrupt in a file store. */
 export const maxFileRecordBytes: number = 32 * 1024 * 1024;
 
-/** A stream may be made to go on at most here: behind it there is room for four thousand million messages. */
+/** The highest sequence that a stream may skip to. It leaves about four billion safe integers for further messages. */
 export const largestJump: number = 2 ** 53 - 2 ** 32;
 
 const usedUp: ApiError = apiErrors.streamStoreFailed("sequence numbers exhausted");
@@ -33,7 +33,7 @@ export function recordSizeRefusal(cost: number, config: StreamConfig): ApiError 
   return config.storage === "file" && cost > maxFileRecordBytes ? tooLarge : null;
 }
 
-/** Numbers above are not exact any more: two messages could get the same. */
+/** Higher sequences cannot be represented exactly, so two messages could get the same one. */
 export function sequenceRefusal(view: StreamView): ApiError | null {
   return view.lastSequence >= Number.MAX_SAFE_INTEGER - 1 ? usedUp : null;
 }
@@ -49,7 +49,7 @@ export function sizeRefusal(draft: MessageDraft, config: StreamConfig): ApiError
   return draft.headerLength > maxHeaderBytes ? apiErrors.streamHeaderExceedsMaximum : null;
 }
 
-/** A message that replaces the oldest of its subject needs no room of its own. */
+/** A message that replaces the oldest one on its subject can reuse that message's space. */
 export function fullRefusal(
   draft: MessageDraft,
   config: StreamConfig,

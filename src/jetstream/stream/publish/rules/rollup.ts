@@ -1,4 +1,4 @@
-// Whether a message may replace those before it. Pure: of the message and the configuration.
+// Checks whether a message may roll up earlier messages. The result depends only on the message and the configuration.
 
 import { readableText } from "../../../../base/byte-text.ts";
 import { goQuote } from "../../../../protocol/go-quote.ts";
@@ -11,7 +11,7 @@ export function mayRollUp(config: StreamConfig): boolean {
   return config.allowRollup && !config.denyPurge;
 }
 
-/** Sets the draft's rollup. One that the server or an origin asks for is left out where it is not allowed. */
+/** Sets the draft's rollup. If rollups are not allowed, one from the server or an origin is ignored instead of rejected. */
 export function rollupRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
   const asked = draft.headers.text(natsHeader.rollup).toLowerCase();
   if (asked === "") {
