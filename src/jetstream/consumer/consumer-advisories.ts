@@ -1,5 +1,5 @@
-// What a consumer announces: the subjects, types and fields of its advisories and its one metric. Whether somebody
-// listens, the receiver asks; fields stand in the order in which they are written.
+// Builds a consumer's advisories and its acknowledgement metric: their subjects, types and fields. The receiver checks for
+// subscription interest. Fields are listed in the order in which they are serialized.
 
 import { goTime } from "../../base/go-time.ts";
 import type { ConsumerEvents } from "./consumer-deps.ts";
@@ -8,7 +8,7 @@ const advisorySubject = "$JS.EVENT.ADVISORY.CONSUMER";
 const metricSubject = "$JS.EVENT.METRIC.CONSUMER";
 const advisoryType = "io.nats.jetstream.advisory.v1";
 const metricType = "io.nats.jetstream.metric.v1";
-/** Where no time was set. */
+/** Go's zero time, reported for a time that is not set. */
 const zeroTime = "0001-01-01T00:00:00Z";
 
 export class ConsumerAdvisories {
@@ -63,7 +63,7 @@ export class ConsumerAdvisories {
     });
   }
 
-  /** "admin" or "timeout". */
+  /** `reason` is "admin" or "timeout". */
   unpinned(group: string, reason: string): void {
     this.#send("UNPINNED", "consumer_group_unpinned", {
       account: this.#account,
@@ -109,7 +109,7 @@ export class ConsumerAdvisories {
     });
   }
 
-  /** `delayNanos`: from the delivery to the acknowledgement. */
+  /** `delayNanos` is the time from delivery to acknowledgement. */
   acknowledged(
     consumerSequence: number,
     streamSequence: number,

@@ -1,5 +1,5 @@
-// What the parts of one consumer share: its configuration as it is now, its ledger, its place in the stream, and the few
-// steps that more than one of them takes.
+// Holds the state that the components of one consumer share (its current configuration, ledger and cursor) and the operations
+// that more than one of them needs.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import { firstExisting } from "../store/message-reads.ts";
@@ -21,17 +21,17 @@ import { ConsumerLedger } from "./state/consumer-ledger.ts";
 import type { ConsumerStore } from "./state/consumer-store.ts";
 import { dropMissing } from "./state/missing-messages.ts";
 
-/** Why a message that was deleted needs no acknowledgement any more. */
+/** The reason given in the advisory when a pending message is deleted from the stream. */
 const deletedReason = "Unacknowledged message was deleted";
 
 export interface CoreOwner extends StreamListener {
-  /** Something changed: write it at the end of this turn. */
+  /** The state has changed and must be persisted at the end of this turn. */
   touch(): void;
-  /** Messages may flow again: pump at the end of this turn. */
+  /** Delivery may be possible again, so it must be attempted at the end of this turn. */
   wantPump(): void;
-  /** A request waits. */
+  /** A pull request has been queued. */
   onRequest(): void;
-  /** Nobody heard a message that was pushed. */
+  /** A pushed message reached no subscriber. */
   onNoInterest(): void;
 }
 
@@ -42,22 +42,22 @@ export class ConsumerCore {
   readonly ledger: ConsumerLedger = new ConsumerLedger();
   readonly cursor: Cursor;
   readonly stateStore: ConsumerStore;
-  /** Null is as fast as it goes. */
+  /** Null if there is no rate limit or replay pacing. */
   pacing: Pacing | null = null;
   config: ConsumerConfig;
   pull: PullReceiver | null = null;
   push: PushReceiver | null = null;
   pin: PinnedClient | null = null;
-  /** Null: what is given up is not stored elsewhere. */
+  /** Null if no dead letter subject is configured. */
   deadLetters: DeadLetters | null = null;
-  /** In the consumer's time; 0 is never. */
+  /** The times of the last delivery and acknowledgement on the `now` clock, or 0 if there was none. */
   lastDelivered = 0;
   lastAcknowledged = 0;
-  /** In this turn. */
+  /** Whether a message was acknowledged in this turn. */
   hasAcknowledged = false;
-  /** It hears and says nothing any more. */
+  /** True once the consumer has stopped. It then receives and sends nothing. */
   hasEnded = false;
-  /** Of the stream: its last change that took messages away that waited here. */
+  /** The ticket of the stream's last change that removed a pending message. */
   removedTicket = 0;
 
   constructor(deps: ConsumerDeps, owner: CoreOwner) {
@@ -91,7 +91,7 @@ export class ConsumerCore {
     });
   }
 
-  // --- what the writer of its state asks
+  // --- dependencies of the state store
 
   get resume(): number {
     return this.cursor.resume;
@@ -109,7 +109,7 @@ export class ConsumerCore {
     this.deps.turns.addLater(action);
   }
 
-  /** Milliseconds that never go back. */
+  /** Monotonic time in milliseconds. */
   get now(): number {
     return this.deps.clock.monotonicMillis();
   }
@@ -118,13 +118,13 @@ export class ConsumerCore {
     return this.deps.clock.wallMillis();
   }
 
-  /** Where it stands in the account, for the log. */
+  /** The account, stream and consumer names, formatted for log messages. */
   get where(): string {
     const { account, name } = this.deps.stream;
     return `'${account} > ${name} > ${this.deps.name}'`;
   }
 
-  /** The forms of acknowledgements it understands: the short one always, for messages of before. */
+  /** The accepted forms of the acknowledgement subject. The short form is always accepted, for messages delivered earlier. */
   get acceptedAckSubjects(): readonly AckSubjectParts[] {
     const { ackParts } = this;
     return ackParts.namesDomain ? [{ ...ackParts, namesDomain: false }, ackParts] : [ackParts];
@@ -138,13 +138,13 @@ export class ConsumerCore {
     return this.deps.stream.config.retention !== "limits";
   }
 
-  /** As much is unacknowledged as may be. */
+  /** Whether `max_ack_pending` has been reached. */
   get isFull(): boolean {
     const { maxAckPending } = this.config;
     return maxAckPending > 0 && this.ledger.pending.size >= maxAckPending;
   }
 
-  // --- what a pull consumer's requests ask
+  // --- dependencies of the pull and push receivers
 
   get clock(): ConsumerDeps["clock"] {
     return this.deps.clock;
@@ -196,7 +196,7 @@ export class ConsumerCore {
     return { name, createdNanos, config, ledger, resume, clock: this };
   }
 
-  // --- steps
+  // --- shared operations
 
   acknowledge(sequence: number): void {
     this.hasAcknowledged = true;
@@ -205,7 +205,7 @@ export class ConsumerCore {
     }
   }
 
-  /** A message that was delivered is gone from the stream. */
+  /** Drops a pending message that has been deleted from the stream. */
   terminateDeleted(index: number, shouldNotify = true): void {
     const { pending } = this.ledger;
     const sequence = pending.sequence(index);
@@ -223,7 +223,7 @@ export class ConsumerCore {
     }
   }
 
-  /** To be delivered again, or never: as often as it may be it was. */
+  /** Queues a message for redelivery, or gives up on it if it has reached `max_deliver`. */
   redeliver(index: number): void {
     const { maxDeliver } = this.config;
     const { ledger } = this;
@@ -232,7 +232,8 @@ export class ConsumerCore {
     if (maxDeliver <= 0 || deliveries < maxDeliver) {
       const due = this.now - redelivery.waitAfter(deliveries);
       if (pending.time(index) > due) {
-        // Before its time: whoever goes on with what was written has to know.
+        // The message is queued before its ack wait has expired. Record that, so that a restart or a new leader also treats it as
+        // due.
         ledger.waitFrom(index, due);
       }
       redelivery.enqueue(index);
@@ -243,7 +244,9 @@ export class ConsumerCore {
     this.advisories.maxDeliveries(sequence, deliveries);
   }
 
-  /** It is not delivered any more, and done with when its dead letter is stored; without one it is never acknowledged. */
+  /**
+   * Stops delivering a message. It is acknowledged once its dead letter is stored. Without dead letters, it stays unacknowledged.
+   */
   giveUp(index: number, reason: DeadLetterReason, description = ""): void {
     const { ledger } = this;
     const sequence = ledger.pending.sequence(index);
@@ -252,7 +255,10 @@ export class ConsumerCore {
     this.owner.touch();
   }
 
-  /** What was given up and acknowledged later leaves the floor where it is: up to what still waits all is done. */
+  /**
+   * Raises the ack floor to just below the first pending message. Acknowledging an exceeded message does not move the floor by
+   * itself.
+   */
   raiseFloor(): void {
     const { ledger } = this;
     const { pending } = ledger;
@@ -265,7 +271,7 @@ export class ConsumerCore {
     }
   }
 
-  /** All that waits for acknowledgements, as if their time were over. */
+  /** Treats every pending message as if its ack wait had expired. */
   redeliverAll(): void {
     const { pending } = this.ledger;
     for (let index = pending.first(); index !== -1; ) {
@@ -275,7 +281,7 @@ export class ConsumerCore {
     }
   }
 
-  /** After a purge: messages that are gone wait for nothing. */
+  /** Drops the pending messages that a purge removed. */
   dropPurged(): void {
     const { ledger } = this;
     this.purgeBelowFirst();
@@ -288,13 +294,15 @@ export class ConsumerCore {
     this.ledger.purgeBelow(firstExisting(store));
   }
 
-  /** At the start: the stream lost messages, or they were removed and that was never written down. */
+  /**
+   * At startup, drops the pending messages that the stream has lost or whose removal was never recorded in the consumer's state.
+   */
   dropMissing(): void {
     const { ledger } = this;
     dropMissing(ledger, this.deps.stream.store, (_, sequence) => ledger.acknowledge(sequence));
   }
 
-  /** How long acknowledgements may take, as configured. */
+  /** Applies the configured ack wait and backoff. */
   setWaits(): void {
     const { ackWaitNanos, backoffNanos, ackPolicy } = this.config;
     const isWaiting = ackPolicy === "explicit" || ackPolicy === "all";
@@ -303,7 +311,7 @@ export class ConsumerCore {
     this.ledger.redelivery.setWaits(waitMillis, backoff);
   }
 
-  /** Gives whether it was waited for. */
+  /** Returns whether the message was pending or exceeded. */
   #letGo(sequence: number): boolean {
     const wasFull = this.isFull;
     const wasExceeded = this.ledger.exceeded.has(sequence);

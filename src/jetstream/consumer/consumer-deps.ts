@@ -1,4 +1,4 @@
-// What a consumer is built from, and the small requests it has to those around it.
+// Defines the dependencies and settings that a consumer is constructed with.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
@@ -10,31 +10,31 @@ import type { InterestWatch } from "./receive/interest-watch.ts";
 import type { OpenConsumerStore } from "./state/consumer-store.ts";
 import type { TurnQueue } from "./turn-queue.ts";
 
-/** Settings of the server, as they count when the consumer is made. */
+/** The server settings at the time the consumer is created. */
 export interface ConsumerSettings {
-  /** "" is none. */
+  /** The JetStream domain, or "" if there is none. */
   readonly domain: string;
-  /** Eight letters and digits made of the account's name: a token of the longer form of acknowledgement subjects. */
+  /** Eight letters and digits derived from the account name. It is a token in the long form of acknowledgement subjects. */
   readonly accountHash: string;
-  /** `js_ack_fc_v2`: acknowledgement and flow control subjects name domain and account. */
+  /** `js_ack_fc_v2`: acknowledgement and flow control subjects include the domain and the account hash. */
   readonly namesDomainInAcks: boolean;
   readonly maxPayload: number;
-  /** What a request may ask for at most by `Nats-Required-Api-Level`. */
+  /** The highest level that a request may require with `Nats-Required-Api-Level`. */
   readonly apiLevel: number;
 }
 
 export interface ConsumerEvents {
-  /** An advisory or a metric; `event` begins with its type, the receiver adds id and time. Sent when somebody listens. */
+  /** Publishes an advisory or a metric if there is subscription interest. The implementation adds the ID and the timestamp. */
   advise(subject: string, type: string, event: Readonly<Record<string, unknown>>): void;
-  /** Nobody used it for as long as `inactive_threshold` says: the owner deletes it. */
+  /** The consumer has been unused for `inactive_threshold`. Its owner must delete it. */
   onInactive(): void;
-  /** Its journal failed, once: nothing gets durable any more. */
+  /** Called once when the consumer's journal fails. Its state can then no longer be persisted. */
   onFailed(reason: string): void;
 }
 
 export interface ConsumerDeps {
   readonly stream: StreamAccess;
-  /** Checked, defaults filled in (consumer-defaults.ts). */
+  /** Already validated, with defaults filled in by consumer-defaults.ts. */
   readonly config: ConsumerConfig;
   readonly name: string;
   readonly createdNanos: bigint;
@@ -45,7 +45,7 @@ export interface ConsumerDeps {
   readonly timers: Timers;
   readonly random: Random;
   readonly log: Log;
-  /** Shared by all consumers of a server; run before `stores.commitTurn()`. */
+  /** Shared by all consumers of a server. It runs before `stores.commitTurn()`. */
   readonly turns: TurnQueue;
   /** Shared by all consumers of a server. */
   readonly interests: InterestWatch;

@@ -1,5 +1,5 @@
-// Who keeps what happens to a consumer: a recorder, or one who carries it to replicas. What follows from the stream's own
-// entries, such as messages that are gone, is not told: whoever applies those finds it out.
+// Defines the log that records a consumer's changes, for example to replicate them. Changes that follow from the stream's own
+// entries, such as removed messages, are not logged, because a replica derives them when it applies those entries.
 
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import type { ConsumerLedger, LedgerRecorder } from "./state/consumer-ledger.ts";
@@ -11,20 +11,20 @@ export interface LoggedConsumer {
   readonly config: ConsumerConfig;
   readonly ledger: ConsumerLedger;
   readonly clock: StateClock;
-  /** Up to here only the last message of each subject is delivered; 0 is not so. */
+  /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
   readonly resume: number;
 }
 
 export interface ConsumerLog {
-  /** It runs from now on, as it is. What it gives hears of each change to the ledger. */
+  /** The consumer has started with its current state. The returned recorder receives every change to the ledger. */
   began(consumer: LoggedConsumer): LedgerRecorder;
-  /** It starts again from elsewhere. */
+  /** The consumer's position was reset. */
   moved(consumer: LoggedConsumer): void;
   configured(consumer: LoggedConsumer): void;
-  /** It is deleted. */
+  /** The consumer was deleted. */
   ended(name: string): void;
-  /** A consumer is done with a turn in which it may have changed. */
+  /** Called at the end of a turn in which a consumer may have changed. */
   turnEnded(): void;
-  /** Calls back when all that consumers have done so far is committed. */
+  /** Calls back when all consumer changes so far are committed. */
   whenCommitted(onDone: () => void): void;
 }

@@ -1,22 +1,22 @@
-// How a consumer stands, as pages and the API show it.
+// Defines the consumer status that the JetStream API and the monitoring endpoints report.
 
 export interface ConsumerPosition {
   readonly consumerSequence: number;
   readonly streamSequence: number;
-  /** Null is never. */
+  /** Null if there has been no activity. */
   readonly lastActiveNanos: bigint | null;
 }
 
 export interface PriorityGroupStatus {
   readonly group: string;
-  /** "" is nobody. */
+  /** "" if no client is pinned. */
   readonly pinnedClientId: string;
   readonly pinnedNanos: bigint | null;
 }
 
 export interface DeadLetterStatus {
   readonly waiting: number;
-  /** "" is that none failed. */
+  /** The last error, or "" if there is none. */
   readonly problem: string;
 }
 
@@ -28,9 +28,9 @@ export interface ConsumerStatus {
   readonly waiting: number;
   readonly pending: number;
   readonly isPushBound: boolean;
-  /** 0 is not paused. */
+  /** 0 if the consumer is not paused. */
   readonly pauseRemainingNanos: bigint;
   readonly priorityGroups: readonly PriorityGroupStatus[];
-  /** Those that are not stored yet, and why; null is none. */
+  /** The dead letters that are not stored yet, or null if there are none. */
   readonly deadLetters?: DeadLetterStatus | null;
 }

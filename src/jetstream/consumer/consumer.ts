@@ -1,4 +1,4 @@
-// One consumer: its parts, joined, and its life from start to stop. It knows a stream by what stream-access.ts says of it.
+// Assembles a consumer from its components and manages its lifecycle. It uses its stream only through stream-access.ts.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { ApiError } from "../api-error.ts";
@@ -26,16 +26,16 @@ import { PushLifecycle } from "./receive/push-lifecycle.ts";
 import { releaseUnwanted, startOfReset } from "./restart.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
 
-/** Why a consumer goes: asked for, for nobody used it, or with its stream. */
+/** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
 
-/** A new consumer waits no longer for the answer to its creation: perhaps nobody asked. */
+/** The longest that a new consumer delays delivery until its create request is answered. There may be no such request. */
 const beginAtLatestMillis = 1000;
 
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;
   readonly createdNanos: bigint;
-  /** "" is online: what cannot be served is no Consumer. */
+  /** Always empty, because an offline consumer is not represented by this class. */
   readonly offlineReason = "";
   readonly #deps: ConsumerDeps;
   readonly #core: ConsumerCore;
@@ -48,7 +48,7 @@ export class Consumer implements StreamListener, CoreOwner {
   readonly #pause: Pause;
   readonly #turn: () => void;
   #filter: SubjectFilter;
-  /** What the journal said; null is a new consumer. */
+  /** The `resume` sequence from the stored state, or null if no state was recovered. */
   readonly #recovered: number | null;
   readonly #owned: Disposable[] = [];
   #listening: Disposable | null = null;
@@ -59,7 +59,7 @@ export class Consumer implements StreamListener, CoreOwner {
   #wantsPump = false;
   #inactiveSince: number;
 
-  /** Reads what its journal has; hears and says nothing before start(). */
+  /** Recovers the stored state. The consumer receives and sends nothing until `start` is called. */
   constructor(deps: ConsumerDeps) {
     this.name = deps.name;
     this.createdNanos = deps.createdNanos;
@@ -101,14 +101,14 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#filter;
   }
 
-  /** Why nothing gets durable any more; null is well. */
+  /** The reason why the state can no longer be persisted, or null if the store is healthy. */
   get failure(): string | null {
     return this.#core.stateStore.failure;
   }
 
-  // --- life
+  // --- lifecycle
 
-  /** Listens to the stream, to requests and acknowledgements. A new one chooses where it starts, and writes it down. */
+  /** Subscribes to the stream, pull requests and acknowledgements. A new consumer chooses its start position and persists it. */
   start(): void {
     const core = this.#core;
     const { stream, name, timers } = this.#deps;
@@ -141,8 +141,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /**
-   * onDone when all that the consumer knows by now is durable: before a creation or a reset is answered. A new one
-   * delivers when its creation was answered: the answer says how many messages are to come.
+   * Calls `onDone` when the current state is durable. The response to a create or reset request waits for this. A new consumer
+   * starts delivering only after that response, because it reports the number of pending messages.
    */
   whenDurable(onDone: (failure: string | null) => void): void {
     this.#core.stateStore.whenDurable((failure) => {
@@ -151,7 +151,7 @@ export class Consumer implements StreamListener, CoreOwner {
     });
   }
 
-  /** Its creation was answered. */
+  /** Starts delivery. Called once the create request has been answered. */
   begin(): void {
     this.#beginTimer?.[Symbol.dispose]();
     this.#beginTimer = null;
@@ -162,13 +162,13 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  /** Hears and says nothing any more; waiting pulls are told of a shutdown when asked. What it knows is written. */
+  /** Stops the consumer and persists its state. Waiting pull requests receive a status for `reason`, unless it is "none". */
   stop(reason: StopReason = "none"): Promise<void> {
     this.#core.pull?.endFor(reason);
     return this.#end();
   }
 
-  /** Stops; waiting pulls are told, and the advisory is sent. The caller removes its files. */
+  /** Stops the consumer, ends waiting pull requests and sends the deletion advisory. The caller removes the files. */
   delete(reason: DeleteReason): Promise<void> {
     const core = this.#core;
     if (this.#isRunning) {
@@ -207,9 +207,9 @@ export class Consumer implements StreamListener, CoreOwner {
     await core.stateStore.close();
   }
 
-  // --- by request
+  // --- API requests
 
-  /** What was checked by consumer-defaults.ts, consumer-config-check.ts and mayBecome(); the caller wrote it down. */
+  /** The caller has filled in defaults, validated the configuration (consumer-config-check.ts and `mayBecome`) and stored it. */
   update(config: ConsumerConfig): void {
     const core = this.#core;
     const old = core.config;
@@ -238,14 +238,14 @@ export class Consumer implements StreamListener, CoreOwner {
     this.wantPump();
   }
 
-  /** Why the consumer cannot be changed to this; null is it can. */
+  /** Returns the reason why the consumer cannot be updated to this configuration, or null if it can. */
   mayBecome(config: ConsumerConfig): ApiError | null {
     const mayDeliver = this.#push !== null && !this.#push.isBarred;
     const isBound = mayDeliver && this.#core.hasInterest(this.config.deliverSubject);
     return checkConsumerUpdate(this.config, config, isBound);
   }
 
-  /** Whether somebody listens: for a push consumer that its deliver subject has receivers. */
+  /** Whether a push consumer's deliver subject has subscribers, or a pull consumer has waiting requests. */
   get isActive(): boolean {
     return this.#core.push?.isActive ?? (this.#core.pull?.waiting ?? 0) > 0;
   }
@@ -258,12 +258,12 @@ export class Consumer implements StreamListener, CoreOwner {
     return backupOf(this.#core.ledger, this.#core, lastSequence);
   }
 
-  /** As it stands, for who keeps it elsewhere. */
+  /** The current state, as the consumer log needs it. */
   get logged(): ConsumerCore["logged"] {
     return this.#core.logged;
   }
 
-  /** The client that is pinned to this group is so no longer. False: there is no such group. */
+  /** Unpins the client that is pinned to this group. Returns false if the group does not exist. */
   unpin(group: string): boolean {
     const { config, pin } = this.#core;
     if (!config.priorityGroups.includes(group)) {
@@ -276,8 +276,8 @@ export class Consumer implements StreamListener, CoreOwner {
   }
 
   /**
-   * Starts again: from this sequence of the stream, 0 is behind the ack floor. A text says why it cannot; a number is
-   * the sequence it starts from. onDone when it is durable.
+   * Restarts delivery at this stream sequence, or after the ack floor if it is 0. `onDone` receives the new start sequence once
+   * the reset is durable, or the reason why it failed.
    */
   reset(sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void {
     const core = this.#core;
@@ -297,7 +297,7 @@ export class Consumer implements StreamListener, CoreOwner {
     core.stateStore.whenDurable((failure) => onDone(failure, start));
   }
 
-  // --- what the stream tells
+  // --- stream events
 
   onStored(_lastSequence: number): void {
     this.#pumpInTime();
@@ -331,7 +331,7 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#core.ledger.needs(sequence, this.#core.isExplicit);
   }
 
-  // --- what its parts tell
+  // --- events from the consumer's components
 
   touch(): void {
     if (!this.#isTouched) {
@@ -358,7 +358,7 @@ export class Consumer implements StreamListener, CoreOwner {
     return this.#core.now;
   }
 
-  /** When somebody was last there; Infinity is now. */
+  /** The time of the last activity, or Infinity if the consumer is in use now. */
   get lastUsed(): number {
     const { pull, ledger } = this.#core;
     if (this.#push !== null) {
@@ -377,7 +377,10 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#deps.events.onInactive();
   }
 
-  /** Somebody asks. Where priorities decide, a more important request may stand behind this one in the same chunk. */
+  /**
+   * Serves waiting requests. The prioritized policy waits for the end of the turn, because a request with a higher priority may
+   * follow in the same read.
+   */
   #serve(): void {
     if (this.config.priorityPolicy === "prioritized") {
       this.wantPump();
@@ -386,7 +389,7 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  /** At once, unless consumers have taken all the time of this turn that is theirs. */
+  /** Delivers immediately, or defers delivery if consumers have used up their time budget for this turn. */
   #pumpInTime(): void {
     if (this.#deps.turns.isSpent) {
       this.wantPump();
@@ -434,7 +437,7 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#pumpInTime();
   }
 
-  // --- how it starts and changes
+  // --- start position and filter changes
 
   #takePlace(): void {
     const core = this.#core;
@@ -527,7 +530,7 @@ function statusOf(core: ConsumerCore): ConsumerStatus {
   };
 }
 
-/** Null is never. */
+/** Converts a monotonic time to wall time. Returns null for 0, which means never. */
 function wallNanosOf(core: ConsumerCore, time: number): bigint | null {
   const ago = Math.round((core.now - time) * nanosPerMilli);
   return time === 0 ? null : core.deps.clock.wallNanos() - BigInt(Math.max(0, ago));

@@ -1,5 +1,5 @@
-// Where a consumer stands in its stream: which message is next for the first time, and how many more there are. The
-// number is kept exact by counting once and then only what comes, what goes, and what was taken.
+// Tracks a consumer's position in its stream: the next message to deliver for the first time, and how many remain. The count is
+// computed once and then kept exact by adjusting it as messages are stored, removed and delivered.
 
 import { ServerError } from "../../base/server-error.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
@@ -17,21 +17,21 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 
-/** A consumer that asks for more waits for what never comes. */
+/** Higher start sequences are clamped to this one, which no stream reaches. */
 const highestStart = BigInt(Number.MAX_SAFE_INTEGER - 1);
 
 export class Cursor {
   readonly #stream: StreamAccess;
   readonly #listener: StreamListener;
-  /** Not delivered before, from here on. */
+  /** The lowest sequence that has not been delivered yet. */
   #next = 1;
-  /** `storedFor` plus this is how many there are. */
+  /** The number of remaining messages is this plus the stream's `storedFor` count. */
   #basis = 0;
-  /** The next one is further than the stream has come: what is stored before it is not to be counted. */
+  /** The position is beyond the end of the stream, so messages stored before it must not be counted. */
   #isAhead = false;
-  /** The disk did not give what had to be counted, or listed. */
+  /** The last count failed because of a read error and must be repeated. */
   #isUncounted = false;
-  /** Only the last message of each subject, ascending, up to #resume; those that are gone are negative. */
+  /** For `last_per_subject`: the last sequence of each subject up to #resume, in ascending order. Removed ones are negated. */
   #lasts: Float64Array | null = null;
   #lastsAt = 0;
   #lastsLeft = 0;
@@ -46,14 +46,15 @@ export class Cursor {
     return this.#next;
   }
 
-  /** Up to here only the last message of each subject is delivered; 0 is not so. */
+  /** Up to this sequence, only the last message of each subject is delivered. 0 if that does not apply. */
   get resume(): number {
     return this.#resume;
   }
 
   /**
-   * Where the configuration says; gives the first sequence that may be delivered. The stream must be listened to. Throws
-   * ServerError when that cannot be read now. With `asOfNanos`, "new" and "last" refer to the stream as it was at that time.
+   * Moves to the configured start position and returns the first sequence that may be delivered. The listener must be registered
+   * with the stream. Throws ServerError if the stream cannot be read now. With `asOfNanos`, "new" and "last" refer to the stream
+   * as it was at that time.
    */
   begin(config: ConsumerConfig, view: MessageView, asOfNanos: bigint | null): number {
     const move = (): void => this.#moveToStart(config, view, asOfNanos);
@@ -84,14 +85,14 @@ export class Cursor {
     }
   }
 
-  /** Goes on from there. The stream must be listened to. */
+  /** Moves to sequence `next`. The listener must be registered with the stream. */
   moveTo(next: number, resume: number): void {
     this.#next = next;
     this.#resume = resume;
     this.recount();
   }
 
-  /** Counts anew, after much has changed. */
+  /** Recounts the remaining messages, for example after a purge. */
   recount(): void {
     this.#isUncounted = attemptRead(this.#stream.store, () => this.#count()) === "unavailable";
   }
@@ -115,7 +116,7 @@ export class Cursor {
     this.#isAhead = this.#next > store.state.lastSequence + 1;
   }
 
-  /** The stream has come to where the consumer waits for it, or may be read again. */
+  /** Recounts if the stream has reached a position that was ahead of it, or if the last count failed. */
   #catchUp(): void {
     const isReached = this.#isAhead && this.#next <= this.#stream.store.state.lastSequence;
     if (isReached || this.#isUncounted) {
@@ -123,7 +124,7 @@ export class Cursor {
     }
   }
 
-  /** How many are still to be delivered for the first time. `stored` is the stream's counter. */
+  /** Returns the number of messages that have not been delivered yet. `stored` is the stream's `storedFor` count. */
   pendingOf(stored: number): number {
     return Math.max(0, this.#basis + stored);
   }
@@ -160,7 +161,7 @@ export class Cursor {
     return result;
   }
 
-  /** The message that was read is delivered. */
+  /** Advances past the message that `read` returned, after it has been delivered. */
   take(sequence: number): void {
     this.#next = sequence + 1;
     this.#basis--;
@@ -171,7 +172,7 @@ export class Cursor {
     }
   }
 
-  /** A message that the filter wants is gone. */
+  /** Adjusts the count after a matching message was removed. */
   removed(sequence: number): void {
     if (sequence < this.#next) {
       return;
@@ -251,7 +252,7 @@ export class Cursor {
   }
 }
 
-/** They ascend but for their signs. -1 is not there. */
+/** Binary search in sequences that are sorted by absolute value. Returns -1 if `wanted` is not there. */
 function placeOf(sequences: Float64Array, from: number, wanted: number): number {
   let low = from;
   let high = sequences.length;
@@ -266,7 +267,7 @@ function placeOf(sequences: Float64Array, from: number, wanted: number): number 
   return sequences[low] === wanted ? low : -1;
 }
 
-/** The first message that is not older. */
+/** Returns the sequence of the first message stored at or after this time. */
 function sequenceAtTime(stream: StreamAccess, nanos: bigint, view: MessageView): number {
   const { store } = stream;
   let sequence = store.sequenceAt(Number(nanos / bigNanosPerMicro));

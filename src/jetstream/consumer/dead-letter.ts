@@ -1,4 +1,5 @@
-// A message that a consumer gave up, as it is stored elsewhere: its body and headers as they were, and where it came from.
+// Builds a dead letter: the copy of a message that a consumer gave up on, with its original body and headers and added headers
+// that describe its origin.
 
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
@@ -15,7 +16,7 @@ export interface DeadLetterOrigin {
   readonly consumer: string;
   readonly consumerCreatedNanos: bigint;
   readonly reason: DeadLetterReason;
-  /** What the client said when it terminated the message; "" is nothing. */
+  /** The reason that the client gave when it terminated the message, or "". */
   readonly description: string;
   readonly deliveries: number;
 }
@@ -23,20 +24,20 @@ export interface DeadLetterOrigin {
 const serverPrefix = "Nats-";
 const letterPrefix = "Nats-Dead-Letter-";
 const roundHeader = `${letterPrefix}Round`;
-/** A message that was a dead letter so often goes round: no other one is made of it. */
+/** A message that has been dead-lettered this many times is assumed to be in a loop and is not dead-lettered again. */
 const maxRounds = 8;
-/** They tell a server what to do with a message, and would do it again. */
+/** Headers that a server acts on. They must not take effect again when the dead letter is stored. */
 const actingHeaders: ReadonlySet<string> = new Set(
   natsHeaderNames.filter((name) => name.startsWith(serverPrefix)),
 );
 const lineEnd = "\r\n";
 
-/** The message's own headers follow those of its origin; the ones a server would act on have another name. */
+/** Returns the origin headers followed by the message's own. Headers that a server would act on are renamed. */
 export function deadLetterHeaders(message: MessageView, origin: DeadLetterOrigin): Uint8Array {
   const { headers: original, sequence } = message;
   const { stream, consumer, consumerCreatedNanos: created, description } = origin;
   const added = headerBlock([
-    // The same whenever it is tried again: it is stored once.
+    // The ID is the same for every attempt, so deduplication stores the dead letter only once.
     ["Nats-Msg-Id", `${letterIdPrefix(stream, consumer, created)}${sequence}`],
     [`${letterPrefix}Reason`, origin.reason],
     ...(description === "" ? [] : [[`${letterPrefix}Description`, description] as const]),
@@ -58,26 +59,26 @@ export function deadLetterHeaders(message: MessageView, origin: DeadLetterOrigin
 }
 
 /**
- * Republishing, sources, transforms and other consumers may bring dead letters back to where they came from. Each knows how
- * often it was one, since headers go along on all these ways.
+ * Detects a dead letter loop. Republishing, sources, transforms and other consumers can route dead letters back to their origin.
+ * All of these preserve headers, so each message carries a count of how often it has been dead-lettered.
  */
 export function goesRound(headers: Uint8Array): boolean {
   return roundsOf(headers) >= maxRounds;
 }
 
-/** 0 is no dead letter. */
+/** Returns 0 if the message is not a dead letter. */
 function roundsOf(headers: Uint8Array): number {
   const text = headers.length === 0 ? null : headerValue(headers, roundHeader);
   return Number.parseInt(text ?? "", 10) || 0;
 }
 
-/** Of the ids of all dead letters of one consumer; the sequence of the original follows. */
+/** Returns the common prefix of the message IDs of a consumer's dead letters. The original's sequence completes the ID. */
 export function letterIdPrefix(stream: string, consumer: string, createdNanos: bigint): string {
   const names = `${readableText(stream)}.${readableText(consumer)}`;
   return `dead-letter.${names}.${createdNanos.toString(36)}.`;
 }
 
-/** What a stream answered to a publish: null, it is stored; else why it is not. */
+/** Parses a publish acknowledgement. Returns null if the message was stored, and otherwise the reason why it was not. */
 export function refusalIn(answer: Uint8Array): string | null {
   const parsed = parseJsonObject(utf8Text(answer));
   if (!parsed.ok) {
@@ -93,7 +94,7 @@ export function refusalIn(answer: Uint8Array): string | null {
     : null;
 }
 
-/** The lines of the second block follow those of the first. */
+/** Concatenates the lines of two header blocks. */
 function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
   let from = 0;
   while (from < second.length && second[from] !== lineEnd.charCodeAt(1)) {

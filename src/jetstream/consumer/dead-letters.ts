@@ -1,6 +1,7 @@
-// Stores what a consumer gave up on the subject that its configuration names, and lets go of it when that is durable.
-// Until then the ledger has it among the exceeded ones: after a crash, or where another server goes on, it is sent again
-// under the same id, and stored once. What grows too old before it was ever delivered stays in the stream until then.
+// Publishes the messages that a consumer gives up on to its dead letter subject, and acknowledges each once its dead letter is
+// durable. Until then the ledger lists the message as exceeded, so after a crash or a leader change it is sent again with the
+// same message ID and stored only once. A message that expires before its first delivery stays in the stream until its dead
+// letter is stored.
 
 import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
@@ -20,13 +21,13 @@ import {
 } from "./dead-letter.ts";
 import { StoredLetters } from "./stored-letters.ts";
 
-/** Dead letters of one consumer on their way. As many failures in a row, and all wait for the next try. */
+/** The most dead letters in flight per consumer. After this many consecutive failures, sending pauses until the next retry. */
 const maxInFlight = 64;
-/** How long a stream may take to answer. */
+/** The timeout for a publish acknowledgement. */
 const answerWithinMillis = 5000;
-/** Of more that are released it is looked which are gone: a stream holds no more at a time. */
+/** When #released grows beyond this, removed messages are pruned from it. A stream holds no more messages than this at a time. */
 const maxRemembered = 1000;
-/** What goes on failing is told so often. */
+/** The interval at which a persistent failure is logged. */
 const logIntervalMillis = 60_000;
 
 const noAnswer = "no stream responded";
@@ -42,22 +43,22 @@ export class DeadLetters implements RemovalGuard {
   readonly #core: ConsumerCore;
   readonly #retry: RetryTimer;
   readonly #view: MessageView = new MessageView();
-  /** Of what is only looked at: another one may be on its way out of the first. */
+  /** A second view for inspecting messages, because #view may hold a message that is being sent. */
   readonly #passing: MessageView = new MessageView();
-  /** Why, where the ledger does not tell. */
+  /** The reason for each dead letter, which the ledger does not record. */
   readonly #reasons: Map<number, Given> = new Map();
-  /** Sequences to be sent. */
+  /** The sequences whose dead letters are waiting to be sent. */
   #due: number[];
-  /** Those that could not be stored: until the next try. */
+  /** The sequences whose dead letters could not be stored and are waiting for a retry. */
   #failed: number[] = [];
-  /** Too old and never delivered; the stream holds them. */
+  /** Messages that expired before their first delivery and are held in the stream. */
   readonly #undelivered: Set<number> = new Set();
-  /** The same, and their letters are stored: others may hold them still. */
+  /** Undelivered messages whose dead letters are stored. Other consumers may still hold them. */
   readonly #released: Set<number> = new Set();
   readonly #keeping: Disposable | undefined;
   readonly #onTheirWay: Map<number, Disposable> = new Map();
   #subject: string;
-  /** Before this life, as their stream says; null: it was not asked. */
+  /** The sequences whose dead letters were already stored before this consumer started. Null until that has been looked up. */
   #stored: Set<number> | null = null;
   #search: StoredLetters | null = null;
   #failuresInRow = 0;
@@ -67,7 +68,7 @@ export class DeadLetters implements RemovalGuard {
   #isWanted = false;
   #hasEnded = false;
 
-  /** Begins with what was given up before. */
+  /** Starts with the messages that the ledger already lists as exceeded. */
   constructor(core: ConsumerCore, subject: string) {
     this.#core = core;
     this.#subject = subject;
@@ -77,13 +78,13 @@ export class DeadLetters implements RemovalGuard {
     this.#want();
   }
 
-  /** How many are not stored yet, and why the last one that failed did; "" is none failed. */
+  /** The number of dead letters that are not stored yet and the last error, or null if none is waiting. */
   get status(): DeadLetterStatus | null {
     const waiting = this.#due.length + this.#failed.length + this.#onTheirWay.size;
     return waiting === 0 ? null : { waiting, problem: this.#problem };
   }
 
-  /** Byte text. Another subject may take what the former one did not. */
+  /** Sets the dead letter subject, as byte text. A new subject triggers an immediate retry of the failed dead letters. */
   sendTo(subject: string): void {
     if (subject !== this.#subject) {
       this.#subject = subject;
@@ -103,7 +104,7 @@ export class DeadLetters implements RemovalGuard {
     this.#onTheirWay.clear();
   }
 
-  /** The ledger has it among the exceeded ones by now. */
+  /** Queues a dead letter. If the message has been delivered, the ledger must already list it as exceeded. */
   add(sequence: number, reason: DeadLetterReason, description = ""): void {
     this.#reasons.set(sequence, { reason, description });
     this.#due.push(sequence);
@@ -121,7 +122,7 @@ export class DeadLetters implements RemovalGuard {
     if (ledger.exceeded.has(sequence)) {
       return !this.#isEnded(sequence);
     }
-    // Up to `resume` most are passed over.
+    // Up to `resume`, a `last_per_subject` consumer skips most messages, so they get no dead letter.
     const isPassed = sequence < cursor.next || sequence <= cursor.resume;
     if (isPassed || this.#released.has(sequence)) {
       return false;
@@ -136,7 +137,7 @@ export class DeadLetters implements RemovalGuard {
     return true;
   }
 
-  /** At the end of the turn: a message may be on its way now, before which no other may leave. */
+  /** Defers sending to the end of the turn, because a delivery may be in progress and nothing else may be published during it. */
   #want(): void {
     if (!this.#isWanted) {
       this.#isWanted = true;
@@ -147,7 +148,7 @@ export class DeadLetters implements RemovalGuard {
     }
   }
 
-  /** Only when it is durable that the message was given up does its letter leave: it is not delivered again after that. */
+  /** A dead letter is sent only once the decision to give up is durable, so that the message is never delivered after it. */
   #go(): void {
     const room = maxInFlight - this.#onTheirWay.size;
     if (this.#hasEnded || this.#failuresInRow >= maxInFlight || room <= 0) {
@@ -165,7 +166,7 @@ export class DeadLetters implements RemovalGuard {
     for (const sequence of taken) {
       this.#onTheirWay.set(sequence, nothing);
     }
-    // Also without any: what was stored is then done with for good.
+    // This also runs with nothing to send, to make the acknowledgements of stored dead letters durable.
     this.#core.stateStore.whenDurable((failure) => {
       if (taken.length > 0) {
         this.#core.deps.turns.add(() => this.#sendAll(taken, failure));
@@ -173,7 +174,9 @@ export class DeadLetters implements RemovalGuard {
     });
   }
 
-  /** Of a subject that was stored unchecked. What is due waits for another one. */
+  /**
+   * A stored configuration can have a reserved subject that was never validated. Dead letters wait until the subject is changed.
+   */
   #warnReservedSubject(): void {
     if (this.#problem !== reserved) {
       const { where, deps } = this.#core;
@@ -186,7 +189,7 @@ export class DeadLetters implements RemovalGuard {
     }
   }
 
-  /** Before the first letter leaves. */
+  /** Looks up which dead letters are already stored. Runs before the first one is sent. */
   #lookBack(): void {
     if (this.#search !== null || this.#retry.isWaiting) {
       return;
@@ -235,7 +238,7 @@ export class DeadLetters implements RemovalGuard {
       if (isThere) {
         this.#fail(sequence, "the message cannot be read");
       } else {
-        // Acknowledged after all, or gone from the stream.
+        // The message has since been acknowledged or removed from the stream.
         this.#forget(sequence);
       }
       return;
@@ -269,7 +272,7 @@ export class DeadLetters implements RemovalGuard {
     }
   }
 
-  /** Whether nothing more is done for it: it may expire. */
+  /** Whether the message is in a dead letter loop. It then gets no dead letter and may expire. */
   #isEnded(sequence: number): boolean {
     const isRead = this.#core.deps.stream.store.read(sequence, this.#passing);
     const isEnded = isRead && goesRound(this.#passing.headers);
@@ -279,7 +282,7 @@ export class DeadLetters implements RemovalGuard {
     return isEnded;
   }
 
-  /** It stays where it is, as what is given up does where nobody wants dead letters. */
+  /** Abandons the dead letter of a looping message. The message is left as it would be without a dead letter subject. */
   #end(sequence: number): void {
     this.#warnLoop(sequence);
     this.#forget(sequence);
@@ -298,7 +301,10 @@ export class DeadLetters implements RemovalGuard {
     }
   }
 
-  /** Of the message in the view, which was given up in a former life: the ledger does not say why. */
+  /**
+   * Infers the reason for the message in #view when it was given up before a restart or leader change. The ledger does not record
+   * it.
+   */
   #likelyReason(deliveries: number): DeadLetterReason {
     const { config, deps, wallMillis } = this.#core;
     const { timeMicros, expiresMicros } = this.#view;
@@ -325,7 +331,7 @@ export class DeadLetters implements RemovalGuard {
     }
   }
 
-  /** Its letter is stored. */
+  /** Acknowledges a message whose dead letter has been stored. */
   #settle(sequence: number): void {
     this.#failuresInRow = 0;
     if (this.#undelivered.has(sequence)) {
@@ -364,7 +370,7 @@ export class DeadLetters implements RemovalGuard {
     this.#want();
   }
 
-  /** The message stays where it is, and its turn comes again. */
+  /** Leaves the message in the stream and schedules a retry. */
   #fail(sequence: number, problem: string): void {
     this.#onTheirWay.delete(sequence);
     this.#failed.push(sequence);
@@ -387,7 +393,7 @@ export class DeadLetters implements RemovalGuard {
     this.#retry.again(() => this.#tryAgain());
   }
 
-  /** What was not tried yet comes first. */
+  /** Requeues the failed dead letters after those that have not been tried yet. */
   #tryAgain(): void {
     this.#due = this.#due.concat(this.#failed);
     this.#failed = [];

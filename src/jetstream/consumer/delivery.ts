@@ -1,6 +1,6 @@
-// Moves messages: what is to be delivered again first, then what is next in the stream, to whoever the receiver names,
-// until there is nothing more, nobody takes it, or enough was sent for one turn. Nothing on this path makes an object or
-// a string a message.
+// Runs a consumer's delivery loop. It sends redeliveries first and then new messages to the subject that the receiver chooses,
+// until no message is left, no client is ready, or the limit for one turn is reached. This path allocates no object or string per
+// message.
 
 import type { AccountClient } from "../client/account-client.ts";
 import { RetryTimer } from "../retry-timer.ts";
@@ -9,13 +9,13 @@ import { MessageView } from "../store/message-view.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 import type { Receiver } from "./receive/receiver.ts";
 
-/** A turn of one consumer; others want theirs. */
+/** The limits for one consumer in one turn, so that other consumers are not starved. */
 const maxMessagesPerTurn = 512;
 const maxBytesPerTurn = 1024 * 1024;
-/** Messages of the stream that are passed, wanted or not, before the consumers' time of this turn is looked at. */
+/** The number of stream messages, matching or not, that are scanned between checks of the turn's time budget. */
 const passedAtATime = 64;
 
-/** How a step ended, when it sent nothing. */
+/** The results of a step that sent nothing. */
 const outcome = {
   again: -1,
   nothingLeft: -2,
@@ -25,7 +25,7 @@ const outcome = {
   cannotBeRead: -6,
 } as const;
 
-/** One view serves all consumers of a program: nobody holds on to it beyond a step. */
+/** All consumers in the process share one view, because it is only used within a step. */
 const view: MessageView = new MessageView();
 
 export class Delivery {
@@ -36,12 +36,12 @@ export class Delivery {
   #onRepaired: (() => void) | null = null;
   #isRunning = false;
   #isPumping = false;
-  /** A receiver is too full. */
+  /** True while a subscriber's connection has too much buffered output. */
   #isStalled = false;
   #pauseTimer: Disposable | null = null;
-  /** For when the disk does not give the next message. */
+  /** Retries delivery after a disk read has failed. */
   readonly #retry: RetryTimer;
-  /** Whether it may deliver: false while paused. */
+  /** True while the consumer is paused. */
   isPaused = false;
 
   constructor(core: ConsumerCore, receiver: Receiver) {
@@ -62,7 +62,7 @@ export class Delivery {
     this.#setAwake(false);
   }
 
-  /** Delivers what can be delivered. */
+  /** Delivers as many messages as possible in this turn. */
   pump(): void {
     if (!this.#isRunning || this.isPaused || this.#isPumping || this.#isStalled) {
       return;
@@ -95,7 +95,7 @@ export class Delivery {
     this.#core.deps.stream.store.integrity?.whenRepaired(this.#onRepaired);
   }
 
-  /** Gives the outcome of the last step, or of 0 and above when the turn is over. */
+  /** Returns the `outcome` that ended the loop, or a value of 0 or more if it stopped for backpressure or the turn's limits. */
   #run(): number {
     const core = this.#core;
     const receiver = this.#receiver;
@@ -137,7 +137,7 @@ export class Delivery {
     return 0;
   }
 
-  /** Delivers one message and gives its size; else why not. */
+  /** Delivers one message and returns its size, or a negative `outcome` if nothing was sent. */
   #step(stored: number, now: number): number {
     const core = this.#core;
     const { ledger, cursor } = core;
@@ -172,7 +172,7 @@ export class Delivery {
     return size;
   }
 
-  /** What lies in the view. */
+  /** Sends the message in `view`. */
   #send(deliveries: number, pending: number, now: number): number {
     const core = this.#core;
     const { sender, pacing, ledger } = core;
@@ -206,7 +206,7 @@ export class Delivery {
     return size;
   }
 
-  /** It left. `index` is of one that was delivered before. */
+  /** Records a delivery. `index` is the pending entry of a redelivered message, or -1 for a first delivery. */
   #note(index: number, now: number): void {
     const core = this.#core;
     const { ledger } = core;
@@ -228,7 +228,7 @@ export class Delivery {
     core.owner.touch();
   }
 
-  /** The stream alone knows who is awake: with another filter the consumer begins to listen anew, asleep. */
+  /** The awake state is not cached here, because a filter change registers the listener again and resets it. */
   #setAwake(isAwake: boolean): void {
     this.#core.deps.stream.setAwake(this.#core.owner, isAwake);
   }

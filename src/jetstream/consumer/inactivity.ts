@@ -1,17 +1,17 @@
-// When a consumer was left alone for so long that it goes: ephemeral ones, and those with a threshold. It does not know
-// what use is; it asks.
+// Detects when a consumer has been unused for its inactive threshold and should be deleted. The consumer defines what counts as
+// use.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** Pull consumers live a little longer, each by another while, for clients that ask again in that rhythm. */
+/** Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to the threshold. */
 const graceMillis = 100;
 const graceRangeMillis = 900;
 
 export interface InactivityChecks {
   readonly now: number;
-  /** When it was last used; Infinity is right now, and nobody knows until when. */
+  /** The time of the last use, or Infinity if the consumer is in use now. */
   readonly lastUsed: number;
   onInactive(): void;
 }
@@ -29,7 +29,7 @@ export class Inactivity {
     this.#questions = questions;
   }
 
-  /** 0 is forever. */
+  /** A threshold of 0 disables the timer. */
   setThreshold(nanos: bigint, isPull: boolean): void {
     const grace = isPull ? graceMillis + this.#random.below(graceRangeMillis) : 0;
     this.#thresholdMillis = nanos <= 0n ? 0 : Number(nanos) / nanosPerMilli + grace;

@@ -1,6 +1,5 @@
-// Byte text as the bytes it stands for.
+// Converts byte text, a string with one character per byte, to bytes.
 
-/** One byte a character. */
 export function latinBytes(byteText: string): Uint8Array {
   const bytes = new Uint8Array(byteText.length);
   for (let at = 0; at < byteText.length; at++) {

@@ -1,5 +1,5 @@
-// Puts a stored message, or a status, into the form in which it leaves: ranges of bytes where they lie. One object of
-// each kind serves all messages. It does not know who is to get what.
+// Builds and sends a consumer's outgoing messages and status messages. They refer to the stored bytes without copying them, and
+// the same objects are reused for every message. The caller chooses the destination.
 
 import { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -9,7 +9,7 @@ import { AddedHeader, type AddedKey, messageSizeKey, pinIdKey } from "./receive/
 
 const none: Uint8Array = new Uint8Array(0);
 
-// Nothing else happens between prepare() and send(): all consumers of a program share these.
+// All consumers in the process share these objects, because nothing else runs between prepare() and send().
 const message: OutgoingMessage = new OutgoingMessage();
 const statusMessage: OutgoingMessage = new OutgoingMessage();
 const addedHeader: AddedHeader = new AddedHeader();
@@ -24,7 +24,7 @@ export class MessageSender {
     this.#names = names;
   }
 
-  /** Everything but the receiver. Gives its size: subject, reply, header and body. */
+  /** Sets everything except the destination. Returns the total size of subject, reply subject, headers and body. */
   prepare(
     view: MessageView,
     deliveries: number,
@@ -54,13 +54,13 @@ export class MessageSender {
     return sizeOfMessage();
   }
 
-  /** To what was prepared. Gives the new size. */
+  /** Adds the Nats-Pin-Id header to the prepared message and returns its new size. */
   addPin(pinId: string): number {
     addHeader(pinIdKey, pinId);
     return sizeOfMessage();
   }
 
-  /** Gives the number of receivers of what was prepared. */
+  /** Sends the prepared message and returns the number of subscribers that received it. */
   send(to: Uint8Array): number {
     const place = this.#ackSubject?.placeOf(to) ?? -1;
     message.toBytes = place < 0 ? to : message.replyBytes;

@@ -1,5 +1,5 @@
-// When the next message may leave, beside everything else: not faster than a rate, and, where old times are replayed,
-// as far apart as the messages were stored. Time is passed in.
+// Computes how long a delivery must wait to respect the rate limit and, with the "original" replay policy, the intervals at which
+// the messages were stored. The caller passes in the time.
 
 import { microsPerMilli, millisPerSecond } from "../../base/time-units.ts";
 
@@ -8,14 +8,14 @@ const bitsPerByte = 8;
 export class Pacing {
   #bytesPerMilli = 0;
   #burst = 0;
-  /** Bytes that may leave at once. */
+  /** The token bucket: the number of bytes that may be sent now. */
   #allowance = 0;
   #filledAt = 0;
   #replaysUpTo = 0;
   #lastMicros = 0;
   #lastSentAt = 0;
 
-  /** 0 is as fast as it goes. `burst`: so many bytes may leave at once. */
+  /** A rate of 0 means unlimited. `burst` is the number of bytes that may be sent at once. */
   setRate(bitsPerSecond: number, burst: number, now: number): void {
     this.#bytesPerMilli = Math.floor(bitsPerSecond / bitsPerByte) / millisPerSecond;
     this.#burst = burst;
@@ -23,13 +23,13 @@ export class Pacing {
     this.#filledAt = now;
   }
 
-  /** Messages up to here come as far apart as they were stored; 0 is none. */
+  /** Replays the messages up to this sequence at their original intervals. 0 turns replay off. */
   replayUpTo(sequence: number): void {
     this.#replaysUpTo = sequence;
     this.#lastMicros = 0;
   }
 
-  /** How many milliseconds the message has to wait yet. */
+  /** Returns how many milliseconds the message must still wait. */
   waitFor(sequence: number, timeMicros: number, size: number, now: number): number {
     return Math.max(this.#replayWait(sequence, timeMicros, now), this.#rateWait(size, now));
   }
@@ -59,7 +59,7 @@ export class Pacing {
     const filled = this.#allowance + (now - this.#filledAt) * this.#bytesPerMilli;
     this.#allowance = Math.min(this.#burst, filled);
     this.#filledAt = now;
-    // A message larger than the burst leaves when nothing left before it.
+    // A message larger than the burst is sent once the bucket is full.
     return (Math.min(size, this.#burst) - this.#allowance) / this.#bytesPerMilli;
   }
 }

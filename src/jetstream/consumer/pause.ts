@@ -1,4 +1,4 @@
-// A consumer's rest until a given time.
+// Runs the timer that ends a consumer's pause at its `pause_until` time.
 
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -16,7 +16,7 @@ export class Pause {
     this.#onOver = onOver;
   }
 
-  /** Gives whether there is a rest: null, and times that went by, are none. onOver is called at its end. */
+  /** Returns whether the consumer is paused, which it is not for null or a past time. `onOver` is called when the pause ends. */
   set(untilNanos: bigint | null): boolean {
     this.stop();
     const left = untilNanos === null ? 0n : untilNanos - this.#clock.wallNanos();
@@ -26,7 +26,7 @@ export class Pause {
     const millis = Number(left / bigNanosPerMilli) + 1;
     this.#timer = this.#timers.after(millis, () => {
       this.#timer = null;
-      // Long waits are cut short, and clocks are set.
+      // Check again, because long timers are capped and the wall clock may have been adjusted.
       if (!this.set(untilNanos)) {
         this.#onOver();
       }

@@ -1,5 +1,5 @@
-// A consumer that starts from elsewhere, or wants other messages than before: where it may start, and which messages it
-// lets go of.
+// Supports consumer resets and filter changes. It validates the new start sequence and releases the messages that the consumer no
+// longer needs.
 
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -7,12 +7,12 @@ import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
 
-/** Messages looked at in one step: a millisecond or two. */
+/** The number of messages checked in one step. That takes a millisecond or two. */
 const releaseBatchSize = 500;
 
 const highest = BigInt(Number.MAX_SAFE_INTEGER - 1);
 
-/** A text says why it may not; 0 is behind the ack floor. */
+/** Returns the start sequence for a reset, or the reason why it is not allowed. Sequence 0 means just after the ack floor. */
 export function startOfReset(core: ConsumerCore, sequence: bigint): number | string {
   if (sequence === 0n) {
     return core.ledger.floorStream + 1;
@@ -34,7 +34,9 @@ export function startOfReset(core: ConsumerCore, sequence: bigint): number | str
   }
 }
 
-/** Of an interest stream: messages from `from` on that it does not want, any more. Many are let go over several turns. */
+/**
+ * On an interest stream, releases the messages at or after `from` that the consumer no longer needs. This may take several turns.
+ */
 export function releaseUnwanted(
   core: ConsumerCore,
   listener: StreamListener,

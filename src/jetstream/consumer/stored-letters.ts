@@ -1,5 +1,6 @@
-// Which dead letters of a consumer are stored already, asked of their stream when the consumer starts: a server that was down
-// for longer than that stream remembers ids would store again what was on its way. The newest letters tell it.
+// Finds out which of a consumer's dead letters are already stored, by reading the newest messages of the dead letter stream.
+// Without this check, a server that was down for longer than that stream's duplicate window would store the dead letters that
+// were in flight again.
 
 import { readableText } from "../../base/byte-text.ts";
 import { utf8Text } from "../../base/bytes.ts";
@@ -7,20 +8,20 @@ import { Fields, parseJsonObject } from "../../base/decode.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import type { AccountClient } from "../client/account-client.ts";
 
-/** No more letters are looked at: a few times as many as one consumer has on their way. */
+/** The most messages read. It is a few times the number of dead letters that a consumer can have in flight. */
 const maxScanned = 256;
 const answerWithinMillis = 5000;
 const noMessage = 404;
 
 export interface LetterSearch {
   readonly accountClient: AccountClient;
-  /** Byte text. */
+  /** The dead letter subject, as byte text. */
   readonly subject: string;
-  /** What the ids of the consumer's letters begin with; the sequence follows. */
+  /** The prefix of the message IDs of the consumer's dead letters. The original's sequence follows it. */
   readonly idPrefix: string;
-  /** Whether the consumer does not know yet that its letter is stored. */
+  /** Whether the consumer still considers the dead letter for this sequence not stored. */
   isWaiting(sequence: number): boolean;
-  /** Null: no stream answers. */
+  /** `stored` is null if no stream responded. */
   onDone(stored: Set<number> | null): void;
 }
 
@@ -52,7 +53,7 @@ export class StoredLetters implements Disposable {
     this.#request?.[Symbol.dispose]();
   }
 
-  /** From the last one back, until one that the consumer was done with: those before it are no news. */
+  /** Reads backwards from the last dead letter and stops at one that the consumer already knows is stored. */
   #look(stream: string, wanted: { readonly seq?: number; readonly last_by_subj?: string }): void {
     this.#ask(`STREAM.MSG.GET.${stream}`, wanted, (answer) => {
       const error = answer.object("error");
@@ -77,7 +78,7 @@ export class StoredLetters implements Disposable {
     });
   }
 
-  /** The sequence of the original; 0 is that of no message of this consumer. */
+  /** Returns the sequence of the original message, or 0 if the headers are not those of one of this consumer's dead letters. */
   #letterOf(headers: string): number {
     const id = headerValue(Uint8Array.fromBase64(headers), "Nats-Msg-Id") ?? "";
     const { idPrefix } = this.#search;

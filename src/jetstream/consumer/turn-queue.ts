@@ -1,11 +1,11 @@
-// What is to be done once at the end of a turn, before stores write and outboxes leave: consumers that have room again,
-// changes of their states. Beyond the turn's budget it waits for the next. It does not know who asks, nor how a turn ends.
+// Queues consumer work, such as resumed deliveries and state writes, to run at the end of a turn, before stores write and
+// outboxes are flushed. Work that exceeds the turn's time budget is left for the next turn.
 
 import type { TurnClock } from "../../base/turn-budget.ts";
 import { TurnWork } from "../../base/turn-work.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** How long what is not urgent may wait for more of its kind. */
+/** How long non-urgent work is delayed so that it can be batched. */
 const laterMillis = 100;
 
 export class TurnQueue {
@@ -13,23 +13,23 @@ export class TurnQueue {
   readonly #work: TurnWork;
   #later: (() => void)[] = [];
 
-  /** `wake` asks for an end of turn, at which run() is called. Without timers nothing waits for more of its kind. */
+  /** `wake` requests an end of turn, at which run() must be called. Without `timers`, `addLater` does not delay its actions. */
   constructor(clock: TurnClock, wake: () => void, timers: Timers | null = null) {
     this.#work = new TurnWork(clock, wake);
     this.#timers = timers;
   }
 
-  /** One call at the end of a turn; an action added while actions run is of the turn after. */
+  /** Runs the action once at the end of a turn. An action added while the queue is running waits for the next turn. */
   add(action: () => void): void {
     this.#work.add(action);
   }
 
-  /** The same again and again, once a turn at most, while it gives true. */
+  /** Runs the step at most once per turn until it returns false. */
   addStep(step: () => boolean): void {
     this.#work.add(step);
   }
 
-  /** One call at the end of a turn not long from now. */
+  /** Runs the action once at the end of a turn, after up to `laterMillis`. */
   addLater(action: () => void): void {
     if (this.#timers === null) {
       this.add(action);
@@ -48,7 +48,9 @@ export class TurnQueue {
     return this.#work.isEmpty;
   }
 
-  /** Whether all consumers together had their time of this turn: what one could do at once is added instead. */
+  /**
+   * Whether consumers have used up their shared time budget for this turn. If so, work should be queued instead of run directly.
+   */
   get isSpent(): boolean {
     return this.#work.isSpent;
   }
@@ -57,7 +59,7 @@ export class TurnQueue {
     this.#work.run();
   }
 
-  /** When there will be no other turn. */
+  /** Runs all queued work regardless of the budget. Used when there will be no further turn. */
   runAll(): void {
     this.#work.runAll();
   }

@@ -1,5 +1,5 @@
-// Hears acknowledgements, reads them where they lie, and does what they say. A client that wants to know gets its answer
-// when what it said is durable.
+// Receives a consumer's acknowledgements, parses them in place and applies them. If an +ACK or +TERM has a reply subject, the
+// reply is sent once its effect is durable.
 
 import { containedError } from "../../../base/input-guard.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
@@ -12,7 +12,7 @@ import { type AckVerb, ackArgument, ackVerbOf, delayOf } from "./ack-verb.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
 const certainly = 100;
-/** One reads for all consumers of a program: nobody holds on to it beyond a message. */
+/** All consumers in the process share one parser, because its result is only used while one message is handled. */
 const numbers: AckNumbers = new AckNumbers();
 
 export class AckHandler {
@@ -23,22 +23,22 @@ export class AckHandler {
   /** The text after -NAK or +TERM in the current acknowledgement, and the delay that it names. */
   #argument = "";
   #delayMillis: number | null = null;
-  /** Who waits for what was written in this turn. */
+  /** The reply subjects that are waiting for this turn's changes to become durable. */
   #replies: Uint8Array[] = [];
 
-  /** `requests` take those for messages, which come with an acknowledgement. */
+  /** `requests` handles the pull requests that arrive in a +NXT acknowledgement. */
   constructor(core: ConsumerCore, requests: NextHandler) {
     this.#core = core;
     this.#requests = requests;
   }
 
-  /** "30%", or "30". */
+  /** `frequency` is a percentage such as "30%" or "30". */
   setSampling(frequency: string): void {
     const percent = Number.parseInt(frequency, 10);
     this.#samplePercent = Number.isNaN(percent) ? 0 : percent;
   }
 
-  /** Subjects whose numbers begin behind so many bytes. */
+  /** Returns a subscriber for acknowledgement subjects whose numeric tokens start after `prefixLength` bytes. */
   subscriberFor(prefixLength: number): Subscriber {
     return { deliver: (message) => this.#onAck(message, prefixLength) };
   }
@@ -94,7 +94,7 @@ export class AckHandler {
     }
   }
 
-  /** Gives whether an answer is due: not for what was never delivered. */
+  /** Returns whether a reply should be sent. A message that was never delivered gets none. */
   acknowledge(sequence: number, consumerSequence: number, isSampled = true): boolean {
     const core = this.#core;
     const { ledger, config } = core;
@@ -124,7 +124,7 @@ export class AckHandler {
     return true;
   }
 
-  /** End of turn, behind the flush of the journal: answers leave when it is durable. */
+  /** Called at the end of a turn, after the state store has settled. Sends the waiting replies once the state is durable. */
   settle(): void {
     if (this.#replies.length === 0) {
       return;
@@ -161,7 +161,7 @@ export class AckHandler {
     }
   }
 
-  /** -NAK: deliver it again, at once or later. */
+  /** Handles -NAK: redelivers the message immediately or after the requested delay. */
   #refuse(): void {
     const core = this.#core;
     const { ledger, advisories, deps } = core;
@@ -189,7 +189,7 @@ export class AckHandler {
     core.owner.touch();
   }
 
-  /** +WPI: still working on it. */
+  /** Handles +WPI (work in progress): restarts the ack wait. */
   #progress(): void {
     const core = this.#core;
     const index = core.ledger.pending.find(numbers.streamSequence);
@@ -199,7 +199,7 @@ export class AckHandler {
     }
   }
 
-  /** +TERM: never again. */
+  /** Handles +TERM: the message is never redelivered. */
   #terminate(message: PassingMessage): void {
     const { streamSequence, consumerSequence, deliveries } = numbers;
     const reason = this.#argument;
@@ -213,13 +213,13 @@ export class AckHandler {
     }
   }
 
-  /** Terminated, and done with when its dead letter is stored. */
+  /** Gives up on a terminated message. It is acknowledged once its dead letter is stored. */
   #giveUp(sequence: number, consumerSequence: number, reason: string): boolean {
     const core = this.#core;
     const { ledger, config } = core;
     const { pending, exceeded } = ledger;
     if (exceeded.has(sequence)) {
-      // Its letter is on its way.
+      // Its dead letter is already queued.
       return true;
     }
     if (config.ackPolicy === "all") {

@@ -1,10 +1,10 @@
-// The subject under which a delivered message is acknowledged: what the client needs to know of the message stands in
-// it, as numbers between dots. Written and read as bytes, without strings.
+// Writes and parses the reply subject on which a delivered message is acknowledged. The subject carries the message's metadata as
+// numeric tokens. It is processed as bytes, without creating strings.
 //
 //   $JS.ACK.<stream>.<consumer>.<deliveries>.<stream seq>.<consumer seq>.<nanoseconds>.<pending>
 //   $JS.ACK.<domain>.<account hash>.<stream>.<consumer>.<the same five>
 //
-// In the longer form "_" stands for no domain, and more tokens may follow.
+// In the long form, "_" means no domain, and more tokens may follow.
 
 import { microsPerMilli, microsPerSecond, nanosPerMicro } from "../../../base/time-units.ts";
 import type { MessageView } from "../../store/message-view.ts";
@@ -16,10 +16,10 @@ const zero = 0x30;
 const nine = 0x39;
 /** Five numbers of at most 20 digits, and their dots. */
 const numbersRoom = 5 * 21;
-/** Behind the seconds of a time. */
+/** The number of digits after the seconds in a timestamp. */
 const nanoDigits = 9;
 
-/** A receiver's subject of this length finds room before it. */
+/** The space reserved for the destination subject in front of the acknowledgement subject. */
 const receiverRoom = 128;
 const noBytes: Uint8Array = new Uint8Array(0);
 
@@ -32,7 +32,7 @@ export interface AckSubjectParts {
 }
 
 export class AckSubject {
-  /** The whole subject as written last stands at `start`, `length` bytes long. */
+  /** The subject last written is at offset `start` and is `length` bytes long. */
   readonly bytes: Uint8Array;
   readonly start: number = receiverRoom;
   readonly #numbersStart: number;
@@ -40,7 +40,7 @@ export class AckSubject {
   readonly #sequence: NumberText = new NumberText();
   readonly #consumerSequence: NumberText = new NumberText();
   readonly #pending: NumberText = new NumberText();
-  /** When the second began whose number stands from #timeStart to #timeEnd. */
+  /** The start, in microseconds, of the second whose digits are in `bytes` from #timeStart to #timeEnd. */
   #secondMicros = 0;
   #timeStart = -1;
   #timeEnd = 0;
@@ -73,8 +73,9 @@ export class AckSubject {
   }
 
   /**
-   * Who is to get the message stands right before the subject, so that both are copied as one piece: most messages go where
-   * the last one went. Its bytes must not change as long as it is asked for. Gives where it begins; -1 when there is no room.
+   * Places the destination subject directly before the acknowledgement subject, so that both can be copied in one piece. It is
+   * cached by identity, because most messages go to the same destination as the previous one, so its bytes must not change.
+   * Returns its offset, or -1 if it does not fit.
    */
   placeOf(receiver: Uint8Array): number {
     if (receiver !== this.#receiver) {
@@ -87,14 +88,14 @@ export class AckSubject {
     return Math.max(-1, this.#receiverStart);
   }
 
-  /** In nanoseconds. What follows the seconds is written in whole numbers of 32 bits, which the runtime does fastest. */
+  /** Writes the timestamp in nanoseconds. The fraction of a second uses 32-bit integer arithmetic, which is the fastest. */
   #writeTime(start: number, timeMicros: number, restNanos: number): number {
     const { bytes } = this;
     let rest = timeMicros - this.#secondMicros;
     if (!(rest >= 0 && rest < microsPerSecond && start === this.#timeStart)) {
       rest = timeMicros % microsPerSecond;
       if (rest === timeMicros) {
-        // Of 1970, as clocks that were never set tell it: there are no seconds to stand before the rest.
+        // A time in the first second of 1970, from a clock that was never set, has no digits for the seconds.
         return this.#writeEarly(start, timeMicros * nanosPerMicro + restNanos);
       }
       const seconds = (timeMicros - rest) / microsPerSecond;
@@ -121,13 +122,13 @@ export class AckSubject {
   }
 }
 
-/** One of the numbers, as it stands there since the last message: in the next one mostly its last digit differs. */
+/** Writes one numeric token. Usually only its last digit differs from the previous message, so only that digit is rewritten. */
 class NumberText {
   #start = -1;
   #end = 0;
   #value = 0;
 
-  /** Gives where it ends. */
+  /** Returns the offset after the number. */
   write(bytes: Uint8Array, start: number, value: number): number {
     if (start === this.#start) {
       const last = this.#end - 1;
@@ -147,12 +148,12 @@ class NumberText {
   }
 }
 
-/** What stands before the numbers. */
+/** Returns the part of the subject before the numeric tokens. */
 export function ackPrefix(parts: AckSubjectParts): string {
   return `$JS.ACK.${ackTokens(parts)}.`;
 }
 
-/** What is subscribed to hear acknowledgements of the form. */
+/** Returns the wildcard subject that matches all acknowledgements of this form. */
 export function ackPattern(parts: AckSubjectParts): string {
   return `${ackPrefix(parts)}*.*.*.*.${parts.namesDomain ? ">" : "*"}`;
 }
@@ -167,7 +168,7 @@ function ackTokens(parts: AckSubjectParts): string {
   return parts.namesDomain ? `${domain}.${parts.accountHash}.${asset}` : asset;
 }
 
-/** Which message an acknowledgement means. One object reads all. */
+/** Parses the numbers in an acknowledgement subject that identify the message. The object is reused. */
 export class AckNumbers {
   deliveries = 0;
   streamSequence = 0;
@@ -176,7 +177,7 @@ export class AckNumbers {
   #at = 0;
   #end = 0;
 
-  /** False when the subject says none: `start` is where its numbers begin. */
+  /** `start` is the offset of the first numeric token. Returns false if the tokens are invalid. */
   read(bytes: Uint8Array, start: number, end: number): boolean {
     this.#bytes = bytes;
     this.#at = start;
@@ -187,7 +188,7 @@ export class AckNumbers {
     return this.deliveries >= 0 && this.streamSequence > 0 && this.consumerSequence >= 0;
   }
 
-  /** -1 is none. Ends behind the next dot. */
+  /** Parses one token and advances past the following dot. Returns -1 if it is not a valid number. */
   #number(): number {
     const bytes = this.#bytes;
     const end = this.#end;

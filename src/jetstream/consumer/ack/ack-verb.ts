@@ -1,4 +1,4 @@
-// What the body of an acknowledgement says. Read from bytes; strings are made only for what comes with a verb.
+// Parses the body of an acknowledgement. The verb is read from bytes; only its argument is converted to a string.
 
 import { parseJsonObject } from "../../../base/decode.ts";
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
@@ -16,7 +16,7 @@ const upperW = 0x57;
 
 const decoder: TextDecoder = new TextDecoder();
 
-/** Bodies that only begin with a word may go on with what belongs to it. */
+/** -NAK, +NXT and +TERM may be followed by an argument. The other verbs must be the whole body. */
 export function ackVerbOf(bytes: Uint8Array, start: number, length: number): AckVerb {
   if (length === 0) {
     return "ack";
@@ -45,13 +45,13 @@ export function ackVerbOf(bytes: Uint8Array, start: number, length: number): Ack
   }
 }
 
-/** What stands behind the word. */
+/** Returns the text after the verb. */
 export function ackArgument(body: Uint8Array, verb: AckVerb): string {
   const word = verb === "term" ? "+TERM" : "-NAK";
   return decoder.decode(body.subarray(word.length)).trim();
 }
 
-/** `{"delay": nanoseconds}` or "10s" in milliseconds; null when it is neither. */
+/** Parses `{"delay": nanoseconds}` or a duration such as "10s" into milliseconds. Returns null if it is neither. */
 export function delayOf(argument: string): number | null {
   if (!argument.startsWith("{")) {
     const nanos = parseGoDuration(argument);

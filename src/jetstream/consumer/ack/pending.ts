@@ -1,10 +1,10 @@
-// Messages that were delivered and not yet acknowledged, in order of their sequence: columns of numbers, 33 bytes a
-// message. It knows no time but what it is told, and no reason why an entry comes or goes.
+// Holds the messages that are delivered but not yet acknowledged, in sequence order. They are kept in typed arrays, one per
+// column, at 33 bytes per message. The caller supplies all times.
 
 import { wholeNumber } from "../../../base/whole-number.ts";
 
 const firstCapacity = 32;
-/** An empty one keeps no more than this. */
+/** An empty table releases its arrays if they are larger than this. */
 const keptCapacity = 4096;
 
 const bytesAnEntry = 33;
@@ -16,8 +16,8 @@ const noWords: Uint32Array = new Uint32Array(0);
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /**
- * Entries are named by their index, which is valid until the next add(). Sequences ascend; removed entries stay as holes
- * until room is needed.
+ * Entries are identified by their index, which is valid until the next add(). Sequences ascend. Removed entries remain as holes
+ * until the space is needed.
  *
  *   0 ........ head ............................ end ...... capacity
  *   (free)     first live, live or hole, ...     (free)
@@ -38,7 +38,7 @@ export class Pending {
     return this.#size;
   }
 
-  /** How many were delivered more than once. */
+  /** The number of pending messages that have been delivered more than once. */
   get redelivered(): number {
     return this.#redelivered;
   }
@@ -47,7 +47,7 @@ export class Pending {
     return this.#sequences.length * bytesAnEntry;
   }
 
-  /** Gives its index. The sequence must not be there. `time` is of the delivery, in milliseconds of any clock. */
+  /** Adds a sequence that is not in the table yet and returns its index. `time` is the delivery time in milliseconds. */
   add(sequence: number, consumerSequence: number, time: number, deliveries = 1): number {
     if (this.#end === this.#sequences.length) {
       this.#makeRoom();
@@ -70,14 +70,14 @@ export class Pending {
     return index;
   }
 
-  /** -1 when it is not there. */
+  /** Returns the index of a sequence, or -1 if it is not pending. */
   find(sequence: number): number {
     const index = this.#lowerBound(sequence);
     const isHere = index < this.#end && this.#sequences[index] === sequence;
     return isHere && ((this.#flags[index] ?? 0) & isGone) === 0 ? index : -1;
   }
 
-  /** The first entry from this sequence on; -1 when there is none. */
+  /** Returns the index of the first entry at or after this sequence, or -1 if there is none. */
   firstFrom(sequence: number): number {
     return this.#liveFrom(this.#lowerBound(sequence));
   }
@@ -86,7 +86,7 @@ export class Pending {
     return this.#liveFrom(this.#head);
   }
 
-  /** The entry behind this one; -1 when there is none. */
+  /** Returns the index of the next entry, or -1 if there is none. */
   after(index: number): number {
     return this.#liveFrom(index + 1);
   }
@@ -134,7 +134,7 @@ export class Pending {
     return this.#deliveries[index] ?? 0;
   }
 
-  /** Gives how often it was delivered by now. */
+  /** Increments the delivery count and returns the new value. */
   addDelivery(index: number): number {
     const deliveries = (this.#deliveries[index] ?? 0) + 1;
     this.#deliveries[index] = deliveries;
@@ -144,7 +144,7 @@ export class Pending {
     return deliveries;
   }
 
-  /** Its place in a queue; 0 is none. */
+  /** The entry's number in the redelivery queue, or 0 if it is not queued. */
   turn(index: number): number {
     return this.#turns[index] ?? 0;
   }
@@ -153,7 +153,7 @@ export class Pending {
     this.#turns[index] = turn;
   }
 
-  /** Whether its wait is kept apart from the order in which messages were first delivered. */
+  /** Whether the entry's deadline is tracked in the heap instead of following the order of first delivery. */
   hasOwnDue(index: number): boolean {
     return ((this.#flags[index] ?? 0) & hasOwnDue) !== 0;
   }
@@ -172,18 +172,18 @@ export class Pending {
     return -1;
   }
 
-  /** The first index, live or hole, whose sequence is not lower. */
+  /** Returns the first index, live or hole, whose sequence is at least `sequence`. */
   #lowerBound(sequence: number): number {
     const sequences = this.#sequences;
     let low = this.#head;
     let high = this.#end;
-    // Sequences ascend by one at least: the entry cannot stand further back than this.
+    // Sequences increase by at least one per entry, so the entry is at most this far from the head.
     const distance = sequence - (sequences[low] ?? 0);
     if (distance <= 0) {
       return low;
     }
     if (distance < high - low) {
-      // As an index it must be a whole number for the runtime, too.
+      // `| 0` makes the engine treat the index as an integer.
       const guess = low + (distance | 0);
       if (sequences[guess] === sequence) {
         return guess;
@@ -201,7 +201,7 @@ export class Pending {
     return low;
   }
 
-  /** Room in the middle, for a sequence that comes late. */
+  /** Opens a gap in the middle for a sequence that is added out of order. */
   #openHole(sequence: number): number {
     const index = this.#lowerBound(sequence);
     for (const column of this.#columns()) {

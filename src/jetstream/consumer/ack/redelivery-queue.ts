@@ -1,5 +1,6 @@
-// Messages that are to be delivered again, first in first out. Each gets a number, its turn; who is taken out keeps its
-// entry until that comes to the front, and is known by a turn that counts no more.
+// Implements the FIFO queue of messages to redeliver. Each queued message gets a number, called its turn, which is also stored in
+// its pending entry. Removal is lazy: a queue entry whose number no longer matches is stale and is dropped when it reaches the
+// front.
 
 import type { Pending } from "./pending.ts";
 
@@ -8,7 +9,7 @@ const keptCapacity = 4096;
 const noDoubles: Float64Array = new Float64Array(0);
 const noWords: Uint32Array = new Uint32Array(0);
 
-/** Entries that count no more may be as many as those that do, and so many more. */
+/** The queue is compacted when its stale entries outnumber the live ones by more than this. */
 const maxStaleEntries = 1024;
 const maxTurn = 2 ** 32 - 1;
 
@@ -63,7 +64,7 @@ export class RedeliveryQueue {
     }
   }
 
-  /** Whose turn it is; -1 is nobody's. */
+  /** Returns the pending index of the first queued message, or -1 if the queue is empty. */
   first(): number {
     while (this.#size > 0 && this.#entries > 0) {
       const index = this.#indexAt(this.#head);
@@ -86,7 +87,7 @@ export class RedeliveryQueue {
     }
   }
 
-  /** -1: the entry counts no more. */
+  /** Returns the pending index for a queue entry, or -1 if the entry is stale. */
   #indexAt(at: number): number {
     const index = this.#pending.find(this.#sequences[at] ?? 0);
     return index !== -1 && this.#pending.turn(index) === this.#turns[at] ? index : -1;

@@ -1,10 +1,10 @@
-// The one timer of a consumer's unacknowledged messages: it fires when the next wait may be over, and hands over all
-// that are due.
+// Runs the single ack wait timer of a consumer. It fires at the earliest deadline and queues the messages that are due for
+// redelivery.
 
 import type { Timers } from "../../../ports/timers.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
 
-/** More than this are taken in the next turn. */
+/** The most due messages handled when the timer fires. The rest are left for a later turn. */
 const dueAtATime = 65_536;
 const minMillis = 1;
 
@@ -21,11 +21,11 @@ export class RedeliveryTimer {
     this.#onTimer = (): void => this.#fire();
   }
 
-  /** After deliveries, acknowledgements, and changes of waits. */
+  /** Must be called after deliveries, acknowledgements and changes to the ack wait. */
   arm(): void {
     const { redelivery, pending } = this.#core.ledger;
     const due = pending.size === 0 ? Number.POSITIVE_INFINITY : redelivery.nextDue;
-    // One that fires too early looks again.
+    // An earlier timer is kept. It re-arms itself when it fires.
     if (due >= this.#due) {
       return;
     }

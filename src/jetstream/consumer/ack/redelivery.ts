@@ -1,16 +1,16 @@
-// Which unacknowledged messages are to be delivered again, and when the next one will be: when its wait is over, or at
-// once when a client said so. It keeps no timer; who asks for nextDue sets one.
+// Tracks which unacknowledged messages must be redelivered and when: after their ack wait, or immediately after a NAK. It has no
+// timer; the caller sets one from `nextDue`.
 //
-// Messages delivered once wait equally long, so they fall due in the order of their sequences: a cursor walks behind
-// them. Only those delivered again, or put off, stand in the heap.
+// Messages that were delivered once all have the same ack wait, so they become due in sequence order and a cursor is enough to
+// track them. Only redelivered or postponed messages are kept in the heap.
 
 import { DueHeap } from "../state/due-heap.ts";
 import type { Pending } from "./pending.ts";
 import { RedeliveryQueue } from "./redelivery-queue.ts";
 
-/** What a wait is longer than it was asked for: a client that acknowledges in the last moment is not told twice. */
+/** Added to every ack wait, so that a message acknowledged at the last moment is not redelivered. */
 const graceMillis = 1;
-/** The heap may hold stale entries: as many as there are messages, and so many more. */
+/** The heap is rebuilt when it has more than twice as many entries as there are pending messages, plus this many. */
 const maxStaleEntries = 1024;
 
 export class Redelivery {
@@ -19,7 +19,7 @@ export class Redelivery {
   readonly #heap: DueHeap = new DueHeap();
   #waitMillis = 0;
   #backoffMillis: readonly number[] = [];
-  /** Messages delivered once, below this sequence, wait no more. */
+  /** Below this sequence, no message is still in its first ack wait. */
   #cursor = 0;
 
   constructor(pending: Pending) {
@@ -27,7 +27,7 @@ export class Redelivery {
     this.#queue = new RedeliveryQueue(pending);
   }
 
-  /** How many wait to be delivered again. */
+  /** The number of messages queued for redelivery. */
   get queued(): number {
     return this.#queue.size;
   }
@@ -36,14 +36,14 @@ export class Redelivery {
     return this.#heap.memoryBytes + this.#queue.memoryBytes;
   }
 
-  /** How long acknowledgements may take: 0 is forever. Counts for what is delivered already, too. */
+  /** Sets the ack wait, where 0 means no timeout, and the backoff. They also apply to messages that are already pending. */
   setWaits(waitMillis: number, backoffMillis: readonly number[]): void {
     this.#waitMillis = waitMillis;
     this.#backoffMillis = backoffMillis;
     this.rebuild();
   }
 
-  /** After this many deliveries. */
+  /** Returns the ack wait for a message that has been delivered this many times. */
   waitAfter(deliveries: number): number {
     const backoff = this.#backoffMillis;
     const wait =
@@ -53,7 +53,7 @@ export class Redelivery {
     return wait + graceMillis;
   }
 
-  /** When the next wait may be over; Infinity is never. */
+  /** The earliest time at which an ack wait may expire, or Infinity if none will. */
   get nextDue(): number {
     if (this.#waitMillis === 0) {
       return Number.POSITIVE_INFINITY;
@@ -64,7 +64,9 @@ export class Redelivery {
     return Math.min(due, this.#heap.firstDue);
   }
 
-  /** Sequences whose wait is over, ascending; at most `max`. They are neither queued nor waiting any more. */
+  /**
+   * Returns up to `max` sequences whose ack wait has expired, in ascending order. They stop being timed but are not queued yet.
+   */
   takeDue(now: number, max: number): Float64Array {
     if (this.#waitMillis === 0) {
       return new Float64Array(0);
@@ -75,17 +77,17 @@ export class Redelivery {
     return Float64Array.from(due).sort();
   }
 
-  /** To be delivered again as soon as somebody takes it. */
+  /** Queues a message for redelivery as soon as a client is ready. */
   enqueue(index: number): void {
     this.#queue.add(index);
   }
 
-  /** The one to be delivered again next; -1 is none. */
+  /** Returns the pending index of the next message to redeliver, or -1 if there is none. */
   peek(): number {
     return this.#queue.first();
   }
 
-  /** It was delivered again, or heard of: its wait begins at `time`. */
+  /** Restarts a message's ack wait at `time`, after a redelivery, a progress acknowledgement or a NAK. */
   waitFrom(index: number, time: number, deliveries: number): void {
     this.forget(index);
     const pending = this.#pending;
@@ -94,13 +96,13 @@ export class Redelivery {
     const was = pending.time(index) + this.waitAfter(pending.deliveries(index));
     pending.setTime(index, time);
     pending.setOwnDue(index, true);
-    // An entry that falls due too early is put back then.
+    // An existing heap entry with an earlier deadline is enough: it is reinserted when it comes due.
     if (!isInHeap || due < was) {
       this.#push(pending.sequence(index), due);
     }
   }
 
-  /** It does not wait in the queue any more: about to be removed, delivered, or put off. */
+  /** Takes a message out of the redelivery queue before it is removed, redelivered or postponed. */
   forget(index: number): void {
     this.#queue.take(index);
   }
@@ -111,7 +113,7 @@ export class Redelivery {
     this.#cursor = 0;
   }
 
-  /** Puts all that waits in order again. */
+  /** Rebuilds the heap and resets the cursor from the pending messages. */
   rebuild(): void {
     const pending = this.#pending;
     this.#heap.clear();
@@ -132,7 +134,7 @@ export class Redelivery {
     }
   }
 
-  /** The first message that was delivered once and still waits; -1 is none. */
+  /** Returns the pending index of the first message that is still in its first ack wait, or -1 if there is none. */
   #firstWaiting(): number {
     const pending = this.#pending;
     let index = pending.firstFrom(this.#cursor);

@@ -1,4 +1,4 @@
-// Brings what a configuration says, and what may change while a consumer lives, to the parts it concerns.
+// Applies the updatable settings of a consumer's configuration to the components that use them.
 
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { AckHandler } from "../ack/ack-handler.ts";
@@ -50,7 +50,7 @@ function applyPriority(core: ConsumerCore): void {
     random,
     timeoutMillis,
     events: {
-      // A message is on its way: nothing else may be published before it left.
+      // The advisory is deferred because a delivery is in progress, and nothing else may be published until it is sent.
       onPinned: (group, id): void => turns.add(() => core.advisories.pinned(group, id)),
       onUnpinned: (group, reason): void => {
         core.advisories.unpinned(group, reason);

@@ -1,5 +1,5 @@
-// Which configurations a consumer may have, for itself and on its stream. Defaults are filled in before; the texts are
-// matched by clients. It knows no other consumer: those rules stand in work-queue-check.ts.
+// Validates a consumer configuration, on its own and against its stream. Defaults must be filled in first. Clients match the
+// error texts. Rules that involve other consumers are in work-queue-check.ts.
 
 import { goDuration } from "../../../base/go-time.ts";
 import { containedError } from "../../../base/input-guard.ts";
@@ -22,7 +22,7 @@ const wholeNumber = /^[+-]?\d+$/;
 
 const encoder: TextEncoder = new TextEncoder();
 
-/** Null is fine. `isRecovering`: it was accepted once, by this server or another. */
+/** Returns null if the configuration is valid. `isRecovering` means that this or another server has accepted it before. */
 export function checkConsumerConfig(
   config: ConsumerConfig,
   stream: StreamConfig,
@@ -55,7 +55,7 @@ export function checkConsumerConfig(
   }
 }
 
-/** The filters it has, of either form; empty is all. */
+/** Returns the filters from `filter_subject` and `filter_subjects`. An empty list means all subjects. */
 export function filtersOf(config: ConsumerConfig): readonly string[] {
   return config.filterSubject === ""
     ? config.filterSubjects

@@ -1,5 +1,5 @@
-// What a consumer is asked to be, as it stands in requests, answers and descriptions on disk: names, order and what is
-// left out as clients of the reference know them. It checks types and nothing else; zeros stand for what was not said.
+// Converts a consumer configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
+// fields match nats-server. Only types are validated, and missing fields decode to zero values.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { goJson, omitEmpty, sortedMap } from "../../../base/go-json.ts";
@@ -56,7 +56,7 @@ const priorityPolicies: Readonly<Record<string, PriorityPolicy>> = {
   prioritized: "prioritized",
 };
 
-/** 1 January of the year 1: Go's time that is not set. Clients send it, and are shown it again. */
+/** Go's zero time, 1 January of the year 1. Clients send it for an unset time, and it is returned unchanged. */
 export const zeroTimeNanos: bigint = -62_135_596_800_000_000_000n;
 
 const replays = { instant: "instant", original: "original" } as const;
@@ -102,7 +102,7 @@ const consumerFields = {
     (written) => `unknown priority policy: ${written}`,
   ),
   priority_timeout: durationNanos,
-  // Not of the reference: answers show it in the metadata, where clients that are strict about answers bear it.
+  // A Midge extension. Responses report it in the metadata, so that clients that reject unknown fields accept them.
   dead_letter_subject: subjectText,
 };
 
@@ -135,7 +135,7 @@ export interface ConsumerRequest {
   readonly isPedantic: boolean;
 }
 
-/** A request to create or update; the refusal is the reason. */
+/** Decodes a request to create or update a consumer. On failure, the result holds the reason. */
 export function decodeConsumerRequest(
   text: string,
   strictness: Strictness,
@@ -149,13 +149,13 @@ export function decodeConsumerRequest(
 }
 
 export interface ConsumerDescription {
-  /** Its configuration has none when it was given a random one. */
+  /** Stored separately, because the configuration has no name if the server generated one. */
   readonly name: string;
   readonly config: ConsumerConfig;
   readonly createdNanos: bigint;
 }
 
-/** What is kept on disk. */
+/** Encodes the stored configuration of a consumer. */
 export function encodeConsumerDescription(description: ConsumerDescription): Uint8Array {
   const { name, config, createdNanos } = description;
   const record = {
@@ -166,7 +166,7 @@ export function encodeConsumerDescription(description: ConsumerDescription): Uin
   return new TextEncoder().encode(goJson(record));
 }
 
-/** Fields that this server does not know refuse the whole: it could not keep what they promise. */
+/** An unknown field makes the whole configuration invalid, because this server could not honour it. */
 export function decodeConsumerDescription(bytes: Uint8Array): Result<ConsumerDescription, string> {
   const text = new TextDecoder().decode(bytes);
   const decoded = decodeRequest(text, descriptionKind, { isStrict: true });
@@ -219,7 +219,7 @@ function consumerConfigOf(record: Shape<typeof consumerFields>): ConsumerConfig 
   };
 }
 
-/** For goJson. */
+/** Returns an object to serialize with goJson. */
 export function consumerConfigJson(config: ConsumerConfig): object {
   const { optStartTimeNanos: start } = config;
   return {

@@ -1,4 +1,4 @@
-// What a consumer is asked to be. Durations are nanoseconds as they came (63 bits), counts are numbers.
+// Defines the configuration of a consumer. Durations are 63-bit nanosecond values as received, and counts are numbers.
 
 export type DeliverPolicy =
   | "all"
@@ -10,14 +10,14 @@ export type DeliverPolicy =
 export type AckPolicy = "none" | "all" | "explicit" | "flow_control";
 export type PriorityPolicy = "none" | "overflow" | "pinned_client" | "prioritized";
 
-/** As kept: defaults are filled in. The names on the wire are in consumer-config-json.ts. */
+/** A configuration with defaults filled in. The JSON field names are in consumer-config-json.ts. */
 export interface ConsumerConfig {
-  /** "" is ephemeral. */
+  /** "" for an ephemeral consumer. */
   readonly durable: string;
   readonly name: string;
   readonly description: string;
   readonly deliverPolicy: DeliverPolicy;
-  /** 0 is not given. */
+  /** 0 if not set. */
   readonly optStartSequence: bigint;
   readonly optStartTimeNanos: bigint | null;
   readonly ackPolicy: AckPolicy;
@@ -44,7 +44,7 @@ export interface ConsumerConfig {
   readonly memoryStorage: boolean;
   readonly direct: boolean;
   readonly sourcing: boolean;
-  /** Null is not given. */
+  /** Null if not set. */
   readonly metadata: Readonly<Record<string, string>> | null;
   readonly pauseUntilNanos: bigint | null;
   readonly priorityGroups: readonly string[];

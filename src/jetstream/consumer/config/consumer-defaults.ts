@@ -1,5 +1,5 @@
-// What a consumer gets where its configuration says nothing, or nonsense that has only one reading. In pedantic mode
-// the server changes nothing: it refuses.
+// Fills in the defaults of a consumer configuration and corrects invalid values whose intent is clear. In pedantic mode, a
+// configuration that needs such a correction is rejected instead.
 
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
@@ -7,7 +7,7 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "../../stream/config/stream-config.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 
-/** Limits of the server and the account; 0 or below is none. */
+/** The limits of the server and the account. A value of 0 or less means no limit. */
 export interface ConsumerLimits {
   readonly serverMaxAckPending: number;
   readonly serverMaxRequestBatch: number;
@@ -24,9 +24,9 @@ const defaultAckWaitNanos = 30n * bigNanosPerSecond;
 const defaultPinnedNanos = 120n * bigNanosPerSecond;
 const defaultMaxAckPending = 1000;
 const defaultMaxWaiting = 512;
-/** Of a consumer that is acknowledged by flow control. */
+/** The heartbeat interval of a consumer with ack policy "flow_control". */
 export const flowControlHeartbeatNanos: bigint = bigNanosPerSecond;
-/** How long an ephemeral consumer lives unused when nothing is said. */
+/** The default inactive threshold of an ephemeral consumer. */
 export const ephemeralThresholdNanos: bigint = 5n * bigNanosPerSecond;
 
 type Draft = { -readonly [Key in keyof ConsumerConfig]: ConsumerConfig[Key] };
@@ -47,7 +47,7 @@ export function withConsumerDefaults(
     return refused(apiErrors.pedantic(complaint));
   }
   if (!isPedantic) {
-    // The first complaint ended the chain: what stands behind it is done now. Each step may be done twice.
+    // The chain above stopped at the first complaint, so run all steps now. Each step is idempotent.
     correctNegatives(draft);
     correctAckWait(draft);
     inheritLimits(draft, stream);
@@ -64,23 +64,23 @@ export function withConsumerDefaults(
 }
 
 /**
- * How long it lives unused, if nothing was said. It comes behind all other defaults: the reference compares a request to
- * create with the consumer that is there before it, so that the second of two equal requests is refused. `former` is what
- * an update changes: what it was decides, so that an ephemeral consumer made durable keeps a threshold until told otherwise.
+ * Fills in the default inactive threshold. This runs after all other defaults, because nats-server compares a create request with
+ * the existing consumer before applying this one, and so rejects the second of two identical requests. For an update, `former`
+ * decides whether the consumer is ephemeral, so one that is made durable keeps a threshold until another is set.
  */
 export function withLifetime(
   config: ConsumerConfig,
   former: ConsumerConfig | null = null,
 ): ConsumerConfig {
   const isEphemeral = (former ?? config).durable === "";
-  // One that had none goes on without.
+  // A consumer that had no threshold does not get one from an update.
   const isGiven = isEphemeral && former?.inactiveThresholdNanos !== 0n;
   return isGiven && config.inactiveThresholdNanos <= 0n
     ? { ...config, inactiveThresholdNanos: ephemeralThresholdNanos }
     : config;
 }
 
-/** Gives the first thing a pedantic server complains of. */
+/** Corrects negative values. Returns the first error that pedantic mode would report, or null. */
 function correctNegatives(draft: Draft): string | null {
   let complaint: string | null = null;
   const warn = (text: string): void => {

@@ -1,10 +1,10 @@
-// Which changes of its configuration a consumer bears while it lives, and when two configurations are the same.
+// Checks which configuration changes are allowed for an existing consumer, and whether two configurations are equal.
 
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { ConsumerConfig } from "./consumer-config.ts";
 import { checkBackoffLength } from "./consumer-config-check.ts";
 
-/** `isBound`: somebody listens on the deliver subject it has. Null is fine. */
+/** Returns null if the update is allowed. `isBound` means that the current deliver subject has subscribers. */
 export function checkConsumerUpdate(
   old: ConsumerConfig,
   next: ConsumerConfig,
@@ -35,7 +35,7 @@ export function checkConsumerUpdate(
   return checkBackoffLength(next);
 }
 
-/** In the order in which a client is told of them. */
+/** The fields that cannot be updated, in the order in which they are checked. */
 const fixedFields: readonly (readonly [field: keyof ConsumerConfig, what: string])[] = [
   ["deliverPolicy", "deliver policy"],
   ["memoryStorage", "storage type"],
@@ -49,7 +49,7 @@ const fixedFields: readonly (readonly [field: keyof ConsumerConfig, what: string
   ["flowControl", "flow control"],
 ];
 
-/** Whether a creation that says `next` is already done by what is there. */
+/** Whether the existing configuration already satisfies a create request for `next`. */
 export function sameConsumerConfig(old: ConsumerConfig, next: ConsumerConfig): boolean {
   return comparable(old) === comparable(next);
 }

@@ -1,5 +1,5 @@
-// Where a consumer has stored what it gives up: a subject that stands in its metadata, so that clients which know no such
-// option can set it and are shown nothing new.
+// Reads and validates a consumer's dead letter subject. The subject is kept in the consumer's metadata, so that clients that do
+// not know the option can set it and see no unknown field in responses.
 
 import { byteTextOf } from "../../../base/byte-text.ts";
 import { collide, isSubset } from "../../../subjects/overlap.ts";
@@ -12,12 +12,12 @@ import { filtersOf } from "./consumer-config-check.ts";
 
 const subjectKey = "midge.dead_letter.subject";
 
-/** As byte text; "" is none. */
+/** Returns the subject as byte text, or "" if there is none. */
 export function deadLetterSubjectOf({ metadata }: Pick<ConsumerConfig, "metadata">): string {
   return byteTextOf(metadata?.[subjectKey] ?? "");
 }
 
-/** What a request says by a field of its own stands in the metadata from then on. "" is not said. */
+/** Moves the `dead_letter_subject` field of a request into the metadata. An empty subject means that the field was not set. */
 export function withDeadLetterSubject(
   metadata: ConsumerConfig["metadata"],
   subject: string,
@@ -25,7 +25,7 @@ export function withDeadLetterSubject(
   return subject === "" ? metadata : { ...metadata, [subjectKey]: subject };
 }
 
-/** Null is fine. `streams` are all of the account. */
+/** Returns null if the dead letter subject is valid or not set. `streams` lists all streams of the account. */
 export function checkDeadLetters(
   config: ConsumerConfig,
   own: StreamConfig,
@@ -59,7 +59,7 @@ export function checkDeadLetters(
     : null;
 }
 
-/** Whether a mirror or source brings messages of the subject, as they are. */
+/** Whether `own` mirrors or sources this subject from `home` without a transform. */
 function isTakenFrom(home: StreamConfig, own: StreamConfig, subject: string): boolean {
   const origins = own.mirror === null ? own.sources : [own.mirror];
   return origins.some(

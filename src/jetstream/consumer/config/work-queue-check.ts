@@ -1,5 +1,5 @@
-// Rules between the consumers of a work queue: each message has one consumer that takes it. It knows configurations
-// only.
+// Validates the consumers of a work-queue stream against each other, so that each message has only one consumer. It uses only
+// their configurations.
 
 import { PatternTree } from "../../../subjects/pattern-tree.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -11,7 +11,10 @@ export interface NamedConfig {
   readonly config: ConsumerConfig;
 }
 
-/** A new consumer on a work queue that has `others`. `mayOverlap`: it was accepted once, its filters are not judged. */
+/**
+ * Validates a new consumer against the existing `others`. `mayOverlap` skips the filter overlap check for one that was accepted
+ * before.
+ */
 export function checkNewOnWorkQueue(
   config: ConsumerConfig,
   others: Iterable<NamedConfig>,
@@ -36,7 +39,7 @@ export function checkNewOnWorkQueue(
   return mayOverlap ? null : checkUnique("", config, rivals);
 }
 
-/** The same of one that is there, and gets another configuration. */
+/** Checks that the new filters of an updated consumer do not overlap those of the others. */
 export function checkChangedOnWorkQueue(
   name: string,
   config: ConsumerConfig,

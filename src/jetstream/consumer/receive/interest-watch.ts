@@ -1,5 +1,5 @@
-// Whether anybody listens on subjects, by name and in the right group: push consumers are active only then. Looked at when
-// the account tells that interest in the subject changed.
+// Watches for subscribers on the literal deliver subject and queue group of push consumers, which are only active while they have
+// one. A watch is rechecked when the account reports an interest change on its subject.
 
 import type { AccountClient } from "../../client/account-client.ts";
 
@@ -29,7 +29,7 @@ class AccountWatches {
     }
   }
 
-  /** False when none is left. */
+  /** Returns false if the account has no watches left. */
   remove(subject: string, watch: Watch): boolean {
     const watches = this.#bySubject.get(subject);
     if (watches?.delete(watch) && watches.size === 0) {
@@ -66,9 +66,7 @@ class AccountWatches {
 export class InterestWatch {
   readonly #accounts: Map<AccountClient, AccountWatches> = new Map();
 
-  /**
-   * Calls onChange when it differs from what was known before; `isThere` is what is known now. `queue` "" is none.
-   */
+  /** Calls `onChange` whenever the interest changes. `isThere` is the current state, and `queue` is "" for no queue group. */
   watch(
     accountClient: AccountClient,
     subject: string,

@@ -1,4 +1,4 @@
-// Hears requests for messages, and hands them to the queue in which they wait.
+// Receives and parses a consumer's pull requests and passes them to its PullReceiver.
 
 import { isContainedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -9,7 +9,7 @@ import { PullRequestReader } from "./pull-request.ts";
 import { block, status } from "./status-headers.ts";
 
 const levelHeader = "Nats-Required-Api-Level";
-/** Consumers are asked by the same clients: one memory serves all. */
+/** All consumers share one reader and its cache, because clients tend to send identical requests. */
 const reader: PullRequestReader = new PullRequestReader();
 
 /** `$JS.API.CONSUMER.MSG.NEXT.<stream>.<consumer>` */
@@ -28,7 +28,7 @@ export class NextHandler implements Subscriber {
     this.take(message, message.bodyStart, message.bodyLength);
   }
 
-  /** The request stands in a part of the message. */
+  /** Handles a request whose body is the given byte range of the message. */
   take(message: PassingMessage, bodyStart: number, bodyLength: number): void {
     if (!message.hasReply) {
       return;

@@ -1,6 +1,6 @@
-// Groups of clients that share a pull consumer by other rules than turn by turn: one that helps out when much waits,
-// one that gets all until it is silent, or the most important first. Requests are judged here; who comes next is
-// decided where they wait.
+// Implements the priority group policies of pull consumers, which replace round-robin delivery: overflow (a client only gets
+// messages when there is a backlog), pinned client (one client gets all messages until it goes idle) and prioritized. Requests
+// are validated here; pull-receiver.ts and pull-queue.ts choose the one to serve.
 
 import type { Clock } from "../../../ports/clock.ts";
 import type { Random } from "../../../ports/random.ts";
@@ -12,7 +12,7 @@ const lowestPriority = 9;
 const pinAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const pinLength = 22;
 
-/** The status that refuses the request; "" is fine. */
+/** Returns the status with which to reject the request, or "" if it is valid. */
 export function refusalOfPriority(
   wanted: PullPriority | null,
   config: ConsumerConfig,
@@ -44,12 +44,12 @@ export function refusalOfPriority(
 }
 
 export interface Backlog {
-  /** Messages for the first time, and waiting acknowledgements. */
+  /** The numbers of undelivered and of unacknowledged messages. */
   readonly pending: number;
   readonly ackPending: number;
 }
 
-/** Under overflow: whether there is enough to do for one who only helps out. */
+/** With the overflow policy, whether the backlog has reached one of the request's thresholds. */
 export function mayTake(wanted: PullPriority | null, backlog: Backlog): boolean {
   if (wanted === null || (wanted.minPending <= 0 && wanted.minAckPending <= 0)) {
     return true;
@@ -62,13 +62,13 @@ export function mayTake(wanted: PullPriority | null, backlog: Backlog): boolean 
 
 export interface PinEvents {
   onPinned(group: string, pinId: string): void;
-  /** "timeout" or "admin". */
+  /** `reason` is "timeout" or "admin". */
   onUnpinned(group: string, reason: string): void;
 }
 
-/** The client that gets all messages of a group, until it asks no more. */
+/** Tracks the client that receives all messages of a group until it stops sending requests. */
 export class PinnedClient {
-  /** "" is nobody. */
+  /** "" if no client is pinned. */
   id = "";
   pinnedNanos: bigint | null = null;
   readonly #clock: Clock;
@@ -98,7 +98,7 @@ export class PinnedClient {
     this.#timeoutMillis = millis;
   }
 
-  /** Gives the id of the new pin; "" when the request names no group. */
+  /** Creates a pin and returns its ID, or "" if the request names no group. */
   assign(group: string): string {
     if (group === "") {
       return "";
@@ -114,7 +114,7 @@ export class PinnedClient {
     return this.id;
   }
 
-  /** Whether a request with such a pin may wait. The pinned one is heard of. */
+  /** Whether a request with this pin ID may be queued. A request from the pinned client resets the idle timeout. */
   mayAsk(wanted: PullPriority): boolean {
     if (this.id === "" || wanted.id === "") {
       return true;
@@ -126,7 +126,7 @@ export class PinnedClient {
     return true;
   }
 
-  /** Nobody is pinned any more; "" tells nobody why. */
+  /** Removes the pin. An empty reason suppresses the advisory. */
   clear(reason: string): void {
     const wasPinned = this.id !== "";
     this.id = "";

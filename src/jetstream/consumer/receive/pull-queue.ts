@@ -1,28 +1,28 @@
-// Requests that wait for messages, in the order in which they are served: round about, or by priority. It knows nothing
-// of messages; time is passed in.
+// Holds the waiting pull requests in the order in which they are served: round robin or by priority. The caller passes in the
+// time.
 
 import type { PullPriority, PullSpec } from "./pull-request.ts";
 
 const noPriority = Number.MAX_SAFE_INTEGER;
 
 export class PullRequest {
-  /** Where answers go, as bytes and as byte text. */
+  /** The reply subject, as bytes and as byte text. */
   readonly to: Uint8Array;
   readonly reply: string;
   readonly noWait: boolean;
-  /** 0 is never. */
+  /** 0 if the request does not expire. */
   readonly expiresAt: number;
   readonly heartbeatMillis: number;
   readonly priority: PullPriority | null;
   readonly receivedAt: number;
-  /** Set when it is pinned. */
+  /** The pin ID that the request carried or was assigned, or "". */
   pinId: string;
-  /** Messages it still wants. */
+  /** The number of messages still requested. */
   left: number;
   delivered = 0;
-  /** Bytes it still bears; 0 is without a limit. */
+  /** The number of bytes still allowed, or 0 for no limit. */
   bytesLeft: number;
-  /** 0 is never. */
+  /** 0 if no heartbeats were requested. */
   heartbeatAt: number;
   next: PullRequest | null = null;
   previous: PullRequest | null = null;
@@ -45,7 +45,7 @@ export class PullRequest {
     return this.priority?.priority ?? noPriority;
   }
 
-  /** When something is to be done about it next; Infinity is never. */
+  /** The time of the next heartbeat or of the expiry, whichever is earlier. Infinity if there is neither. */
   get due(): number {
     const { expiresAt, heartbeatAt } = this;
     if (expiresAt === 0 && heartbeatAt === 0) {
@@ -60,7 +60,7 @@ export class PullRequest {
 
 export class PullQueue {
   readonly #max: number;
-  /** Those of a lower priority number come first. Counts for requests that come, and come again. */
+  /** If true, lower priority numbers are served first. A change only affects requests as they are added or requeued. */
   isRanked = false;
   #head: PullRequest | null = null;
   #tail: PullRequest | null = null;
@@ -79,7 +79,7 @@ export class PullQueue {
     return this.#size >= this.#max;
   }
 
-  /** How many want to be told when there is nothing. */
+  /** The number of waiting `no_wait` requests. */
   get noWaits(): number {
     return this.#noWaits;
   }
@@ -104,7 +104,7 @@ export class PullQueue {
     this.#unlink(request);
   }
 
-  /** To the end of those of its rank. */
+  /** Moves a request to the back of those with the same priority. */
   cycle(request: PullRequest): void {
     if (this.#size > 1) {
       this.#unlink(request);
@@ -112,7 +112,7 @@ export class PullQueue {
     }
   }
 
-  /** It got a message: gives whether it has all it wanted, and is gone. */
+  /** Counts a delivered message. Returns true if the request is complete and has been removed. */
   served(request: PullRequest): boolean {
     request.delivered++;
     request.left--;
@@ -124,7 +124,7 @@ export class PullQueue {
     return false;
   }
 
-  /** Takes all out, in order. */
+  /** Removes and yields all requests in order. */
   *drain(): Iterable<PullRequest> {
     for (let request = this.#head; request !== null; request = this.#head) {
       this.remove(request);

@@ -1,5 +1,5 @@
-// The requests of a pull consumer: taken in or refused, chosen for a message, and told when it ends without one. The
-// messages themselves it does not see.
+// Manages the requests of a pull consumer. It accepts or rejects them, chooses one for each message, and sends their heartbeats
+// and final statuses. It does not handle the messages themselves.
 
 import { goDuration } from "../../../base/go-time.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
@@ -12,16 +12,16 @@ import type { PullSpec } from "./pull-request.ts";
 import type { Receiver } from "./receiver.ts";
 import { block, endOfRequest, idleHeartbeat, status } from "./status-headers.ts";
 
-/** How long after a look at who still listens a full queue refuses without looking again. */
+/** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */
 const lookAgainMillis = 1000;
-/** Requests that end one behind the other are looked at together. */
+/** The minimum timer delay, so that requests that expire close together are handled at once. */
 const minTimerMillis = 1;
 
-/** Verdicts that are no status. */
+/** The results of `#decide` that are not status lines. */
 const takes = "";
 const passes = "passes";
 
-/** What the requests ask of the consumer they wait at. */
+/** The parts of the consumer that the receiver uses. */
 export interface PullDeps {
   readonly sender: MessageSender;
   readonly timers: Timers;
@@ -29,16 +29,16 @@ export interface PullDeps {
   readonly now: number;
   readonly pin: PinnedClient | null;
   hasInterest(subject: string): boolean;
-  /** Messages for the first time, and waiting acknowledgements. */
+  /** The numbers of undelivered and of unacknowledged messages. */
   readonly pending: number;
   readonly ackPending: number;
-  /** To be delivered again. */
+  /** The number of messages queued for redelivery. */
   readonly queued: number;
   readonly lastConsumerSequence: number;
   readonly lastStreamSequence: number;
 }
 
-/** Requests that wait hear that the server stops, that another one leads the stream, or nothing. */
+/** Selects the status that waiting requests receive when the consumer stops: server shutdown, leadership change, or none. */
 export type StopReason = "shutdown" | "leadership" | "none";
 
 export class PullReceiver implements Receiver {
@@ -48,7 +48,7 @@ export class PullReceiver implements Receiver {
   #timer: Disposable | null = null;
   #timerDue = Number.POSITIVE_INFINITY;
   #lookedAt = Number.NEGATIVE_INFINITY;
-  /** When a request, or an acknowledgement, was last heard of, or a request ended. */
+  /** The last time a request or acknowledgement arrived, a message was delivered or a request ended. */
   lastUsed: number;
 
   constructor(deps: PullDeps) {
@@ -58,7 +58,7 @@ export class PullReceiver implements Receiver {
     this.reconfigure();
   }
 
-  /** The configuration has another policy of priorities. */
+  /** Applies the configured priority policy. */
   reconfigure(): void {
     this.#queue.isRanked = this.#deps.config.priorityPolicy === "prioritized";
   }
@@ -75,7 +75,7 @@ export class PullReceiver implements Receiver {
     return this.#deps.pin === null ? "" : this.#deps.pin.id;
   }
 
-  /** A request: refused by a status, or it waits. Gives whether it waits. */
+  /** Queues a request or rejects it, usually with a status. Returns whether it was queued. */
   take(to: Uint8Array, reply: string, wanted: PullSpec): boolean {
     const refusal = this.#refusalOf(wanted);
     if (refusal !== null) {
@@ -161,7 +161,9 @@ export class PullReceiver implements Receiver {
     });
   }
 
-  /** Ends what expired and drops requests nobody listens for; gives how many messages the others want. */
+  /**
+   * Ends expired requests and drops those whose reply subject has no interest. Returns how many messages the others still want.
+   */
   dropDead(now: number): number {
     this.#lookedAt = now;
     let wanted = 0;
@@ -177,7 +179,7 @@ export class PullReceiver implements Receiver {
     return wanted;
   }
 
-  /** All that wait are told this and go; "" tells nothing. */
+  /** Ends all waiting requests with this status, or silently if it is "". */
   endAll(statusLine: string, saysWhatIsLeft: boolean): void {
     for (const request of this.#queue.drain()) {
       if (statusLine !== "") {
@@ -189,7 +191,7 @@ export class PullReceiver implements Receiver {
     }
   }
 
-  /** The consumer stops. */
+  /** Ends the waiting requests because the consumer is stopping. */
   endFor(reason: StopReason): void {
     if (reason === "shutdown") {
       this.endAll("409 Server Shutdown", true);
@@ -204,7 +206,7 @@ export class PullReceiver implements Receiver {
     this.#timerDue = Number.POSITIVE_INFINITY;
   }
 
-  /** `takes`, `passes`, or the status it ends with. */
+  /** Returns `takes` if the request gets the message, `passes` if it is skipped, or the status with which it ends. */
   #decide(request: PullRequest, size: number, now: number): string {
     if (request.expiresAt !== 0 && now >= request.expiresAt) {
       return "408 Request Timeout";
@@ -256,7 +258,7 @@ export class PullReceiver implements Receiver {
     return refusal === "" ? null : block(refusal);
   }
 
-  /** A request that does not wait: false when it was answered at once. */
+  /** Handles a `no_wait` request. Returns false if it was answered immediately with a status. */
   #mayWaitWithout(to: Uint8Array, wanted: PullSpec, now: number): boolean {
     const { pending, queued, sender } = this.#deps;
     const there = pending + queued;
@@ -277,7 +279,7 @@ export class PullReceiver implements Receiver {
   }
 
   #end(request: PullRequest, statusLine: string): void {
-    // Somebody waited until now, or until it ran out.
+    // The consumer was in use until now or until the request expired, whichever is earlier.
     const until = Math.min(request.expiresAt || Number.POSITIVE_INFINITY, this.#deps.now);
     this.lastUsed = Math.max(this.lastUsed, until);
     const header = endOfRequest(statusLine, request.left, request.bytesLeft);
@@ -285,7 +287,7 @@ export class PullReceiver implements Receiver {
     this.#queue.remove(request);
   }
 
-  /** It may remove the one it is at. */
+  /** `visit` may remove the request that it is called with. */
   #each(visit: (request: PullRequest) => void): void {
     for (let request = this.#queue.head; request !== null; ) {
       const { next } = request;
@@ -316,7 +318,7 @@ export class PullReceiver implements Receiver {
       }
       if (request.heartbeatAt !== 0 && now >= request.heartbeatAt) {
         if (request.noWait && request.delivered > 0) {
-          // It has some, and waits for acknowledgements: that is all it gets.
+          // A partly served `no_wait` request is only blocked by missing acknowledgements, so it ends here.
           sender.sendStatus(request.to, status.noMessages);
           this.#queue.remove(request);
           return;

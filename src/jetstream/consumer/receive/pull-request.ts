@@ -1,4 +1,4 @@
-// A request for messages, as a client writes it: nothing, a number, or JSON. It knows no consumer and no clock.
+// Parses the body of a pull request, which is empty, a batch size or a JSON object.
 
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
@@ -15,13 +15,13 @@ import {
 
 export interface PullSpec {
   readonly batch: number;
-  /** 0 is no limit. */
+  /** 0 for no limit. */
   readonly maxBytes: number;
   readonly noWait: boolean;
-  /** 0 is not given. */
+  /** 0 if not set. */
   readonly expiresMillis: number;
   readonly heartbeatMillis: number;
-  /** Null: the request was no JSON. */
+  /** Null if the request was not JSON. */
   readonly priority: PullPriority | null;
 }
 
@@ -29,7 +29,7 @@ export interface PullPriority {
   readonly group: string;
   readonly minPending: number;
   readonly minAckPending: number;
-  /** The pin it was given. */
+  /** The pin ID that the client was given. */
   readonly id: string;
   readonly priority: number;
 }
@@ -56,7 +56,7 @@ interface RequestRecord {
   readonly priority: number;
 }
 
-/** Clients are told of faults in a message that has no name. */
+/** The type name is empty because the errors that clients receive for this request do not name a type. */
 const requestKind: Kind<RequestRecord> = shape("", {
   expires: durationNanos,
   batch: integer,
@@ -74,10 +74,10 @@ const decoder: TextDecoder = new TextDecoder();
 const wholeNumber = /^[+-]?\d+$/;
 const noBody: Uint8Array = new Uint8Array(0);
 
-/** The refusal is what stands behind "Bad Request - ". */
+/** On failure, holds the text that follows "Bad Request - " in the status. */
 export type ParsedPull = Result<PullSpec, string>;
 
-/** Clients send the same request again and again: the last one is remembered. */
+/** Caches the last parsed request, because clients send the same request repeatedly. */
 export class PullRequestReader {
   #lastBody: Uint8Array = noBody;
   #last: ParsedPull = accepted(plain);

@@ -1,5 +1,5 @@
-// What a push consumer does beside delivering: looks whether anybody listens, sends heartbeats when it is quiet, and
-// hears the answers to flow control.
+// Handles the parts of a push consumer other than delivery: it watches for subscribers, sends idle heartbeats and receives flow
+// control responses.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
@@ -11,13 +11,13 @@ import type { ConsumerCore } from "../consumer-core.ts";
 import { PushReceiver } from "./push-receiver.ts";
 
 const wholeNumber = /^\d+$/;
-/** Who did not hear a message though they listen are tried again. */
+/** The delay before delivery is retried when a subscriber exists but did not receive a message. */
 const tryAgainMillis = 1000;
 
 export interface PushEvents {
-  /** Listeners came or went. */
+  /** The deliver subject gained its first subscriber or lost its last one. */
   onActive(isActive: boolean): void;
-  /** By flow control, a client says it has all up to here. */
+  /** A flow control response reports that the client has received all messages up to these sequences. */
   onReceived(streamSequence: number, consumerSequence: number): void;
 }
 
@@ -37,7 +37,7 @@ export class PushLifecycle implements Subscriber {
     this.receiver = new PushReceiver(core, false);
   }
 
-  /** Its subject is the server's own, and was stored unchecked: nobody counts as listening there. */
+  /** True if the stored deliver subject is reserved by the server and was never validated. The consumer then stays inactive. */
   get isBarred(): boolean {
     return isReservedDestination(this.#core.config.deliverSubject);
   }
@@ -67,20 +67,20 @@ export class PushLifecycle implements Subscriber {
     this.#again = null;
   }
 
-  /** The configuration has another deliver subject. */
+  /** Switches to the new deliver subject after a configuration update. */
   retarget(): void {
     this.receiver.retarget(this.#hasListener);
     this.#watchInterest();
   }
 
-  /** A message was not heard: nobody is there until somebody is found. */
+  /** A message reached no subscriber, so the consumer is inactive until one is found. */
   onNoInterest(): void {
     this.#watchInterest();
     this.#events.onActive(false);
     this.#again ??= this.#core.timers.after(tryAgainMillis, () => this.#tryAgain());
   }
 
-  /** An answer to flow control. */
+  /** Handles a flow control response. */
   deliver(message: PassingMessage): void {
     if (!this.receiver.answered(message.subject)) {
       return;
@@ -96,7 +96,7 @@ export class PushLifecycle implements Subscriber {
     this.#core.owner.wantPump();
   }
 
-  /** Interest that did not change is not told of: a listener may refuse what it subscribed to. */
+  /** Rechecks for a subscriber. One can stay subscribed yet not receive a message, and then no interest change is reported. */
   #tryAgain(): void {
     this.#again = null;
     if (!this.receiver.isActive && this.#hasListener) {
@@ -106,7 +106,7 @@ export class PushLifecycle implements Subscriber {
     }
   }
 
-  /** Who listens to a pattern, or in another group, hears what is delivered but is nobody to deliver for. */
+  /** Wildcard subscribers and other queue groups receive the deliveries but do not make the consumer active. */
   get #hasListener(): boolean {
     const { config, deps } = this.#core;
     const { accountClient } = deps.stream;

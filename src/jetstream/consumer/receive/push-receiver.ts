@@ -1,5 +1,5 @@
-// The listeners of a push consumer: active while there are any, and held back by flow control: so many bytes may be on
-// the way until the client answers a request. It knows nothing of messages but their sizes.
+// Implements the receiver of a push consumer. It is active while the deliver subject has subscribers. With flow control, it
+// limits the bytes in flight until the client responds to a flow control request.
 
 import type { Random } from "../../../ports/random.ts";
 import type { ConsumerConfig } from "../config/consumer-config.ts";
@@ -8,7 +8,7 @@ import type { MessageSender } from "../message-sender.ts";
 import type { Receiver } from "./receiver.ts";
 import { idleHeartbeat, status } from "./status-headers.ts";
 
-/** Bytes on the way: the window grows to this, twice as large with each answer. */
+/** The largest flow control window. The window doubles with each response until it reaches this size. */
 const maxWindowBytes = 32 * 1024 * 1024;
 const firstWindowBytes: number = maxWindowBytes / 16;
 const tokenAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
@@ -18,12 +18,12 @@ export interface PushDeps {
   readonly sender: MessageSender;
   readonly random: Random;
   readonly config: ConsumerConfig;
-  /** "$JS.FC.<...>.": a token follows. */
+  /** "$JS.FC.<...>.", to which a random token is appended. */
   readonly flowControlPrefix: string;
   readonly ackPending: number;
   readonly lastConsumerSequence: number;
   readonly lastStreamSequence: number;
-  /** Nobody heard the last message. */
+  /** The last message reached no subscriber. */
   onNoInterest(): void;
 }
 
@@ -34,9 +34,9 @@ export class PushReceiver implements Receiver {
   readonly #hasFlowControl: boolean;
   #window = firstWindowBytes;
   #onTheWay = 0;
-  /** Of the request that waits for its answer; "" is none. */
+  /** The reply subject of the outstanding flow control request, or "" if there is none. */
   #asked = "";
-  /** What the answer takes off. */
+  /** The number of bytes in flight that the response will confirm. */
   #answers = 0;
   isActive: boolean;
 
@@ -47,7 +47,7 @@ export class PushReceiver implements Receiver {
     this.isActive = isActive;
   }
 
-  /** The configuration has another deliver subject. */
+  /** Switches to the new deliver subject after a configuration update. */
   retarget(isActive: boolean): void {
     this.#to = latinBytes(this.#deps.config.deliverSubject);
     this.isActive = isActive;
@@ -73,14 +73,14 @@ export class PushReceiver implements Receiver {
   }
 
   ranDry(): void {
-    // Heartbeats tell.
+    // A push client learns from idle heartbeats that there are no messages.
   }
 
   stop(): void {
     this.isActive = false;
   }
 
-  /** To the listeners: all is well, and this is the last that was sent. Gives how many heard it. */
+  /** Sends an idle heartbeat with the last delivered sequences. Returns the number of subscribers that received it. */
   sendHeartbeat(): number {
     const { sender, lastConsumerSequence, lastStreamSequence, config, ackPending } = this.#deps;
     const header = idleHeartbeat(lastConsumerSequence, lastStreamSequence, this.#asked);
@@ -91,7 +91,7 @@ export class PushReceiver implements Receiver {
     return receivers;
   }
 
-  /** False: that was not asked for. */
+  /** Handles a flow control response. Returns false if it does not match the outstanding request. */
   answered(subject: string): boolean {
     if (this.#asked === "" || subject !== this.#asked) {
       return false;

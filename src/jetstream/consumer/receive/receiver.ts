@@ -1,22 +1,22 @@
-// Who gets the messages of a consumer: requests that wait, or the listeners of one subject. The pump asks it, message by
-// message, and knows no more of it than this.
+// Defines the destination of a consumer's messages: the waiting pull requests, or the subscribers of a deliver subject. The
+// delivery loop consults it for each message.
 
 export interface Receiver {
-  /** Whether somebody would take a message now. */
+  /** Whether a client is ready for a message. */
   readonly isReady: boolean;
   /**
-   * Where a message of this size goes, `now` in the consumer's time; null when nobody who waits may have it. Followed by
-   * delivered() or lost().
+   * Returns the subject for a message of this size, or null if no waiting client may receive it. `now` is the consumer's
+   * monotonic time. After sending, the caller calls delivered() or lost().
    */
   choose(size: number, now: number): Uint8Array | null;
-  /** What is said of the pin in the message that was chosen for; "" is nothing. */
+  /** The Nats-Pin-Id value for the message that `choose` was just called for, or "" if there is none. */
   readonly pinId: string;
-  /** `size` as it was sent. */
+  /** `size` is the size of the message as sent. */
   delivered(size: number, now: number): void;
-  /** Nobody heard it. */
+  /** The message reached no subscriber. */
   lost(): void;
-  /** There is nothing more for now. `isAtEnd`: the stream has none; else acknowledgements are missing. */
+  /** Nothing more can be delivered for now. `isAtEnd` is true at the end of the stream and false at `max_ack_pending`. */
   ranDry(isAtEnd: boolean, now: number): void;
-  /** Ends its timers. */
+  /** Stops the receiver's timers. */
   stop(): void;
 }

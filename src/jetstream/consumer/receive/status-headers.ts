@@ -1,5 +1,5 @@
-// Header blocks that consumers write: statuses that stand alone, and what is added to a message. Clients compare the
-// texts whole.
+// Builds the header blocks that consumers send: status messages, and headers added to a delivered message. Clients match the
+// status texts exactly.
 
 import { copyLinesBut } from "../../stream/header-lines.ts";
 
@@ -28,19 +28,19 @@ export const status: {
   flowControlRequest: block("100 FlowControl Request"),
 };
 
-/** A status without lines. */
+/** Builds a status without any headers. */
 export function block(statusLine: string): Uint8Array {
   return encoder.encode(`NATS/1.0 ${statusLine}\r\n\r\n`);
 }
 
-/** A status that says what a request still lacks. */
+/** Builds a status that reports how many messages and bytes of a pull request were not delivered. */
 export function endOfRequest(statusLine: string, messages: number, bytes: number): Uint8Array {
   return encoder.encode(
     `NATS/1.0 ${statusLine}\r\nNats-Pending-Messages: ${messages}\r\nNats-Pending-Bytes: ${bytes}\r\n\r\n`,
   );
 }
 
-/** `stalled`: the subject of the flow control request that was not answered; "" is none. */
+/** `stalled` is the subject of an unanswered flow control request, or "" if there is none. */
 export function idleHeartbeat(
   consumerSequence: number,
   streamSequence: number,
@@ -52,18 +52,21 @@ export function idleHeartbeat(
   );
 }
 
-/** A key with its colon, alone in a list. */
+/** A header key with its colon, in the list form that `copyLinesBut` takes. */
 export type AddedKey = readonly [string];
 export const messageSizeKey: AddedKey = ["Nats-Msg-Size:"];
 export const pinIdKey: AddedKey = ["Nats-Pin-Id:"];
 
-/** One block with room for the header of a message and a line of its own. Reused. */
+/** A reusable buffer for a message's header block plus one added header. */
 export class AddedHeader {
-  /** The whole block, from 0 to `length`. */
+  /** The block occupies the bytes from 0 to `length`. */
   bytes: Uint8Array = new Uint8Array(0);
   length = 0;
 
-  /** `header` may be empty, and begins at `start`. What the message brings under the same key gives way. */
+  /**
+   * Copies the header block at `start`, which may be empty, and adds the header. It replaces an existing header with the same
+   * key.
+   */
   write(header: Uint8Array, start: number, length: number, key: AddedKey, value: string): void {
     const own = Math.max(0, length - lineEndLength);
     const text = `${key[0]} ${value}\r\n\r\n`;

@@ -1,13 +1,14 @@
-// A consumer's state as backups hold it, and from there as its journal does. It knows no archive.
+// Converts a consumer's ledger to the state stored in a backup, and that state to a journal snapshot. The archive format is
+// handled elsewhere.
 
 import { ConsumerLedger } from "./consumer-ledger.ts";
 import { type StateClock, snapshotOf } from "./consumer-state.ts";
 
 export interface BackedUpPending {
-  /** Of the stream. */
+  /** The stream sequence. */
   readonly sequence: number;
   readonly consumerSequence: number;
-  /** Of the delivery, wall time. */
+  /** The wall time of the delivery. */
   readonly timeMillis: number;
 }
 
@@ -17,11 +18,11 @@ export interface ConsumerBackup {
   readonly floorConsumer: number;
   readonly floorStream: number;
   readonly pending: readonly BackedUpPending[];
-  /** Sequences that were delivered again, and how often again. */
+  /** The number of redeliveries by stream sequence. */
   readonly redelivered: ReadonlyMap<number, number>;
 }
 
-/** What is above `lastSequence` was delivered after the backup was begun, and is left out. */
+/** Messages above `lastSequence` were delivered after the backup began and are omitted. */
 export function backupOf(
   ledger: ConsumerLedger,
   clock: StateClock,
@@ -59,7 +60,7 @@ export function backupOf(
   };
 }
 
-/** As a journal's snapshot, from which a consumer recovers. */
+/** Encodes a backup as a journal snapshot, from which a consumer can recover. */
 export function snapshotOfBackup(backup: ConsumerBackup, wallMillis: number): Uint8Array {
   const ledger = new ConsumerLedger();
   ledger.deliveredConsumer = backup.deliveredConsumer;

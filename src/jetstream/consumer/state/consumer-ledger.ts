@@ -1,36 +1,37 @@
-// What a consumer knows of messages: how far it delivered, what is acknowledged, what waits. The only place where that
-// changes; each change is told to a recorder, so that it can be made again. It knows no client and no stream.
+// Holds a consumer's delivery state: the last delivered sequences, the ack floor and the pending messages. All changes to that
+// state are made here and reported to a recorder, so that they can be replayed. The ledger does not depend on clients or the
+// stream.
 
 import { Pending } from "../ack/pending.ts";
 import { Redelivery } from "../ack/redelivery.ts";
 
-/** Hears of changes, in order. `time` is of the consumer's own clock. */
+/** Receives the ledger's changes in order. `time` is on the consumer's monotonic clock. */
 export interface LedgerRecorder {
   delivered(sequence: number, previous: number, time: number): void;
   redelivered(sequence: number, time: number): void;
   acknowledged(sequence: number): void;
-  /** As acknowledged, once the change `ticket` of the stream is durable. */
+  /** Counts as an acknowledgement once the stream's change with this ticket is durable. */
   removed(sequence: number, ticket: number): void;
   acknowledgedAll(sequence: number, consumerSequence: number): void;
   exceeded(sequence: number): void;
   forgotten(sequence: number): void;
   waitsFrom(sequence: number, time: number): void;
-  /** All numbers may have changed, and nothing waits: a consumer without acknowledgements moved on. */
+  /** A consumer with ack policy "none" has advanced. All sequences may have changed, and nothing is pending. */
   moved(): void;
-  /** The highest sequence delivered has changed, and nobody is told of that. */
+  /** The highest delivered sequence has changed without being recorded. */
   jumped(): void;
 }
 
 export class ConsumerLedger {
   readonly pending: Pending = new Pending();
   readonly redelivery: Redelivery = new Redelivery(this.pending);
-  /** Messages that were delivered as often as they may be, and how often that was. They wait for nothing. */
+  /** The delivery counts of messages that were given up, for example at `max_deliver`. They are not pending any more. */
   readonly exceeded: Map<number, number> = new Map();
   recorder: LedgerRecorder | null = null;
-  /** The last consumer sequence given, and the highest stream sequence delivered. */
+  /** The last consumer sequence assigned, and the highest stream sequence delivered. */
   deliveredConsumer = 0;
   deliveredStream = 0;
-  /** All up to here is acknowledged. */
+  /** The ack floor: all messages up to these sequences are acknowledged. */
   floorConsumer = 0;
   floorStream = 0;
 
@@ -38,7 +39,7 @@ export class ConsumerLedger {
     return this.pending.redelivered + this.exceeded.size;
   }
 
-  /** A new start: the next message is the first from `sequence` on. */
+  /** Resets the state so that delivery starts at `sequence`. */
   startAt(sequence: number): void {
     this.pending.clear();
     this.redelivery.clear();
@@ -49,7 +50,7 @@ export class ConsumerLedger {
     this.floorStream = sequence - 1;
   }
 
-  /** For the first time, and an acknowledgement is wanted. */
+  /** Records a first delivery that requires an acknowledgement. */
   deliver(sequence: number, time: number): void {
     const previous = this.deliveredStream;
     this.deliveredConsumer++;
@@ -58,7 +59,7 @@ export class ConsumerLedger {
     this.recorder?.delivered(sequence, previous, time);
   }
 
-  /** And no acknowledgement is wanted. */
+  /** Records a delivery that requires no acknowledgement. */
   deliverUnacknowledged(sequence: number): void {
     this.deliveredConsumer++;
     this.deliveredStream = sequence;
@@ -75,18 +76,18 @@ export class ConsumerLedger {
     this.recorder?.redelivered(this.pending.sequence(index), time);
   }
 
-  /** The message is gone from the stream: as acknowledge(), and recorded when the stream's change `ticket` is durable. */
+  /** Acknowledges a message that was removed from the stream. This is recorded once the stream's change `ticket` is durable. */
   dropRemoved(index: number, ticket: number): void {
     this.recorder?.removed(this.pending.sequence(index), ticket);
     this.#remove(index);
   }
 
-  /** The message is gone by a purge: not recorded, as purgeBelow(). */
+  /** Drops a purged message. Like purgeBelow(), this is not recorded. */
   dropPurged(index: number): void {
     this.#remove(index);
   }
 
-  /** False when it did not wait for that. */
+  /** Returns false if the message was not pending. */
   acknowledge(sequence: number): boolean {
     const index = this.pending.find(sequence);
     const wasExceeded = this.exceeded.delete(sequence);
@@ -99,7 +100,7 @@ export class ConsumerLedger {
     return index !== -1;
   }
 
-  /** All up to this one. `removed` is told each that waited, but for this one itself. */
+  /** Acknowledges all messages up to `sequence`. `removed` is called for each pending message except `sequence` itself. */
   acknowledgeAll(
     sequence: number,
     consumerSequence: number,
@@ -131,7 +132,7 @@ export class ConsumerLedger {
     return true;
   }
 
-  /** It was delivered as often as it may be: it waits no more, and is not acknowledged either: the floor stays. */
+  /** Gives up on a message. It is no longer pending but is not acknowledged either, so the ack floor does not move. */
   exceed(index: number): void {
     const sequence = this.pending.sequence(index);
     this.exceeded.set(sequence, this.pending.deliveries(index));
@@ -140,22 +141,22 @@ export class ConsumerLedger {
     this.recorder?.exceeded(sequence);
   }
 
-  /** An exceeded one is gone from the stream. */
+  /** Drops an exceeded message that was removed from the stream. */
   forget(sequence: number): void {
     if (this.exceeded.delete(sequence)) {
       this.recorder?.forgotten(sequence);
     }
   }
 
-  /** Its wait begins anew, at a time that may lie ahead. */
+  /** Restarts a message's ack wait at `time`, which may be in the future. */
   waitFrom(index: number, time: number): void {
     this.redelivery.waitFrom(index, time, this.pending.deliveries(index));
     this.recorder?.waitsFrom(this.pending.sequence(index), time);
   }
 
   /**
-   * The stream was purged up to there. Not recorded: what is written may be durable before the purge is, and would skip
-   * messages that are still there after a crash. Who recovers asks the stream what is there.
+   * Advances past a purge of the messages below `first`. This is not recorded: the record could become durable before the purge
+   * does, and after a crash the consumer would skip messages that still exist. Recovery checks the stream instead.
    */
   purgeBelow(first: number): void {
     this.dropBelow(first);
@@ -168,7 +169,7 @@ export class ConsumerLedger {
     }
   }
 
-  /** Messages below `first` are gone. Not recorded either. */
+  /** Drops the pending and exceeded messages below `first`. This is not recorded either. */
   dropBelow(first: number): void {
     for (let index = this.pending.first(); index !== -1; index = this.pending.first()) {
       const sequence = this.pending.sequence(index);
@@ -184,7 +185,10 @@ export class ConsumerLedger {
     }
   }
 
-  /** The stream's last sequence is lower than what was delivered: it lost messages, and gives their numbers again. */
+  /**
+   * Rolls the state back when the stream's last sequence is below the delivered one. The stream has lost messages and will reuse
+   * their sequences.
+   */
   cutTo(last: number): void {
     if (this.floorStream > last) {
       this.floorStream = last;
@@ -217,7 +221,7 @@ export class ConsumerLedger {
     this.deliveredConsumer = isEmpty ? this.floorConsumer : highestConsumer;
   }
 
-  /** Whether it has yet to be done with this message, which its filter wants. */
+  /** Whether the consumer still needs this message, which matches its filter. */
   needs(sequence: number, isExplicit: boolean): boolean {
     if (sequence > this.deliveredStream) {
       return true;
@@ -228,7 +232,7 @@ export class ConsumerLedger {
     return this.exceeded.has(sequence);
   }
 
-  /** All below it is done with. */
+  /** The lowest sequence that the consumer may still need. */
   get firstNeeded(): number {
     let first = this.floorStream + 1;
     for (const sequence of this.exceeded.keys()) {
@@ -265,5 +269,5 @@ export class ConsumerLedger {
 }
 
 function ignore(): void {
-  // Nobody asked.
+  // The caller passed no callback.
 }

@@ -1,12 +1,12 @@
-// A consumer's ledger as bytes: a snapshot, and the changes since. Times are written as wall time and read as time that
-// went by; a clock that was set back in between makes waits longer, never shorter than none.
+// Encodes a consumer's ledger as a snapshot and the changes since. Times are written as wall time and read back as elapsed time.
+// If the clock was set back in between, ack waits get longer, because elapsed time is never negative.
 //
 //   snapshot   version, wall time, resume, delivered (2), floor (2),
-//              how many wait, then each: sequence - last one, consumer sequence - last one, age, deliveries
-//              how many exceeded, then each: sequence, deliveries
-//   changes    operations, one behind the other; 0x80 + n is "delivered, n behind the last one"
+//              pending count, then for each: sequence delta, consumer sequence delta, age, deliveries
+//              exceeded count, then for each: sequence, deliveries
+//   changes    a series of operations; 0x80 + n means "delivered the sequence n after the previous one"
 //
-// All numbers are varints. What the bytes of a damaged journal say is checked, not believed.
+// All numbers are varints. Decoding validates its input, because a journal may be corrupt.
 
 import { VarintReader } from "../../../base/varint-reader.ts";
 import { VarintWriter } from "../../../base/varint-writer.ts";
@@ -28,18 +28,18 @@ const operation = {
 
 const shortDelivery = 0x80;
 const longestShort = 0x7f;
-/** Deliveries of so many milliseconds are written with one time. */
+/** Deliveries within this many milliseconds share one timestamp. */
 const timeGrainMillis = 50;
 const keptChangeBytes = 4096;
 
 export interface StateClock {
-  /** Of the ledger's times. */
+  /** The current time on the clock that the ledger uses. */
   readonly now: number;
   readonly wallMillis: number;
 }
 
 export interface SnapshotDeps extends StateClock {
-  /** Up to this change the stream is durable. */
+  /** The stream's highest durable ticket. */
   readonly streamDurable: number;
 }
 
@@ -48,7 +48,7 @@ interface RemovedMessage {
   readonly ticket: number;
 }
 
-/** Writes the changes of a turn, one behind the other. */
+/** Encodes the ledger's changes into a buffer, in order. */
 export class ChangeWriter implements LedgerRecorder {
   readonly #ledger: ConsumerLedger;
   readonly #clock: SnapshotDeps;
@@ -56,10 +56,10 @@ export class ChangeWriter implements LedgerRecorder {
   #time = Number.NEGATIVE_INFINITY;
   #lastAcknowledged = 0;
   #hasMoved = false;
-  /** The next delivery is written with its sequence. */
+  /** If true, the next delivery is written with its absolute sequence. */
   #hasJumped = false;
   readonly #isReplicated: boolean;
-  /** In order of their tickets. */
+  /** Removals that are not durable in the stream yet, in ticket order. */
   #removed: RemovedMessage[] = [];
 
   /** A replica may apply a purge before a delivery that the leader made before it, so replicated deliveries are never relative. */
@@ -77,7 +77,7 @@ export class ChangeWriter implements LedgerRecorder {
     return this.#changes.length;
   }
 
-  /** What was changed since the last call; valid until the next change. */
+  /** Returns the changes since the last call. The bytes are valid until the next change. */
   take(): Uint8Array {
     const changes = this.#changes;
     if (this.#hasMoved) {
@@ -131,14 +131,14 @@ export class ChangeWriter implements LedgerRecorder {
   }
 
   /**
-   * Not a change before it is settled: what is written may be durable before the removal is, and would skip a message
-   * that is still there after a crash. Until then who recovers asks the stream what is there.
+   * Holds a removal back until it is durable in the stream. Otherwise the record could become durable first, and after a crash
+   * the consumer would skip a message that still exists. Until then, recovery relies on checking the stream.
    */
   removed(sequence: number, ticket: number): void {
     this.#removed.push({ sequence, ticket });
   }
 
-  /** What is durable by now is a change like others, and comes before those that follow. */
+  /** Writes the removals that have become durable as acknowledgements, ahead of any later change. */
   settle(): void {
     if (this.#removed.length === 0) {
       return;
@@ -201,7 +201,10 @@ export class ChangeWriter implements LedgerRecorder {
   }
 }
 
-/** `resume`: up to here only the last message of each subject is delivered; 0 is not so. */
+/**
+ * Encodes a snapshot. Up to sequence `resume`, only the last message of each subject is delivered; it is 0 if that does not
+ * apply.
+ */
 export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: number): Uint8Array {
   const writer = new VarintWriter();
   const { pending, exceeded } = ledger;
@@ -231,7 +234,10 @@ export function snapshotOf(ledger: ConsumerLedger, clock: StateClock, resume: nu
   return writer.bytes;
 }
 
-/** Into a new ledger without a recorder. Gives `resume`; null when the bytes are no snapshot: the ledger is spoilt then. */
+/**
+ * Loads a snapshot into a new ledger that has no recorder, and returns `resume`. Returns null if the snapshot is invalid, which
+ * leaves the ledger in an undefined state.
+ */
 export function readSnapshot(
   ledger: ConsumerLedger,
   snapshot: Uint8Array,
@@ -268,10 +274,10 @@ export function readSnapshot(
 }
 
 /**
- * Applies recorded changes. Returns false at the first bytes that make no sense; the changes before them stay applied.
+ * Applies recorded changes. Returns false at the first invalid change; the changes before it stay applied.
  *
- * `isReplicated`: the changes come from a stream's Raft log. Its leader goes on delivering while a removal waits for its commit, so
- * a change may concern a message that an earlier entry has removed. Such a delivery only uses up a consumer sequence.
+ * `isReplicated` means that the changes come from a stream's Raft log. The leader keeps delivering while a removal waits for its
+ * commit, so a change may concern a message that an earlier entry has removed. Such a delivery only uses up a consumer sequence.
  */
 export function replay(
   ledger: ConsumerLedger,

@@ -1,11 +1,11 @@
-// Where a consumer persists its delivery state: a journal of its own (journal-consumer-store.ts), the Raft log of its stream
-// (log-consumer-store.ts), or nowhere.
+// Defines the store in which a consumer persists its delivery state: its own journal (journal-consumer-store.ts), the Raft log of
+// its stream (log-consumer-store.ts), or none.
 
 import type { LoggedConsumer } from "../consumer-log.ts";
 import type { ConsumerLedger } from "./consumer-ledger.ts";
 import { readSnapshot, type SnapshotDeps } from "./consumer-state.ts";
 
-/** The consumer, as its store sees it. */
+/** The parts of a consumer that its store uses. */
 export interface StoredConsumer extends SnapshotDeps {
   readonly ledger: ConsumerLedger;
   /** See `snapshotOf`. */
@@ -14,7 +14,7 @@ export interface StoredConsumer extends SnapshotDeps {
   readonly removedTicket: number;
   readonly logged: LoggedConsumer;
   onJournalFailed(reason: string): void;
-  /** Calls the action at the end of a turn soon. */
+  /** Runs the action at the end of a turn, after a short delay. */
   writeLater(action: () => void): void;
 }
 
@@ -23,13 +23,13 @@ export interface ConsumerStore {
   readonly failure: string | null;
   /** Loads the stored state into the ledger and returns `resume`. Returns null for a new consumer or, after `report`, for unreadable state. */
   recover(report: (problem: string) => void): number | null;
-  /** The consumer runs from its current position. Every change of its ledger is recorded from now on. */
+  /** Called when the consumer starts running. Every change to its ledger is recorded from now on. */
   started(): void;
   /** The ledger was replaced as a whole. */
   moved(): void;
   configured(): void;
   deleted(): void;
-  /** The end of a turn in which the consumer may have changed. */
+  /** Called at the end of a turn in which the consumer may have changed. */
   settle(): void;
   /** Calls back when all changes so far are synced or committed, or with the reason why they never will be. */
   whenDurable(onDone: (failure: string | null) => void): void;
@@ -40,7 +40,7 @@ export type OpenConsumerStore = (consumer: StoredConsumer) => ConsumerStore;
 
 const ignore = (): void => {};
 
-/** For a direct consumer, which its client creates again after a restart. */
+/** A store that persists nothing. It is used for direct consumers, which their clients recreate after a restart. */
 export const noConsumerStore: ConsumerStore = {
   failure: null,
   recover: () => null,

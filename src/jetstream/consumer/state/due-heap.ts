@@ -1,5 +1,5 @@
-// Sequences ordered by when they fall due: a binary heap in columns of numbers. What became of a sequence since it was
-// put in, it does not know: whoever takes one out asks.
+// Implements a binary min-heap of sequences ordered by due time, stored in typed arrays. Entries are never updated, so the caller
+// must check whether a popped entry is still valid.
 
 const firstCapacity = 64;
 const keptCapacity = 4096;
@@ -19,7 +19,7 @@ export class DueHeap {
     return this.#dueTimes.length * 16;
   }
 
-  /** When the first falls due; Infinity when it is empty. */
+  /** The earliest due time, or Infinity if the heap is empty. */
   get firstDue(): number {
     return this.#size === 0 ? Number.POSITIVE_INFINITY : (this.#dueTimes[0] ?? 0);
   }

@@ -5,11 +5,11 @@ import type { StateJournal } from "../../store/state-journal.ts";
 import { ChangeWriter, replay, snapshotOf } from "./consumer-state.ts";
 import { type ConsumerStore, recoverSnapshot, type StoredConsumer } from "./consumer-store.ts";
 
-/** So many bytes of changes are cheaper to read again than a snapshot is to write. */
+/** Below this size, replaying the changes is cheaper than writing a snapshot. */
 const minChangeBytes = 512 * 1024;
-/** More bytes of changes than this do not wait for others. */
+/** Buffered changes above this size are written without further delay. */
 const turnChangeBytes = 64 * 1024;
-/** How long after a write the next one is put off. */
+/** For this long after a write, further changes are delayed so that they can be batched. */
 const restMillis = 100;
 
 type JournalledConsumer = Omit<StoredConsumer, "logged">;
@@ -29,7 +29,7 @@ export class JournalConsumerStore implements ConsumerStore {
   #isWriteDue = false;
   #isClosed = false;
   #onWriteDue: (() => void) | null = null;
-  /** In order of their tickets. */
+  /** In ticket order. */
   #waiting: Waiting[] = [];
 
   constructor(journal: StateJournal, deps: JournalledConsumer) {
@@ -69,7 +69,7 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   configured(): void {
-    // The configuration is stored beside the journal, by the consumer's owner.
+    // The consumer's owner stores the configuration, next to the journal.
   }
 
   deleted(): void {
@@ -77,8 +77,8 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   /**
-   * End of a turn: after a rest what was changed is written at once, else a little later, together with what follows.
-   * Nobody waits for it: who does calls whenDurable.
+   * Called at the end of a turn. After an idle period the changes are written immediately; otherwise they are batched for a short
+   * time. Callers that need durability use `whenDurable`.
    */
   settle(): void {
     if (this.#changes.isEmpty) {
@@ -100,7 +100,7 @@ export class JournalConsumerStore implements ConsumerStore {
     this.#deps.writeLater(this.#onWriteDue);
   }
 
-  /** Writes what was changed. */
+  /** Writes the buffered changes. */
   #flush(): void {
     const journal = this.#journal;
     const { removedTicket, streamDurable } = this.#deps;
@@ -111,7 +111,7 @@ export class JournalConsumerStore implements ConsumerStore {
     }
     this.#writtenAt = this.#deps.now;
     const isLong = journal.changeBytes > Math.max(minChangeBytes, this.#snapshotBytes * 2);
-    // A snapshot leaves out what is gone.
+    // A snapshot omits removed messages, so it must wait until their removal is durable in the stream.
     if (isLong && removedTicket <= streamDurable) {
       this.moved();
     } else {
@@ -119,7 +119,7 @@ export class JournalConsumerStore implements ConsumerStore {
     }
   }
 
-  /** Replaces all that was written. */
+  /** Replaces the journal's contents with a snapshot. */
   moved(): void {
     this.#changes.drop();
     if (this.#failure === null) {
@@ -129,7 +129,7 @@ export class JournalConsumerStore implements ConsumerStore {
     }
   }
 
-  /** Calls onDone when all that was changed by now is durable, or with the reason why that will not be. */
+  /** Calls `onDone` when all changes so far are durable, or with the reason why they never will be. */
   whenDurable(onDone: (failure: string | null) => void): void {
     this.#flush();
     const journal = this.#journal;
@@ -143,7 +143,7 @@ export class JournalConsumerStore implements ConsumerStore {
 
   async close(): Promise<void> {
     this.#flush();
-    // A write that is put off comes later than this, when the files may be gone.
+    // A delayed write may still fire after the files have been removed, so it must be disabled.
     this.#isClosed = true;
     this.#deps.ledger.recorder = null;
     await this.#journal.close();

@@ -1,9 +1,9 @@
-// Messages that wait for an acknowledgement and are not in the stream any more.
+// Finds pending messages that are no longer in the stream.
 
 import type { MessageStore } from "../../store/message-store.ts";
 import type { ConsumerLedger } from "./consumer-ledger.ts";
 
-/** `drop` must take the entry out, or leave the others where they are. */
+/** `drop` may remove the entry that it is called for, but must not move other entries. */
 export function dropMissing(
   { pending }: ConsumerLedger,
   store: MessageStore,
