@@ -1,5 +1,5 @@
-// Accepts connections, opens accounts in the fabric, joins what belongs together and ends it. What a client says its
-// session knows; how bytes move, the connection and the fabric.
+// The broker accepts connections, opens accounts in the fabric (the WASM core), and wires together and stops the components of
+// core NATS. Sessions implement the protocols; connections and the fabric move the bytes.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
@@ -48,11 +48,11 @@ import type { MessageTraces } from "./trace/message-trace.ts";
 import { openTraces } from "./trace/open-traces.ts";
 
 /**
- * Of a turn. What a socket gives in one piece takes less, unless its messages make more work than those before, and holding a
- * connection costs a copy of the rest.
+ * The time that publishers may use in one turn. One socket read normally takes less, unless its messages cause more work than
+ * earlier ones, and holding a connection costs a copy of its remaining input.
  */
 export const publishingBudgetMillis = 8;
-/** Deadlines of connections are met this exactly. */
+/** The resolution of connection deadlines. */
 const wheelTickMillis = 25;
 
 export interface BrokerDeps {
@@ -64,16 +64,16 @@ export interface BrokerDeps {
   readonly limits: BrokerLimits;
   readonly accounts: AccountRegistry;
   readonly authenticator: Authenticator;
-  /** Of clients on TCP. */
+  /** The TLS settings of the TCP client listener. */
   readonly security: TransportSecurity;
-  /** What INFO says to all; auth_required, headers and max_payload are filled in from the parts above. */
+  /** The INFO fields common to all clients. auth_required, headers and max_payload are derived from the fields above. */
   readonly serverInfo: ServerInfo;
 }
 
-/** Who wants to know which accounts the fabric has. */
+/** Is notified when accounts are opened and closed in the fabric. */
 export interface AccountListener {
   onAccountOpened(account: Account): void;
-  /** All its clients are gone; what else is subscribed in it must go now. */
+  /** All clients of the account are closed. Any other subscriptions in it must be removed now. */
   onAccountClosing(account: Account): void;
 }
 
@@ -82,9 +82,9 @@ export interface BrokerStatus {
   readonly totalConnections: number;
   readonly slowConsumers: number;
   readonly staleConnections: number;
-  /** What links to other servers have of traffic and troubles. */
+  /** The traffic, slow consumers and stale connections of links to other servers. */
   readonly ofLinks: LinkShare;
-  /** How often a publisher was made to wait. */
+  /** The number of times a publisher was stalled. */
   readonly stalledClients: number;
 }
 
@@ -104,7 +104,7 @@ export class Broker implements AccountIndexes {
   readonly traces: MessageTraces;
   readonly accountListeners: Set<AccountListener> = new Set();
   readonly #deps: BrokerDeps;
-  /** Everybody who was given it sees the cluster's name change. */
+  /** Shared by reference, so that every holder sees a change of the cluster name. */
   readonly #names: { readonly server: string; cluster: string; alternates: readonly string[] };
   readonly #lingering: Lingering;
   readonly #closingSlots: ClosingSlots;
@@ -180,17 +180,17 @@ export class Broker implements AccountIndexes {
 
   // --- connections
 
-  /** A new socket of a client: greets it and gives who hears what it says. Never throws for what comes from outside. */
+  /** Greets a new client socket and returns its handlers. Never throws because of external input. */
   accept(socket: Socket, cameBy: ConnectionOrigin | null = null): SocketHandlers {
     return this.#clients.accept(socket, cameBy);
   }
 
-  /** The same for a socket that was accepted or dialled to speak something else. */
+  /** Like `accept`, for an accepted or dialled socket that uses another protocol. */
   open(socket: Socket, sessions: SessionFactory): SocketHandlers {
     return this.#opener.open(socket, sessions) ?? ignoringHandlers;
   }
 
-  /** Of clients. */
+  /** Registers a listener for client connection events. */
   listen(listener: ConnectionListener): void {
     this.#clients.listen(listener);
   }
@@ -202,7 +202,7 @@ export class Broker implements AccountIndexes {
     return opened !== undefined;
   }
 
-  /** Asks one client to go elsewhere. Gives the text of the refusal, or null when it was told. */
+  /** Sends a lame duck INFO to one client. Returns an error message, or null on success. */
   sendLameDuck(cid: number): string | null {
     const opened = this.connections.findClient(cid);
     if (opened === undefined) {
@@ -213,7 +213,7 @@ export class Broker implements AccountIndexes {
       : "client does not support Lame Duck Mode or is not ready to receive the notification";
   }
 
-  /** To all clients that take it: what INFO now says, or that they should go elsewhere. */
+  /** Sends the current INFO, or a lame duck INFO, to all clients that accept asynchronous INFO. */
   sendInfoToAll(isLameDuck: boolean): void {
     for (const { session } of this.connections.clients) {
       session.sendInfo(isLameDuck);
@@ -226,7 +226,7 @@ export class Broker implements AccountIndexes {
     }
   }
 
-  /** Ends every connection and every timer. The fabric is of no use afterwards. */
+  /** Closes every connection and cancels every timer. The fabric cannot be used afterwards. */
   stop(): void {
     this.closeAll(closedReason.serverShutdown);
     this.flushList.flushNow();
@@ -239,7 +239,7 @@ export class Broker implements AccountIndexes {
 
   // --- accounts
 
-  /** What links call it, if it is known here. */
+  /** Looks up an account by the name that links use. Null if it is unknown on this server. */
   accountNamed(name: string): Account | null {
     return this.#deps.accounts.find(name);
   }
@@ -257,7 +257,7 @@ export class Broker implements AccountIndexes {
     return this.#accountByIndex.get(index);
   }
 
-  /** Of clients that belong to no other. */
+  /** The account of clients that belong to no other account. */
   get globalAccount(): Account {
     return this.#deps.accounts.global;
   }
@@ -272,7 +272,7 @@ export class Broker implements AccountIndexes {
     }
   }
 
-  /** All its connections and subscriptions must be gone. */
+  /** All connections and subscriptions of the account must already be closed. */
   closeAccount(account: Account): void {
     const { index } = account;
     for (const listener of this.accountListeners) {
@@ -285,12 +285,12 @@ export class Broker implements AccountIndexes {
     account.close();
   }
 
-  /** The server's own voice in an account. */
+  /** The client through which the server itself publishes and subscribes in an account. */
   internalClient(account: Account): InternalClient {
     return this.internals.of(account.index);
   }
 
-  // --- what can be exchanged while it runs
+  // --- runtime reconfiguration
 
   get limits(): BrokerLimits {
     return this.#limits;
@@ -310,7 +310,7 @@ export class Broker implements AccountIndexes {
     closeSurplus(this);
   }
 
-  /** Users may have changed, and accounts too: the changes are what the registry has already taken over. */
+  /** Applies reloaded users and accounts. `changes` have already been committed to the account registry. */
   applyTenancy(authenticator: Authenticator, changes: AccountChanges | null): void {
     const former = this.#authenticator;
     this.#authenticator = authenticator;
@@ -319,7 +319,7 @@ export class Broker implements AccountIndexes {
     this.flushList.want();
   }
 
-  /** At run time the registry took accounts in or out. */
+  /** Applies accounts that the registry added, changed or removed at run time. */
   applyAccounts(changes: AccountChanges): void {
     renewAccounts(this, changes);
     this.flushList.want();
@@ -332,18 +332,18 @@ export class Broker implements AccountIndexes {
     this.flushList.want();
   }
 
-  /** Does not tell clients: sendInfoToAll does. */
+  /** Does not notify clients; call `sendInfoToAll` for that. */
   applyServerInfo(info: ServerInfo, forWebsockets: ServerInfo = info): void {
     this.#names.cluster = info.cluster;
     this.#clients.applyServerInfo(info, forWebsockets);
   }
 
-  /** Other clusters, the nearest first: services are told of them with who asks. */
+  /** Sets the other clusters, nearest first. Services receive this list in the Nats-Request-Info header. */
   applyAlternates(clusters: readonly string[]): void {
     this.#names.alternates = clusters;
   }
 
-  /** Tracing was switched on or off. */
+  /** Call this after protocol tracing was switched on or off. */
   applyTracing(): void {
     this.#opener.applyTracing();
   }
@@ -366,7 +366,7 @@ export class Broker implements AccountIndexes {
     };
   }
 
-  // --- what connections ask
+  // --- dependencies of connections
 
   #openAdmissions(): Admissions {
     const { fabric, clock, timers, log } = this.#deps;

@@ -1,19 +1,18 @@
-// Tells whoever watches an account what changed of the interest in it, once at the end of each turn. Who listens to what,
-// the fabric knows; accounts that nobody watches cost nothing. Links to other servers are told by the fabric itself, when it
-// is asked here.
+// Notifies the watchers of an account about changes in its subscription interest, at the end of each turn. Accounts without
+// watchers cost nothing. The fabric tracks the interest and, when called from here, advertises it to links itself.
 
 import { TurnBudget, type TurnClock } from "../base/turn-budget.ts";
 import type { AccountIndex, Fabric, InterestChange, SlotIndex } from "../wasm/fabric.ts";
 import type { AccountShare } from "../wasm/links.ts";
 
-/** So many are told in one turn at most, the others in the next. */
+/** The maximum number of changes reported in one turn. The rest follow in the next. */
 const maxChangesPerTurn = 4096;
-/** Told before the time of the turn is looked at. */
+/** The number of changes reported between checks of the turn's time budget. */
 const changesPerClockCheck = 32;
-/** A link that has more than this to read is told what stood here before it only when it has read that. */
+/** While a link has more than this pending, sending it the initial interest is paused. */
 const maxPendingBytes = 1024 * 1024;
 
-/** `isIncomplete` changes name no account and are told to all. */
+/** A change with `isIncomplete` names no account and is sent to all watchers. */
 export type OnInterestChange = (change: InterestChange) => void;
 
 export class InterestFeed {
@@ -22,7 +21,7 @@ export class InterestFeed {
   readonly #whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
   readonly #budget: TurnBudget;
   readonly #watchers: Map<AccountIndex, Set<OnInterestChange>> = new Map();
-  /** Links that are told of interest; true while they were not told all that stood there before them. */
+  /** The links to which interest is advertised. The value is true until the link has been sent all initial interest. */
   readonly #links: Map<SlotIndex, boolean> = new Map();
 
   constructor(
@@ -37,19 +36,19 @@ export class InterestFeed {
     this.#whenWritable = whenWritable;
   }
 
-  /** From now on the link is told who listens here, beginning with what there is. */
+  /** Starts advertising interest to the link, beginning with the existing subscriptions. */
   advertiseToLink(slot: SlotIndex, share?: AccountShare): void {
     this.#fabric.links.tell(slot, share);
     this.#links.set(slot, true);
     this.#wantTurnEnd();
   }
 
-  /** It is about to be closed, or has another beginning. */
+  /** Call this when the link is about to be closed or restarted. */
   forgetLink(slot: SlotIndex): void {
     this.#links.delete(slot);
   }
 
-  /** Changes from now on. Disposing ends that. */
+  /** Reports changes from now on, until the result is disposed of. */
   watch(account: AccountIndex, onChange: OnInterestChange): Disposable {
     let watchers = this.#watchers.get(account);
     if (watchers === undefined) {
@@ -57,7 +56,7 @@ export class InterestFeed {
       this.#watchers.set(account, watchers);
       this.#fabric.watchInterest(account, true);
     }
-    // Its own function, so that one may watch twice.
+    // Wrap the callback, so that the same one can be registered twice.
     const own: OnInterestChange = (change) => onChange(change);
     watchers.add(own);
     return { [Symbol.dispose]: (): void => this.#leave(account, own) };
@@ -71,12 +70,12 @@ export class InterestFeed {
     }
   }
 
-  /** The account is about to be closed. */
+  /** Call this before the account is closed. */
   closeAccount(account: AccountIndex): void {
     this.#watchers.delete(account);
   }
 
-  /** At the end of each turn. */
+  /** Called at the end of each turn. */
   turnEnded(): void {
     if (this.#watchers.size === 0 && this.#links.size === 0) {
       return;

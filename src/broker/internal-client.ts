@@ -1,5 +1,5 @@
-// Publish, subscribe and request from inside the server, in the name of one account. It has no permissions and no
-// connection; what it sends leaves with the flush at the end of the turn.
+// Lets the server itself publish, subscribe and send requests in one account. An internal client has no connection and no
+// permission checks. Its messages are written by the flush at the end of the turn.
 
 import type { Answers } from "../base/answers.ts";
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
@@ -29,30 +29,30 @@ const inboxAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstu
 const inboxLength = 22;
 const noShadows: InternalShadowsOf = () => [];
 
-/** What an internal client needs of the broker. */
+/** The broker services that an internal client uses. */
 export interface InternalDelivery {
   readonly fabric: Fabric;
   readonly router: Router;
   readonly timers: Timers;
   readonly random: Random;
   readonly interests: InterestFeed;
-  /** Outboxes may have been written to: a flush at the end of this turn is wanted. */
+  /** Requests a flush at the end of this turn, because outboxes may have been written to. */
   readonly wantFlush: () => void;
-  /** Who keeps messages, by subscription: for traces. */
+  /** The subscribers that store messages, by subscription. Used by message traces. */
   readonly internalReceivers?: Map<SubscriptionRef, Subscriber>;
-  /** Calls `onRoom` once when the connection takes messages again, is given up, or is closed. */
+  /** Calls `onWritable` once, when the connection accepts messages again, is declared stuck or is closed. */
   readonly whenWritable: (slot: SlotIndex, onWritable: () => void) => void;
 }
 
 export interface InternalPublishOptions {
   readonly reply?: string;
-  /** A whole header block. */
+  /** A complete header block. */
   readonly headers?: Uint8Array;
-  /** The connection in whose name it is published; its echo rule and its request for 503 apply. */
+  /** The connection on whose behalf the message is published. Its echo and no_responders options apply. */
   readonly origin?: SlotIndex;
 }
 
-/** Null when nobody listens, or nobody answered in time. */
+/** Receives null if there are no responders or the request timed out. */
 export type OnReply = (reply: PassingMessage | null) => void;
 
 export class InternalClient implements SubscriptionHome, Disposable {
@@ -72,7 +72,7 @@ export class InternalClient implements SubscriptionHome, Disposable {
     this.#shadowsOf = shadowsOf;
   }
 
-  /** Gives the number of receivers. */
+  /** Returns the number of receivers. */
   publish(
     subject: string,
     body: Uint8Array | string,
@@ -91,14 +91,16 @@ export class InternalClient implements SubscriptionHome, Disposable {
     return count;
   }
 
-  /** The same without strings or objects; receivers may be shown another subject. What comes of it is routed later. */
+  /**
+   * Like `publish`, but allocates no strings or objects and can show receivers another subject. Resulting rows are routed later.
+   */
   deliver(message: OutgoingMessage): number {
     const receivers = this.#delivery.fabric.deliver(this.account, message);
     this.#delivery.wantFlush();
     return receivers;
   }
 
-  /** Messages that are delivered later, each when its ticket is reached. */
+  /** Opens a queue of replies that are delivered later, each when its ticket is reached. */
   openAnswers(): Answers {
     return this.#delivery.fabric.openAnswers(this.account, this.#delivery.wantFlush);
   }
@@ -111,19 +113,19 @@ export class InternalClient implements SubscriptionHome, Disposable {
     return this.#delivery.fabric.hasInterest(this.account, subject);
   }
 
-  /** Whether somebody subscribed to this very subject, not by a pattern: in that queue group; without, in none. */
+  /** Whether there is a literal subscription to this subject in the queue group or, without `queue`, a plain one. */
   hasListener(subject: string, queue = ""): boolean {
     return this.#delivery.fabric.hasListener(this.account, subject, queue);
   }
 
-  /** What changed of the account's interest, told at the end of each turn. */
+  /** Reports changes in the account's interest at the end of each turn. */
   watchInterest(onChange: OnInterestChange): Disposable {
     return this.#delivery.interests.watch(this.account, onChange);
   }
 
   /**
-   * Whether a receiver was too full for something published or delivered from inside since this was asked last: then
-   * `onRoom` is called, once, when it has room again, makes no progress any more, or is gone.
+   * Whether a message from inside the server has met a full receiver since the last call. If so, `onWritable` is called once,
+   * when that receiver has space again, stops making progress or is closed.
    */
   mustWait(onWritable: () => void): boolean {
     const slot = this.#delivery.fabric.takeStall();
@@ -134,12 +136,17 @@ export class InternalClient implements SubscriptionHome, Disposable {
     return true;
   }
 
-  /** The other servers of the cluster are not told: they have somebody of their own, or ask in another account. */
+  /**
+   * Subscribes without advertising to the other servers of the cluster, which have their own subscriber or use another account.
+   */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable {
     return this.subscribe(subject, subscriber, "", interestSource.leafOnly);
   }
 
-  /** Disposing ends the subscription. It gets what stream imports bring, too. Other servers are told of it, unless `source` says no. */
+  /**
+   * Subscribes, including to stream imports, until the result is disposed of. `source` controls whether the interest is
+   * advertised to other servers.
+   */
   subscribe(
     subject: string,
     subscriber: Subscriber,
@@ -169,7 +176,7 @@ export class InternalClient implements SubscriptionHome, Disposable {
     return this.#delivery.router;
   }
 
-  /** The stream imports of the account changed. */
+  /** Call this after the account's stream imports changed. */
   renewShadows(): void {
     for (const subscription of this.#subscriptions) {
       subscription.shadowFor(this.#shadowsOf);
@@ -177,8 +184,8 @@ export class InternalClient implements SubscriptionHome, Disposable {
   }
 
   /**
-   * Exactly one call of onReply: with the first answer, or null. Disposing before that cancels it. With `replyPrefix` the answer
-   * is awaited on a subject below that, which nobody can guess from those of other requests.
+   * Calls `onReply` exactly once, with the first response or null, unless the result is disposed of first. With `replyPrefix`,
+   * the reply subject is that prefix plus a random token that cannot be guessed from other requests.
    */
   request(
     subject: string,
@@ -192,7 +199,7 @@ export class InternalClient implements SubscriptionHome, Disposable {
     return this.#inbox.request(subject, body, timeoutMillis, onReply, headers, replyPrefix);
   }
 
-  /** Ends its requests, which are not answered any more. Subscriptions are their owners' to end. */
+  /** Cancels pending requests without calling back. Subscriptions must be ended by their owners. */
   [Symbol.dispose](): void {
     this.#inbox?.[Symbol.dispose]();
     this.#inbox = null;
@@ -201,17 +208,19 @@ export class InternalClient implements SubscriptionHome, Disposable {
 
 interface PendingRequest {
   readonly onReply: OnReply;
-  /** Its timer, and its subscription if it has one of its own. */
+  /** The request's timer, and its own subscription if it has one. */
   readonly waiting: Disposable;
 }
 
-/** The one wildcard subscription under which requests of a client await their answers, unless they want a secret subject. */
+/**
+ * Receives the responses to an internal client's requests, through one wildcard subscription except for secret reply subjects.
+ */
 class Inbox implements Subscriber, Disposable {
   readonly #client: InternalClient;
   readonly #timers: Timers;
   readonly #random: Random;
   readonly #prefix: string;
-  /** By the subject of the answer. */
+  /** By reply subject. */
   readonly #pending: Map<string, PendingRequest> = new Map();
   readonly #subscription: Disposable;
   #next = 0;

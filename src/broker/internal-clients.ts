@@ -1,4 +1,4 @@
-// The server's own voices, one in each account that needs one.
+// Holds the server's internal clients, one per account, created on first use.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountIndex } from "../wasm/fabric.ts";
@@ -24,14 +24,14 @@ export class InternalClients {
     return client;
   }
 
-  /** The account is about to leave the fabric. */
+  /** Call this before the account is closed in the fabric. */
   close(account: AccountIndex): void {
     this.#delivery.interests.closeAccount(account);
     this.#clients.get(account)?.[Symbol.dispose]();
     this.#clients.delete(account);
   }
 
-  /** What these accounts import is something else now. */
+  /** Call this after the stream imports of these accounts changed. */
   renewShadows(accounts: readonly Account[]): void {
     for (const { index } of accounts) {
       this.#clients.get(index)?.renewShadows();

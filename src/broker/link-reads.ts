@@ -5,7 +5,7 @@ import type { AccountIndex } from "../wasm/fabric.ts";
 import type { Session } from "./session/session.ts";
 
 export class LinkReads {
-  /** On links that carry all accounts. */
+  /** The count for links that carry all accounts. */
   #shared = 0;
   readonly #byAccount: number[] = [];
 

@@ -1,10 +1,10 @@
-// Lets a log line that a crowd of clients causes through once in a while instead of once per client.
+// Rate-limits a log message that many clients cause at once, so that it is not logged once per client.
 
 import type { Clock } from "../ports/clock.ts";
 
-/** The same statement is said again after so long. */
+/** The minimum interval between identical messages. */
 const quietMillis = 1000;
-/** So many statements are remembered; a crowd with different words must not eat the memory. */
+/** Limits the memory used when there are many distinct messages. */
 const maxRememberedMessages = 1000;
 
 export class LogThrottle {
@@ -15,7 +15,7 @@ export class LogThrottle {
     this.#clock = clock;
   }
 
-  /** Whether it may be said now; if so it counts as said. */
+  /** Whether the message may be logged now. If so, it is recorded as logged. */
   allows(statement: string): boolean {
     const now = this.#clock.monotonicMillis();
     const said = this.#loggedAt.get(statement);

@@ -1,5 +1,5 @@
-// A message on its way to a receiver inside the server. PassingMessage reads a handoff row where it lies and is valid
-// until the delivering call returns; KeptMessage is a copy that may stay. Neither knows how bytes came or will leave.
+// Represents a message delivered to a receiver inside the server. PassingMessage reads a handoff row in place and is valid only
+// until the delivering call returns. KeptMessage is a copy that may be retained.
 
 import { byteTextAt } from "../base/byte-text.ts";
 import { ByteTextCache } from "../base/byte-text-cache.ts";
@@ -11,20 +11,20 @@ const noBytes = new Uint8Array(0);
 
 export interface KeptMessage {
   readonly subject: string;
-  /** "" is none. */
+  /** "" if there is none. */
   readonly reply: string;
-  /** The whole header block; empty is none. */
+  /** The complete header block; empty if there is none. */
   readonly headers: Uint8Array;
   readonly body: Uint8Array;
   readonly account: AccountIndex;
   readonly origin: SlotIndex;
 }
 
-/** One object serves all rows: whoever holds on to it after deliver() returned reads another message. */
+/** One object is reused for all rows, so a reference kept after deliver() returns reads a different message. */
 export class PassingMessage {
-  /** Messages that were routed together have the same; 0 is not known. For the router alone to set. */
+  /** The same for all messages routed in one pass; 0 if unknown. Only the router sets it. */
   round = 0;
-  /** All that are being delivered, for receivers that take several together. */
+  /** All rows being delivered, for receivers that process several at once. */
   readonly rows: HandoffRows;
   readonly #subjects: ByteTextCache = new ByteTextCache();
   #row = 0;
@@ -36,7 +36,7 @@ export class PassingMessage {
     this.rows = rows;
   }
 
-  /** For the router alone. */
+  /** Only the router may call this. */
   moveTo(row: number): void {
     this.#row = row;
     this.#isShown = false;
@@ -44,29 +44,29 @@ export class PassingMessage {
     this.#reply = null;
   }
 
-  /** The `count` messages behind it were taken with it: they are not delivered any more. */
+  /** Marks the next `count` rows as consumed together with this one, so that the router skips them. */
   take(count: number): void {
     this.#row += count;
   }
 
-  /** For this delivery `subject` is another one: the message came by an import. Its bytes are those published. */
+  /** Overrides `subject` for this delivery of an imported message. The row's bytes keep the published subject. */
   showAs(subject: string): void {
     this.#subject = subject;
     this.#isShown = true;
   }
 
-  /** Of another row, as `subject` is of this one where nothing else is shown. */
+  /** The published subject of any row. */
   subjectAt(row: number): string {
     const { bytes } = this.rows;
     return this.#subjects.at(bytes, this.rows.subjectStart(row), this.rows.subjectLength(row));
   }
 
-  /** For this delivery, the subject is not the published one. */
+  /** Whether `showAs` overrode the subject for this delivery. */
   get isShown(): boolean {
     return this.#isShown;
   }
 
-  /** The row's number, as fabric.forward wants it. */
+  /** The row number, as needed by fabric.forward. */
   get row(): number {
     return this.#row;
   }
@@ -84,13 +84,13 @@ export class PassingMessage {
     return this.rows.subscription(this.#row);
   }
 
-  /** One character a byte, as the fabric takes it back: no byte is lost. */
+  /** The subject as byte text (one character per byte), which can be passed back to the fabric without loss. */
   get subject(): string {
     this.#subject ??= this.subjectAt(this.#row);
     return this.#subject;
   }
 
-  /** As the subject; "" is none. */
+  /** The reply subject as byte text; "" if there is none. */
   get reply(): string {
     this.#reply ??= byteTextAt(
       this.rows.bytes,
@@ -104,7 +104,7 @@ export class PassingMessage {
     return this.rows.replyLength(this.#row) > 0;
   }
 
-  /** What the sender from inside shows as the subject, where that is another one. */
+  /** The subject that an internal sender chose to show to receivers, or else `subject`. */
   get shownSubject(): string {
     const length = this.rows.shownLength(this.#row);
     return length === 0
@@ -112,7 +112,7 @@ export class PassingMessage {
       : byteTextAt(this.rows.bytes, this.rows.shownStart(this.#row), length);
   }
 
-  // --- the same as ranges of `bytes`, for receivers that make no strings
+  // --- the same fields as ranges of `bytes`, for receivers that avoid creating strings
 
   get bytes(): Uint8Array {
     return this.rows.bytes;
@@ -150,12 +150,12 @@ export class PassingMessage {
     return this.rows.bodyLength(this.#row);
   }
 
-  /** A view of the header block where it lies; empty is none. */
+  /** A view of the header block, without copying; empty if there is none. */
   get headers(): Uint8Array {
     return this.#view(this.rows.headerStart(this.#row), this.rows.headerLength(this.#row));
   }
 
-  /** A view of the body where it lies. */
+  /** A view of the body, without copying. */
   get body(): Uint8Array {
     return this.#view(this.rows.bodyStart(this.#row), this.rows.bodyLength(this.#row));
   }
@@ -181,7 +181,7 @@ export class PassingMessage {
   }
 }
 
-/** A body given as text or bytes, as bytes. */
+/** Encodes a text body as UTF-8, and returns a byte body unchanged. */
 export function messageBytes(body: Uint8Array | string): Uint8Array {
   if (typeof body !== "string") {
     return body;

@@ -42,14 +42,14 @@ function openAdded(broker: Broker, changes: AccountChanges | null): void {
   }
 }
 
-/** Nobody stays in an account that is gone. */
+/** Disconnects all sessions of removed accounts. */
 function expire(broker: Broker, changes: AccountChanges | null): void {
   for (const { connection } of sessionsIn(broker, changes?.removed ?? [])) {
     connection.sendViolation(violation.accountExpired);
   }
 }
 
-/** What accounts take from each other is made anew, and who is gone leaves the fabric. */
+/** Rebuilds imports and shadow subscriptions, and closes removed accounts in the fabric. */
 function reroute(broker: Broker, changes: AccountChanges | null): void {
   if (changes === null) {
     return;
@@ -76,7 +76,7 @@ export function closeUnpinned(broker: Broker): number {
   return unpinned.length;
 }
 
-/** The latest go first. */
+/** Closes the clients in excess of max_connections, newest first. */
 export function closeSurplus(broker: Broker): void {
   const { maxConnections } = broker.limits;
   const surplus = maxConnections > 0 ? broker.connections.clientCount - maxConnections : 0;
@@ -87,7 +87,7 @@ export function closeSurplus(broker: Broker): void {
   }
 }
 
-/** Of an account that has more clients, those on other servers counted, than it may have: the newest go. */
+/** Closes the newest local clients of an account that exceeds its connection limit, counting its clients on other servers too. */
 export function closeAccountSurplus(broker: Broker, account: Account): void {
   const { maxConnections } = account.limits;
   const surplus = account.connections + account.clientsElsewhere - maxConnections;
@@ -102,7 +102,7 @@ export function closeAccountSurplus(broker: Broker, account: Account): void {
   }
 }
 
-/** Of every kind. Most changes are of accounts that nobody uses yet: then nobody is looked at. */
+/** Returns the sessions of every kind in these accounts. The list of accounts is usually empty, and then the scan is skipped. */
 function sessionsIn(broker: Broker, accounts: readonly Account[]): readonly OpenConnection[] {
   const wanted = new Set<Account | null>(accounts);
   return wanted.size === 0

@@ -1,4 +1,5 @@
-// Gives each handoff row to the subscriber its receiver number names. What a subscriber is, the router does not ask.
+// Delivers each handoff row (a message that the fabric passes to TypeScript) to the subscriber registered under its receiver
+// number.
 
 import { assert } from "../base/assert.ts";
 import { markFatal } from "../base/input-guard.ts";
@@ -11,10 +12,10 @@ export class Router {
   readonly linkReads: LinkReads = new LinkReads();
   readonly #fabric: Fabric;
   readonly #message: PassingMessage;
-  /** By receiver number; 0 is never given. */
+  /** By receiver number. 0 is never assigned. */
   readonly #subscribers: (Subscriber | null)[] = [null];
   readonly #free: number[] = [];
-  /** Released while rows may still name them: given out again only when the rows are cleared. */
+  /** Numbers released while rows may still refer to them. They are reused only after the rows are cleared. */
   #released: number[] = [];
   #isRouting = false;
 
@@ -23,14 +24,14 @@ export class Router {
     this.#message = new PassingMessage(fabric.rows);
   }
 
-  /** Gives the receiver number for fabric.subscribeInside. One subscriber may have many subscriptions under it. */
+  /** Returns the receiver number for fabric.subscribeInternal. A subscriber may use one number for many subscriptions. */
   register(subscriber: Subscriber): number {
     const receiver = this.#free.pop() ?? this.#subscribers.length;
     this.#subscribers[receiver] = subscriber;
     return receiver;
   }
 
-  /** The subscriber gets nothing more, not even from rows that wait. */
+  /** The subscriber receives nothing more, not even from pending rows. */
   release(receiver: number): void {
     assert(this.#subscribers[receiver] !== null, "the receiver is not registered");
     this.#subscribers[receiver] = null;
@@ -41,8 +42,8 @@ export class Router {
   }
 
   /**
-   * Delivers all rows, those included that deliveries leave behind, and clears them. Called while it runs, it does
-   * nothing: the running call reaches the new rows.
+   * Delivers all rows, including those that the deliveries produce, and clears them. A nested call does nothing, because the
+   * running call will reach the new rows.
    */
   route(): void {
     const rows = this.#fabric.rows;
@@ -58,7 +59,7 @@ export class Router {
         if (subscriber) {
           message.moveTo(row);
           subscriber.deliver(message);
-          // It may have taken others with it.
+          // The subscriber may have consumed further rows.
           row = message.row;
         }
       }

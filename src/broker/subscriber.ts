@@ -1,22 +1,22 @@
-// What can be delivered to from inside the server. It does not know who delivers, nor over which path.
+// Defines the interface of a message receiver inside the server.
 
 import type { PassingMessage } from "./message.ts";
 
 export interface Subscriber {
   /**
-   * One message, readable until this returns; keep() what must stay. It may publish: those messages are routed after
-   * this call, never inside it. It must not throw for anything a client sent.
+   * Receives one message, which is valid only until this returns; use keep() to retain it. Messages published from here are
+   * routed after this call, never during it. It must not throw for any client input.
    */
   deliver(message: PassingMessage): void;
-  /** Only of who keeps messages: what a trace shall tell of one on this subject. */
+  /** Implemented only by subscribers that store messages. Returns the trace event for a message on this subject. */
   trace?(subject: string): KeptTrace;
 }
 
-/** How a message ends in a stream. */
+/** The trace event for a message that reaches a stream. */
 export interface KeptTrace {
   readonly stream: string;
-  /** As it is kept. */
+  /** The subject under which the message is stored. */
   readonly subject: string;
-  /** Nobody wants it there: it gets a number and is not kept. */
+  /** No consumer has interest, so the message gets a sequence number but is not stored. */
   readonly hasNoInterest: boolean;
 }

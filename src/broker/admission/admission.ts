@@ -1,5 +1,5 @@
-// The admission of one connection: it authenticates the credentials, checks that the account has room, and then holds the
-// identity and the limits that follow from it. Sessions of every kind use it, and implement none of these rules themselves.
+// Admits one connection: it authenticates the credentials, checks the account's connection limit, and then holds the identity and
+// the limits that follow from it. Sessions of every kind use it and implement none of these rules themselves.
 
 import type { Account } from "../../accounts/account.ts";
 import {
@@ -29,9 +29,9 @@ import { Joining, type JoiningState } from "./joining.ts";
 export interface AdmittedSession {
   readonly connection: Connection;
   readonly connectionType: ConnectionType;
-  /** Null until it has joined one. */
+  /** Null until the session has joined an account. */
   readonly account: Account | null;
-  /** It has not authenticated, and may still publish and subscribe because the server did not require that. */
+  /** The session has not authenticated but may publish and subscribe, because the server did not require authentication. */
   readonly isOpenToAll: boolean;
   /** The limit of the account that connections of this kind count against. */
   readonly countsAgainst: "maxConnections" | "maxLeafnodes";
@@ -50,7 +50,7 @@ export interface AdmissionDeps {
   readonly fabric: Pick<Fabric, "slotCounters">;
   readonly log: Log;
   readonly throttle: LogThrottle;
-  /** This and the next one return what is in force now. */
+  /** `authenticator` and `serverLimits` return the values currently in effect. */
   authenticator(): Authenticator;
   serverLimits(): SlotLimits;
   accountNamed(name: string): Account | null;
@@ -70,7 +70,7 @@ export function slotLimitsOf(server: SlotLimits, limits: AccountLimits): SlotLim
 
 export class Admission {
   readonly session: AdmittedSession;
-  /** The challenge in INFO; "" if none is needed. */
+  /** The nonce sent in INFO; "" if none is needed. */
   readonly nonce: string;
   readonly #deps: AdmissionDeps;
   readonly #joining: Joining<AuthResult> = new Joining();
@@ -240,7 +240,7 @@ export class Admission {
     return this.#deps.fabric.slotCounters(this.session.connection.slot).subscriptions;
   }
 
-  // --- changes while it is connected
+  // --- changes while connected
 
   /** Checks the connection against the current authenticator. `former` is the one that accepted it, and may be the same. */
   review(former: Authenticator): void {

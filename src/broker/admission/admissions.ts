@@ -1,5 +1,5 @@
-// The registry of all sessions that belong to one account: clients of every transport, and leaf nodes. Expiry, revocation,
-// reloads and changed limits are applied by walking it.
+// Tracks every session that is bound to a single account: clients of every transport, and leaf nodes. Expiry, revocation, reloads
+// and changed limits are applied by iterating over these sessions.
 
 import type { Account } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
@@ -74,7 +74,7 @@ export class Admissions implements Disposable {
         continue;
       }
       const earlier = counts[countsAgainst].get(account) ?? 0;
-      // A link that this server dialled counts, but would only be dialled again.
+      // A link that this server dialled counts towards the limit but is not closed, because it would only be dialled again.
       const isDialled = countsAgainst === "maxLeafnodes" && admission.identity === null;
       if (!isDialled && isLimitReached(account.limits[countsAgainst], earlier)) {
         admission.exceed(account, violation.maxAccountConnections);

@@ -4,14 +4,14 @@ import { DeadlineQueue } from "../../base/deadline-queue.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** A timer cannot be set much farther. */
+/** The longest single wait, because timers have a maximum delay. */
 const longestWaitMillis = 24 * 60 * 60 * 1000;
 const maxPerTurn = 1000;
 
 export interface ExpiriesDeps {
   readonly clock: Pick<Clock, "wallMillis">;
   readonly timers: Pick<Timers, "after">;
-  /** It is forgotten by then. */
+  /** The deadline has already been removed when this is called. */
   readonly onDue: (id: number) => void;
 }
 
@@ -26,7 +26,7 @@ export class Expiries implements Disposable {
     this.#deps = deps;
   }
 
-  /** At this wall time, in milliseconds; 0 is never. It takes the place of what was set before. */
+  /** Sets the deadline as a wall time in milliseconds, replacing any earlier one. 0 means never. */
   set(id: number, atMillis: number): void {
     if (this.#deadlines.delete(id)) {
       this.#queue.noteDead();

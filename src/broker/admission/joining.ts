@@ -27,7 +27,7 @@ export class Joining<Answer> {
     return this.#state;
   }
 
-  /** Returns an immediate result. Null means that `heard` or `failed` will be called later. */
+  /** Returns an immediate result. Null means that `onResult` or `failed` will be called later. */
   ask(inquiry: Inquiry<Answer>): Answer | null {
     const waiting = new AbortController();
     const answer = inquiry.ask(waiting.signal);

@@ -1,14 +1,15 @@
-// Memory of chunks that were taken in. Left to the collector, every chunk of a busy socket would need fresh pages.
+// Frees the memory of received chunks early. If that were left to the garbage collector, every chunk of a busy socket would need
+// fresh pages.
 
 import { maxChunkBytes } from "../../wasm/ingress.ts";
 
-/** Smaller ones cost less to leave than to give back. */
+/** Smaller chunks are cheaper to leave to the garbage collector. */
 const giveBackBytes = 16 * 1024;
 
-/** The fabric has its own copy: the chunk's memory is free from now on, and the chunk is empty. */
+/** Frees a chunk that the fabric has copied. The chunk may be empty afterwards. */
 export function giveBack(chunk: Uint8Array): void {
-  // First: a small chunk has no buffer before somebody asks for it.
-  // The fabric takes an oversized chunk in parts, and may still refer to the rest.
+  // Check the length first, because reading `buffer` of a small chunk allocates one. The fabric ingests an oversized chunk in
+  // parts and may still refer to the rest.
   if (chunk.length < giveBackBytes || chunk.length > maxChunkBytes) {
     return;
   }

@@ -1,5 +1,5 @@
-// Slots of connections that are over. One with very many subscriptions takes several turns to be rid of them; nothing reaches
-// it meanwhile.
+// Releases the slots of closed connections. Removing very many subscriptions takes several turns, during which nothing is
+// delivered to the slot.
 
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
@@ -7,7 +7,7 @@ import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 export class ClosingSlots {
   readonly #fabric: Pick<Fabric, "closeSlot">;
   readonly #work: TurnWork;
-  /** Those with subscriptions left. */
+  /** The slots that still have subscriptions. */
   readonly #slots: Set<SlotIndex> = new Set();
 
   constructor(fabric: Pick<Fabric, "closeSlot">, work: TurnWork) {
@@ -22,7 +22,7 @@ export class ClosingSlots {
     }
   }
 
-  /** At once: an account that they may have subscriptions in goes. */
+  /** Releases all slots immediately. Needed before closing an account in which they may have subscriptions. */
   finish(): void {
     for (const slot of this.#slots) {
       while (!this.#fabric.closeSlot(slot)) {}
@@ -30,7 +30,7 @@ export class ClosingSlots {
     this.#slots.clear();
   }
 
-  /** Gives whether there is more to do. */
+  /** Returns whether there is more to do. */
   #goOn(slot: SlotIndex): boolean {
     while (this.#slots.has(slot)) {
       if (this.#fabric.closeSlot(slot)) {

@@ -1,4 +1,4 @@
-// What connections need of the rest of the broker, as one interface. Only types: who fulfils it stands in broker.ts.
+// Declares what connections need from the rest of the broker. broker.ts provides the implementation.
 
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -13,7 +13,7 @@ import type { FlushList } from "./flush-list.ts";
 import type { Lingering } from "./lingering.ts";
 import type { SlowConsumers } from "./slow-consumer.ts";
 
-/** What all connections of a broker share. */
+/** The dependencies shared by all connections of a broker. */
 export interface ConnectionDeps {
   readonly fabric: Fabric;
   readonly router: Router;
@@ -24,12 +24,14 @@ export interface ConnectionDeps {
   readonly lingering: Lingering;
   readonly closingSlots: ClosingSlots;
   readonly wheel: DeadlineWheel<Connection>;
-  /** Publishers whose messages make much work, each of them for a while. */
+  /** Shares the time of a turn among publishers whose messages cause much work. */
   readonly publishing: TurnWork;
   connectionOf(slot: SlotIndex): Connection | undefined;
-  /** Called while the slot still stands, so that its numbers can be read. Gives what to do when it is gone. */
+  /**
+   * Called while the slot is still open, so that its counters can be read. Returns a callback to run after the slot is closed.
+   */
   onClosing(connection: Connection, reason: ClosedReason): () => void;
   onSlowConsumer(connection: Connection, reason: ClosedReason): void;
-  /** A publisher was made to wait. */
+  /** Called when a publisher is stalled. */
   onStall(): void;
 }

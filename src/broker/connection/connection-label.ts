@@ -1,4 +1,4 @@
-// How log lines name a connection: where it comes from, its number, and what its session knows of the client.
+// Formats the label of a connection in log messages: its remote address, its ID, and the client details known to its session.
 
 import type { Log } from "../../ports/log.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
@@ -7,7 +7,7 @@ import type { Session, SessionKind } from "../session/session.ts";
 import type { Connection } from "./connection.ts";
 import type { OpenConnection } from "./connection-registry.ts";
 
-/** The name of its connections' numbers, and its own. */
+/** For each session kind, the log names of its connection ID and of the kind. */
 const namesOf: Readonly<Record<SessionKind, { readonly id: string; readonly kind: string }>> = {
   client: { id: "cid", kind: "Client" },
   mqtt: { id: "mid", kind: "Client" },
@@ -16,7 +16,7 @@ const namesOf: Readonly<Record<SessionKind, { readonly id: string; readonly kind
   leafnode: { id: "lid", kind: "Leafnode" },
 };
 
-/** Links to other servers are worth more than a line for debugging. */
+/** Links to other servers are logged at notice level, clients at debug level. */
 export function logClosing(
   log: Log,
   { connection, session }: OpenConnection,
@@ -25,7 +25,7 @@ export function logClosing(
   const { kind } = namesOf[session.kind];
   if ("remoteName" in session) {
     const { remoteName } = session;
-    // The other server may call itself anything.
+    // The remote name is untrusted, so quote it unless it is printable ASCII.
     const shown = /^[\x21-\x7e]*$/.test(remoteName) ? remoteName : goQuote(remoteName);
     const whose = remoteName === "" ? "" : ` - Remote: ${shown}`;
     log.notice(`${connection.label} - ${kind} connection closed: ${reason}${whose}`);

@@ -1,5 +1,5 @@
-// Makes connections of sockets, accepted or dialled, for sessions of every kind: each gets a slot in the fabric, a session
-// and a place among the others. What it speaks, who brings the factory knows.
+// Turns accepted or dialled sockets into connections. Each gets a slot in the fabric, a session and an entry in the registry. The
+// caller's session factory determines the protocol.
 
 import { ServerError } from "../../base/server-error.ts";
 import type { Log } from "../../ports/log.ts";
@@ -12,7 +12,7 @@ import type { ConnectionDeps } from "./connection-deps.ts";
 import type { ConnectionOrigin } from "./connection-origin.ts";
 import type { ConnectionRegistry, OpenConnection } from "./connection-registry.ts";
 
-/** For a socket that got no connection. */
+/** Handlers for a socket that did not get a connection. */
 export const ignoringHandlers: SocketHandlers = {
   data: (): void => undefined,
   drain: (): void => undefined,
@@ -20,11 +20,11 @@ export const ignoringHandlers: SocketHandlers = {
 };
 
 export interface OpenerDeps {
-  /** What each connection is given. */
+  /** Passed to every connection. */
   readonly shared: ConnectionDeps;
   readonly connections: ConnectionRegistry;
   readonly traceLimits: () => TraceLimits;
-  /** For sessions that do not say what their slots may do. */
+  /** The default for session factories that supply no slot options. */
   readonly slotOptions: () => SlotOptions;
 }
 
@@ -37,7 +37,7 @@ export class ConnectionOpener {
     this.#log = deps.shared.log;
   }
 
-  /** Greets the peer. Null when the fabric has no room: the socket is ended. */
+  /** Opens the connection and greets the peer. If the fabric cannot allocate a slot, ends the socket and returns null. */
   open(
     socket: Socket,
     sessions: SessionFactory,
@@ -60,7 +60,7 @@ export class ConnectionOpener {
     return connection;
   }
 
-  /** Tracing was switched on or off. */
+  /** Call this after protocol tracing was switched on or off. */
   applyTracing(): void {
     for (const opened of this.#deps.connections.open) {
       opened.connection.trace = this.#traceOf(opened);
@@ -78,7 +78,7 @@ export class ConnectionOpener {
     }
   }
 
-  /** It reads the lines that the fabric reads; what has another decoder it would not understand. */
+  /** The trace parses only the protocol that the fabric parses, so sessions with their own decoder are not traced. */
   #traceOf({ connection, session }: OpenConnection): ProtocolTrace | null {
     const label = (): string => connection.label;
     return this.#log.isTrace && session.decoder === undefined

@@ -1,9 +1,9 @@
-// How a client came in when it was not by plain TCP, and what it brought along before it said a word.
+// Describes how a client connected if not by plain TCP, and any credentials that its transport supplied before CONNECT.
 
 import type { TlsSession } from "../../ports/tls.ts";
 import type { ConnectOptions } from "../../protocol/connect-options.ts";
 
-/** "" is not given. */
+/** "" means not supplied. */
 export interface OfferedCredentials {
   readonly jwt: string;
   readonly user: string;
@@ -12,11 +12,11 @@ export interface OfferedCredentials {
 }
 
 export interface ConnectionOrigin {
-  /** They stand in for what CONNECT leaves out. */
+  /** Used for the fields that CONNECT omits. */
   readonly credentials: OfferedCredentials;
-  /** Whom a proxy asked for; "" when nobody told. Log lines show it, nothing trusts it. */
+  /** The client address reported by a proxy, or "". It is only logged and never trusted. */
   readonly forwardedAddress: string;
-  /** Null: in clear, or by a proxy that ended the encryption. */
+  /** Null for plaintext, or if a proxy terminated TLS. */
   readonly tls: TlsSession | null;
   /** Set for a dashboard session, which uses an in-process pipe but acts for a browser on the network. */
   readonly dashboard?: { requiresSecret(): boolean };

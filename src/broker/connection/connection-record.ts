@@ -1,4 +1,4 @@
-// What is told of a connection, while it is open and after it closed: plain records with nothing secret in them.
+// Defines the records that describe open and closed connections in monitoring and events. They contain no secrets.
 
 import type { Identity } from "../../auth/identity.ts";
 import type { TlsSession } from "../../ports/tls.ts";
@@ -10,10 +10,10 @@ export interface MessageCount {
   readonly bytes: number;
 }
 
-/** Received and sent are seen from the server. */
+/** `received` and `sent` are from the server's point of view. */
 export interface ConnectionRecord {
   readonly id: number;
-  /** Left out: a client. */
+  /** Omitted for clients. */
   readonly kind?: "Leafnode";
   readonly type: "nats" | "websocket" | "mqtt";
   /** "" and 0 for a connection inside the process. */
@@ -21,7 +21,7 @@ export interface ConnectionRecord {
   readonly port: number;
   readonly startNanos: bigint;
   readonly lastActivityNanos: bigint;
-  /** 0 when it was not measured yet. */
+  /** 0 until it has been measured. */
   readonly rttNanos: number;
   readonly pendingBytes: number;
   readonly received: MessageCount;
@@ -31,36 +31,36 @@ export interface ConnectionRecord {
   readonly name: string;
   readonly language: string;
   readonly version: string;
-  /** The user name or public nkey it named; "[REDACTED]" for a token, "" for none. */
+  /** The user name or public nkey that the client sent; "[REDACTED]" for a token, "" for none. */
   readonly user: string;
   readonly account: string;
-  /** "" unless it speaks MQTT. */
+  /** The MQTT client ID; "" for other protocols. */
   readonly mqttClient: string;
   readonly token?: JwtDetails | undefined;
-  /** The key of the trusted proxy that it came through; "" is none. */
+  /** The key of the trusted proxy that the connection came through, or "". */
   readonly proxy?: string | undefined;
-  /** Null: it speaks in clear. */
+  /** Null for plaintext connections. */
   readonly tls: (TlsSession & { readonly isHandshakeFirst: boolean }) | null;
 }
 
 export interface SubscriptionRecord {
   readonly subject: string;
-  /** "" is none. */
+  /** "" for a plain subscription. */
   readonly queue: string;
   readonly sid: string;
   readonly delivered: number;
-  /** 0 is no limit. */
+  /** The auto-unsubscribe limit; 0 means none. */
   readonly max: number;
 }
 
 export interface ClosedConnectionRecord extends ConnectionRecord {
   readonly stopNanos: bigint;
   readonly reason: string;
-  /** What it was subscribed to when it closed. */
+  /** The subscriptions that the connection had when it closed. */
   readonly subscriptionList: readonly SubscriptionRecord[];
 }
 
-/** The last word on a connection, with what it was subscribed to. */
+/** Builds the final record of a connection, including its subscriptions. */
 export function closedRecordOf(
   record: ConnectionRecord,
   subscriptions: readonly SubscriptionDetail[],
@@ -73,7 +73,7 @@ export function closedRecordOf(
   return { ...record, stopNanos, reason, subscriptionList };
 }
 
-/** What tokens say of a client and its account. */
+/** Details from the JWTs of a client and its account. */
 export interface JwtDetails {
   readonly accountName: string;
   /** The key that signed the user. */
@@ -81,7 +81,7 @@ export interface JwtDetails {
   readonly tags: readonly string[];
 }
 
-/** A service that says who somebody is signs for nobody else. */
+/** The issuer is left empty for users authorized by an auth callout. */
 export function jwtDetailsOf(identity: Identity | null): JwtDetails | undefined {
   const token = identity?.token ?? null;
   return token === null
@@ -93,14 +93,14 @@ export function jwtDetailsOf(identity: Identity | null): JwtDetails | undefined 
       };
 }
 
-/** What a session knows of its client. */
+/** The client details known to a session. */
 export interface ClientDetails {
   readonly name: string;
   readonly language: string;
   readonly version: string;
   readonly user: string;
   readonly account: string;
-  /** Of who came by a token. */
+  /** Set only for clients authenticated by JWT. */
   readonly token?: JwtDetails | undefined;
   readonly proxy?: string;
 }

@@ -1,5 +1,5 @@
-// All open connections by id and by slot, whatever is spoken over them; those of clients apart, with a ring of the clients
-// that left lately. It keeps and finds; it judges nothing.
+// Indexes all open connections by ID and by slot, keeping clients separate from links, and holds a ring buffer of recently closed
+// connections.
 
 import { assert } from "../../base/assert.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
@@ -8,19 +8,19 @@ import type { Session } from "../session/session.ts";
 import type { Connection } from "./connection.ts";
 import type { ClosedConnectionRecord, ConnectionRecord } from "./connection-record.ts";
 
-/** Who wants to know of clients. The record is the connection's last word when it ended. */
+/** Receives client connection events. After a close, the record is the connection's final state. */
 export interface ConnectionListener {
-  /** It was authenticated and counts in its account. */
+  /** The client was authenticated and joined its account. */
   onConnected(record: ConnectionRecord): void;
-  /** It was connected, and has ended. */
+  /** A client that was reported as connected has closed. */
   onDisconnected(record: ClosedConnectionRecord): void;
-  /** It was refused and is about to be closed. */
+  /** The client was rejected and is about to be closed. */
   onAuthenticationFailed(record: ConnectionRecord, reason: string): void;
-  /** It was never connected, and has ended. */
+  /** A client that was never reported as connected has closed. */
   onRefusedClosed(record: ClosedConnectionRecord): void;
 }
 
-/** An open connection with what is spoken over it. */
+/** An open connection and its session. */
 export interface OpenConnection {
   readonly connection: Connection;
   readonly session: Session;
@@ -39,7 +39,7 @@ export class ConnectionRegistry {
   readonly #bySlot: (OpenConnection | undefined)[] = [];
   readonly #clients: Map<number, OpenClient> = new Map();
   readonly #links: Set<OpenConnection> = new Set();
-  /** A ring: once full, the oldest stands at #oldest. */
+  /** A ring buffer. Once it is full, the oldest record is at index `#oldest`. */
   #closed: ClosedConnectionRecord[] = [];
   #oldest = 0;
   #maxClosedConnections: number;
@@ -80,13 +80,13 @@ export class ConnectionRegistry {
     return this.#bySlot[slot];
   }
 
-  /** Whatever is spoken over it. Those of clients are found at once; of the others there are few. */
+  /** Finds a connection of any kind. Clients are looked up by ID; links are few, so they are scanned. */
   find(cid: number): OpenConnection | undefined {
     const isMeant = ({ connection }: OpenConnection): boolean => connection.cid === cid;
     return this.#clients.get(cid) ?? this.#links.values().find(isMeant);
   }
 
-  /** In the order they came. */
+  /** Oldest first. */
   get open(): Iterable<OpenConnection> {
     return this.#open;
   }
@@ -95,7 +95,7 @@ export class ConnectionRegistry {
     return this.#open.size;
   }
 
-  /** Those of other servers, in the order they came. */
+  /** The connections to other servers, oldest first. */
   get links(): Iterable<OpenConnection> {
     return this.#links;
   }
@@ -111,7 +111,7 @@ export class ConnectionRegistry {
     return opened !== undefined && isClient(opened) ? opened : undefined;
   }
 
-  /** In the order they came. */
+  /** Oldest first. */
   get clients(): Iterable<OpenClient> {
     return this.#clients.values();
   }
@@ -120,7 +120,7 @@ export class ConnectionRegistry {
     return this.#clients.size;
   }
 
-  /** All that ever were. */
+  /** The number of client connections since startup. */
   get totalClients(): number {
     return this.#totalClients;
   }

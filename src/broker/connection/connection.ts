@@ -1,5 +1,5 @@
-// One socket from open to closed: bytes in through the fabric, bytes out of its outbox, holding, draining and the last
-// words. It knows no protocol beyond the outcomes of the fabric; its session does.
+// Manages one socket from open to close: it passes input to the fabric, writes the outbox, applies backpressure and sends the
+// final bytes on close. It acts only on the fabric's outcomes; the session implements the protocol.
 
 import { containedError } from "../../base/input-guard.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
@@ -21,11 +21,14 @@ import type { ConnectionHandshake } from "./handshake.ts";
 import type { ProxyAddress } from "./proxy-protocol.ts";
 import type { BlockedState, Receiver, Waiter, WriteLimits } from "./slow-consumer.ts";
 
-/** A chunk not longer than a PING keeps a connection from being pinged but is not activity; a PONG is neither. */
+/** A chunk no longer than a PING postpones the next keepalive PING but does not count as activity. A PONG does neither. */
 const pingLength = 6;
 const letterO = 0x4f;
 
-/** So many rows from one chunk are worth a flush before the rest of it is taken; who sent still more has enough to do. */
+/**
+ * After this many handoff rows from one chunk, output is flushed before the rest is processed. Later flushes are rarer, because a
+ * client that sent still more has enough to do.
+ */
 const firstPartRows = 128;
 const laterPartRows = 1024;
 
@@ -35,36 +38,36 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   readonly cameBy: ConnectionOrigin | null;
   readonly startWallMillis: number;
   readonly startMillis: number;
-  /** When bytes last came, of the monotonic clock: silence is measured from here. */
+  /** The monotonic time of the last input. Keepalive measures silence from here. */
   lastInMillis: number;
-  /** When it last said or was told more than a PING. */
+  /** The monotonic time at which more than a PING was last received or sent. */
   lastActiveMillis: number;
-  /** For the wheel. */
+  /** Maintained by the deadline wheel. */
   dueTick = 0;
-  /** While the socket is full. */
+  /** Set while the socket is full. */
   blockedState: BlockedState | null = null;
-  /** Of a link that has its own. */
+  /** Set for a link that has its own write limits. */
   writeLimits: WriteLimits | null = null;
-  /** Another one when it turns to TLS. */
+  /** Replaced when the connection is upgraded to TLS. */
   socket: Socket;
-  /** Null: it speaks in clear. */
+  /** Null for plaintext. */
   tls: TlsSession | null;
-  /** The client was greeted behind the handshake. */
+  /** Whether INFO was sent after the TLS handshake. */
   isTlsFirst = false;
-  /** As a proxy told it; null is the socket's own. */
+  /** The address from the PROXY protocol header. If null, the socket's address applies. */
   proxiedAddress: ProxyAddress | null = null;
   /** How often publishers had to wait for this connection. */
   stalls = 0;
   /** The last measured round trip; 0 before CONNECT. */
   roundTripMillis = 0;
-  /** When the last PING was sent, of the monotonic clock; 0 is never. */
+  /** The monotonic time of the last PING sent; 0 if there was none. */
   pingedAtMillis = 0;
-  /** PINGs that were not answered yet. */
+  /** The number of unanswered PINGs. */
   pingsOut = 0;
   readonly #deps: ConnectionDeps;
   #decoder: Decoder;
   #session: Session | null = null;
-  /** Bytes stand in the slot, or wait here, until goOn(). */
+  /** While held, input stays in the slot or in `#waiting` until goOn(). */
   #isHeld = false;
   #isPutOff = false;
   #isPaused = false;
@@ -74,7 +77,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
   #waiting: Uint8Array[] | null = null;
   #finalWrites: FinalWrites | null = null;
   #trace: ProtocolTrace | null = null;
-  /** Until the client has entered. */
+  /** Set until the PROXY and TLS phases are complete. */
   #handshake: ConnectionHandshake | null = null;
 
   constructor(
@@ -143,7 +146,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return this.startWallMillis + (this.lastActiveMillis - this.startMillis);
   }
 
-  /** As log lines name it: address, cid and what the session knows of the client. */
+  /** The label in log messages: address, cid and the client details known to the session. */
   get label(): string {
     return connectionLabel(this, this.#session);
   }
@@ -152,7 +155,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#trace = trace;
   }
 
-  // --- what the socket tells
+  // --- socket events
 
   data(chunk: Uint8Array): void {
     if (this.#isClosed) {
@@ -188,7 +191,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** For the socket alone; everybody else calls closeFor. */
+  /** Only the socket calls this. All other callers use `closeFor`. */
   close(error?: Error): void {
     this.#isGone = true;
     this.#finalWrites = null;
@@ -201,14 +204,14 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   // --- bytes in
 
-  /** Takes no more bytes until goOn(): an op of this connection waits for a decision, or its receiver for room. */
+  /** Stops processing input until goOn(), because an operation awaits a decision or a receiver is full. */
   hold(): void {
     this.#decoder.hold(this.slot);
     this.#isHeld = true;
     this.#setPaused(true);
   }
 
-  /** Goes on behind what held it. */
+  /** Resumes processing input after hold(). */
   goOn(): void {
     if (!this.#isHeld || this.#isClosed) {
       return;
@@ -247,7 +250,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     router.linkReads.note(this.#session);
     while (goesOn) {
       const rows = fabric.rows.count;
-      // Another decoder than the fabric says so when what it published is routed already.
+      // A decoder other than the fabric returns `outcome.rows` even if its publishes have already been routed.
       let mayStall = rows > 0 || next === outcome.rows;
       if (rows > 0) {
         router.route();
@@ -259,7 +262,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       }
       goesOn = !this.#isClosed && next !== outcome.done && this.#actOn(next);
       if (next === outcome.op) {
-        // A mapped or traced publish leaves rows as well, or has routed them.
+        // A mapped or traced publish also produces rows, or has already routed them.
         router.route();
         mayStall = true;
       }
@@ -277,14 +280,19 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     flushList.want();
   }
 
-  /** Rows of this connection went on to others, perhaps into other accounts: it waits for who is full there too. */
+  /**
+   * Routing may have forwarded this connection's messages, possibly into other accounts. Stalls it if a receiver there is full.
+   */
   #waitsForRouted(): boolean {
     const full = this.#deps.fabric.takeStall();
     const mayWait = full !== noSlot && !this.#isClosed && !this.#isHeld && !this.#mustSendViolation;
     return mayWait && this.#waitsFor(full);
   }
 
-  /** Whether the messages so far made work for the whole turn: others have theirs before the rest is taken. */
+  /**
+   * If the turn's budget is used up, holds the connection so that others run before the rest of its input. Returns whether it
+   * did.
+   */
   #waitsForTurn(after: Outcome): boolean {
     const { publishing, flushList } = this.#deps;
     const isBehind = after === outcome.flush && flushList.isBehind;
@@ -297,7 +305,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     return isOver;
   }
 
-  /** Whether the rest of the bytes may be taken. */
+  /** Returns whether the rest of the input may be processed. */
   #actOn(what: Outcome): boolean {
     if (what === outcome.op) {
       const result = this.#decide();
@@ -326,7 +334,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.closeFor(closedReason.protocolViolation);
   }
 
-  /** Whether this connection now waits for that receiver, which was found full. */
+  /** Stalls this connection, if necessary, for a receiver that was found full. Returns whether processing must stop. */
   #waitsFor(slot: SlotIndex): boolean {
     const { slowConsumers } = this.#deps;
     const receiver = this.#deps.connectionOf(slot);
@@ -354,7 +362,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** What the client says counts from now on; `rest` it said already. */
+  /** Ends the handshake and starts protocol processing. `rest` is input that has already arrived. */
   enter(rest: Uint8Array): void {
     this.#handshake = null;
     this.#session?.awaitPeer();
@@ -365,7 +373,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
 
   // --- bytes out
 
-  /** Behind all that waits; leaves with the flush at the end of the turn. */
+  /** Appends to the outbox, which is flushed at the end of the turn. */
   write(bytes: Uint8Array): void {
     if (!this.#isClosed) {
       this.#deps.fabric.write(this.slot, bytes);
@@ -416,7 +424,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Gives the count taken, -1 when the socket is closed. */
+  /** Returns the number of bytes that the socket accepted, or -1 if it is closed. */
   #writeBlock(length: number): number {
     const { fabric } = this.#deps;
     const bytes = fabric.outboxBytes(this.slot);
@@ -445,9 +453,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     this.#deps.onSlowConsumer(this, closedReason.slowConsumerWriteDeadline);
   }
 
-  // --- the end
+  // --- deadlines and closing
 
-  /** The session is asked what to do after so long; a later call replaces an earlier one. */
+  /** Schedules `onDue` after this delay, replacing any earlier deadline. */
   dueAfter(millis: number): void {
     this.#deps.wheel.set(this, this.#deps.clock.monotonicMillis() + millis);
   }
@@ -460,7 +468,7 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Tells the client of its violation, and closes if the violation does. */
+  /** Sends the -ERR for a violation, and closes the connection if the violation requires it. */
   sendViolation(result: Violation): void {
     if (!result.closes || result.isSent) {
       this.write(errorLine(result));
@@ -470,7 +478,9 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
     }
   }
 
-  /** Ends the connection: at once for all who ask, and gently on the wire. The first reason counts. */
+  /**
+   * Closes the connection: immediately for the rest of the server, and gracefully on the wire. Only the first reason is recorded.
+   */
   closeFor(reason: ClosedReason): void {
     if (this.#isClosed) {
       return;
@@ -498,12 +508,12 @@ export class Connection implements SocketHandlers, FlushTarget, Receiver, Waiter
       this.socket.end(reason);
       return;
     }
-    // Unread bytes in the kernel would turn our FIN into a reset, and the last words would be lost.
+    // Keep reading: unread bytes in the kernel would turn the FIN into a reset, and the peer would lose the final writes.
     this.#setPaused(false);
     this.#sendFinalWrites(new FinalWrites(finalBytes, reason));
   }
 
-  /** What the socket does not take, since the slot will be gone. */
+  /** Copies out the bytes that the socket does not accept now, because the slot is about to be closed. */
   #takeFinalWrites(): Uint8Array[] {
     const write = (length: number): number => this.#writeBlock(length);
     return takeFinalWrites(this.#deps.fabric, this.slot, this.blockedState !== null, write);

@@ -1,15 +1,15 @@
-// One timer for the deadlines of all connections: buckets of items by due tick. An item is in at most one bucket, so
-// a connection without business costs one field here and no timer. Who came together is due together: what the turn has no
-// time for is done in the next ones. It does not know what is due.
+// Serves the deadlines of all connections with one timer, using buckets of items by due tick. An item is in at most one bucket,
+// so an idle connection costs one field and no timer. Connections opened together are due together, so due items are spread over
+// several turns if necessary.
 
 import type { TurnClock } from "../../base/turn-budget.ts";
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Timers } from "../../ports/timers.ts";
 
-/** Items of one turn: what is done for them may make as many writes at its end. */
+/** The maximum number of items handled in one turn. Each may cause a write at the end of the turn. */
 const maxDuePerTurn = 250;
 
-/** Held by whoever waits in a wheel; the wheel alone writes it. 0 is not waiting. */
+/** Only the wheel writes `dueTick`. 0 means that the item has no deadline. */
 export interface WheelItem {
   dueTick: number;
 }
@@ -21,7 +21,7 @@ export class DeadlineWheel<Item extends WheelItem> {
   readonly #onDue: (item: Item, nowMillis: number) => void;
   readonly #work: TurnWork;
   readonly #buckets: Map<number, Set<Item>> = new Map();
-  /** Their tick is over, and some of their items wait for a turn. */
+  /** Expired buckets whose remaining items wait for a later turn. */
   #due: Set<Item>[] = [];
   #armedTick = 0;
   #timer: Disposable | null = null;
@@ -40,7 +40,7 @@ export class DeadlineWheel<Item extends WheelItem> {
     this.#onDue = onDue;
   }
 
-  /** Not before `atMillis` of the monotonic clock, at most a tick later. Replaces the item's deadline. */
+  /** Replaces the item's deadline. It fires no earlier than the monotonic time `atMillis`, and up to one tick later. */
   set(item: Item, atMillis: number): void {
     const tick = Math.max(1, Math.ceil(atMillis / this.#tickMillis));
     if (item.dueTick === tick) {
@@ -99,19 +99,19 @@ export class DeadlineWheel<Item extends WheelItem> {
     if (!isAtWork) {
       this.#work.begin(() => this.#doDue());
     }
-    // What was set meanwhile may have armed an earlier tick.
+    // A callback may have set a deadline and armed an earlier tick.
     if (next > 0 && (this.#armedTick === 0 || next < this.#armedTick)) {
       this.#arm(next);
     }
   }
 
-  /** As many as the turn has time for. Gives whether there are more. */
+  /** Handles as many due items as the turn allows. Returns whether there may be more. */
   #doDue(): boolean {
     let left = maxDuePerTurn;
     for (let bucket = this.#due[0]; bucket !== undefined; bucket = this.#due[0]) {
       for (const item of bucket) {
         bucket.delete(item);
-        // It may have been cleared or put off meanwhile.
+        // The deadline may have been cleared or postponed in the meantime.
         if (item.dueTick > 0 && item.dueTick <= this.#nowTick()) {
           item.dueTick = 0;
           this.#onDue(item, this.#clock.monotonicMillis());

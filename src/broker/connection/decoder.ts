@@ -1,18 +1,19 @@
-// Who turns a peer's bytes into what they mean. The fabric is one, for what is parsed in WASM; a protocol that is read in
-// TypeScript brings its own.
+// Defines the interface for parsing a peer's input. The fabric implements it for the protocols parsed in WASM; a protocol parsed
+// in TypeScript supplies its own decoder.
 
 import type { Outcome, SlotIndex } from "../../wasm/fabric.ts";
 
 export interface Decoder {
-  /** It reads on in a chunk after ingest returned. Otherwise the chunk's memory is given back then. */
+  /** Whether the decoder still reads a chunk after `ingest` returns. If not, the chunk's memory is freed at that point. */
   readonly keepsChunks?: boolean;
   /**
-   * Takes a chunk; never called before the one before it is `done`. Whoever published says `rows` and is resumed when that is
-   * routed and has room: after each message, or after some. Who has to ask somebody holds the connection and says `done`.
+   * Processes a chunk; never called before the previous one is `done`. After publishing one or more messages, the decoder returns
+   * `rows` and is resumed once they are routed and the receivers have space. To wait for an asynchronous result, it holds the
+   * connection and returns `done`.
    */
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome;
-  /** Goes on behind what it said last. */
+  /** Continues after the last outcome. */
   resume(slot: SlotIndex): Outcome;
-  /** The connection waits: others are read before resume(slot). */
+  /** The connection is being held, so other connections are read before resume(slot). */
   hold(slot: SlotIndex): void;
 }

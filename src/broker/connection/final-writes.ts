@@ -1,13 +1,14 @@
-// The bytes a closed connection still owes its peer: copied out of its outbox, written as the socket takes them.
+// Sends the output that is still pending when a connection closes. It is copied from the outbox and written as the socket accepts
+// it.
 
 import type { Socket } from "../../ports/network.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 
-/** Of a blocked connection, so much is copied to be said after its end; one that owes more is cut short. */
+/** The most that is copied for a blocked connection. If more is pending, all of it is discarded. */
 const maxFinalWriteBytes = 1024 * 1024;
 
-/** After these the socket takes nothing more, or should not be waited for. */
+/** Close reasons after which the socket accepts no more data or should not be waited for. */
 export const withoutFinalWrites: ReadonlySet<ClosedReason> = new Set([
   closedReason.readError,
   closedReason.writeError,
@@ -26,7 +27,7 @@ export class FinalWrites {
     this.reason = reason;
   }
 
-  /** Whether nothing is left to say. A closed socket ends it too. */
+  /** Returns true when everything is written or the socket is closed. */
   write(socket: Socket): boolean {
     for (;;) {
       const block = this.#blocks[0];
@@ -48,7 +49,10 @@ export class FinalWrites {
   }
 }
 
-/** Empties an outbox: `write` is offered its blocks, by their length, and what it does not take is copied. */
+/**
+ * Empties an outbox. `write` is called with the length of each block, and the bytes that it does not accept are copied and
+ * returned.
+ */
 export function takeFinalWrites(
   fabric: Fabric,
   slot: SlotIndex,

@@ -1,23 +1,22 @@
-// At the end of a turn, writes every outbox that was touched, once; and in the middle of one when the fabric asks.
-// Which connection a slot is, the list is told; what a write does to it, the connection knows. Who is owed very much shares
-// what may leave in a turn.
+// Flushes every touched outbox once at the end of a turn, and during a turn when the fabric requests it. The connections perform
+// the writes. Those with large backlogs share a write budget per turn.
 
 import type { Timers } from "../../ports/timers.ts";
 import { type Fabric, noSlot, type SlotIndex } from "../../wasm/fabric.ts";
 import type { Router } from "../router.ts";
 
-/** Who has no more than this to say says it at once. */
+/** A connection with at most this much pending is flushed regardless of the budget. */
 const quickBytes: number = 64 * 1024;
-/** Others together may write so much in one turn: the system copies it while everybody waits. */
+/** The write budget per turn. The kernel copies the bytes while the event loop is blocked. */
 export const maxWriteBytesPerTurn: number = 2 * 1024 * 1024;
 
 export interface FlushTarget {
   readonly slot: SlotIndex;
-  /** Writes what waits until the socket takes no more, or its share of the turn is over. */
+  /** Writes pending bytes until the socket is full or the turn's budget is used up. */
   flush(): void;
-  /** Writes what waits until the socket takes no more, if it is worth trying. */
+  /** Like `flush`, but may skip a socket that is unlikely to accept anything. */
   flushTouched(): void;
-  /** More waited than is allowed: a slow consumer. */
+  /** Called when the pending bytes exceeded the limit, which makes the target a slow consumer. */
   overflowed(): void;
 }
 
@@ -30,10 +29,10 @@ export class FlushList {
   readonly #endOfTurn: () => void;
   readonly #beforeFlush: Set<(isEnd: boolean) => void> = new Set();
   readonly #late: Set<FlushTarget> = new Set();
-  /** Bytes that may be written in this turn. */
+  /** The remaining write budget of this turn, in bytes. */
   #left = maxWriteBytesPerTurn;
   #isWanted = false;
-  /** A turn ends, and what is written now leaves with it. */
+  /** Set while the turn is ending. Anything written now is included in its flush. */
   #isEnding = false;
 
   constructor(options: {
@@ -41,7 +40,7 @@ export class FlushList {
     readonly router: Router;
     readonly timers: Timers;
     readonly targetOf: (slot: SlotIndex) => FlushTarget | undefined;
-    /** Called behind the flush of a turn: who waited for room goes on. */
+    /** Called after the flush of a turn, to resume stalled publishers. */
     readonly afterFlush: () => void;
   }) {
     this.#fabric = options.fabric;
@@ -66,15 +65,15 @@ export class FlushList {
   }
 
   /**
-   * Done at every end of a turn, when its rows were routed and before it is flushed; and, `isEnd` being false, before a part
-   * of a long turn is. Disposing ends that.
+   * Registers an action that runs at the end of every turn, after routing and before the flush. It also runs, with `isEnd` false,
+   * before a partial flush in a long turn. Dispose of the result to remove it.
    */
   beforeFlush(action: (isEnd: boolean) => void): Disposable {
     this.#beforeFlush.add(action);
     return { [Symbol.dispose]: () => this.#beforeFlush.delete(action) };
   }
 
-  /** Something may have been written to: flush when the sockets of this turn were all read. */
+  /** Schedules a flush for the end of this turn, after all sockets have been read. */
   want(): void {
     if (!this.#isWanted) {
       this.#isWanted = true;
@@ -82,14 +81,14 @@ export class FlushList {
     }
   }
 
-  /** Outboxes were written to, and nothing else is to be done at the end of the turn. */
+  /** Like `want`, for callers that only wrote to outboxes and need no other end-of-turn work. */
   wantFlush(): void {
     if (!this.#isEnding) {
       this.want();
     }
   }
 
-  /** What came of a long turn so far leaves: who waits for it goes on while the rest is taken. */
+  /** Flushes the output of a long turn so far, so that peers can proceed while the rest is processed. */
   flushPart(): void {
     for (const action of this.#beforeFlush) {
       action(false);
@@ -99,8 +98,8 @@ export class FlushList {
   }
 
   /**
-   * Outboxes filled up amid a read, and leave while their bytes are in the processor's cache. While nobody is behind, each such
-   * flush may write as much as a turn: how many there are, the time that publishers get in a turn decides.
+   * Flushes outboxes that filled up during a read, while their bytes are still in the CPU cache. Unless a target was deferred,
+   * each such flush gets a full write budget; the publishers' time budget limits how many there are in a turn.
    */
   flushFilled(): void {
     if (!this.isBehind) {
@@ -109,7 +108,7 @@ export class FlushList {
     this.flushNow();
   }
 
-  /** How many of the next `length` bytes may be written now; 0: the target is flushed in the next turn. */
+  /** Returns how many of the next `length` bytes may be written now. With 0, the target is deferred to the next turn. */
   shareOf(target: FlushTarget, length: number): number {
     if (this.#left <= 0 && this.#fabric.pendingBytes(target.slot) > quickBytes) {
       this.#late.add(target);
@@ -119,17 +118,17 @@ export class FlushList {
     return Math.min(length, Math.max(this.#left, quickBytes));
   }
 
-  /** So many bytes were written. */
+  /** Charges written bytes to the budget. */
   wrote(bytes: number): void {
     this.#left -= bytes;
   }
 
-  /** Whether somebody is owed more than could be written in this turn. */
+  /** Whether any target was deferred because the budget was used up. */
   get isBehind(): boolean {
     return this.#late.size > 0;
   }
 
-  /** Who has its share now, and is owed more, stands behind the others afterwards. */
+  /** Flushes deferred targets round-robin: one that is deferred again moves to the back. */
   #flushLate(): void {
     for (const target of [...this.#late]) {
       if (this.#left <= 0) {

@@ -1,5 +1,5 @@
-// What happens on a new connection before its client's own words count: a proxy's header, then TLS, each where it is
-// configured, and the greeting in its place among them. Nothing of it is left when the client has entered.
+// Runs the steps of a new connection that precede the protocol: the PROXY header and then TLS, each if configured, with INFO sent
+// at the right point. The handshake object is discarded afterwards.
 
 import { concatBytes } from "../../base/bytes.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -16,19 +16,19 @@ export interface ConnectionHandshakeDeps {
   readonly clock: Clock;
   readonly log: Log;
   readonly security: TransportSecurity;
-  /** As the log calls them; without, they are clients. */
+  /** The kind of peer, for log messages. Omitted for clients. */
   readonly peers?: "leafnode";
 }
 
-/** What the client is expected to send; in a handshake nobody but that is asked. */
+/** The input expected next. In "handshake", the TLS layer handles all input and the timeout. */
 type Phase = "anything" | "proxy-header" | "hello" | "handshake";
 
 const nothing: Uint8Array = new Uint8Array(0);
-/** Every TLS connection begins with it, and no word of the protocol does. */
+/** The first byte of every TLS connection. No NATS operation starts with it. */
 const handshakeRecord = 0x16;
 const notTls = "tls: first record does not look like a TLS handshake";
 
-/** Null for a client that enters at once. */
+/** Returns null if the connection needs neither a PROXY header nor TLS. */
 export function startHandshake(
   deps: ConnectionHandshakeDeps,
   connection: Connection,
@@ -50,7 +50,7 @@ export class ConnectionHandshake {
   #proxy: ProxyHeaderReader | null;
   #phase: Phase = "anything";
   #isGreeted = false;
-  /** What came of the client's hello. */
+  /** The part of the TLS ClientHello received so far. */
   #hello: Uint8Array = nothing;
   #helloDueMillis = 0;
   #handshake: Disposable | null = null;
@@ -113,7 +113,7 @@ export class ConnectionHandshake {
     }
   }
 
-  /** The connection closed. */
+  /** Called when the connection closes. */
   end(): void {
     this.#handshake?.[Symbol.dispose]();
   }
@@ -123,7 +123,7 @@ export class ConnectionHandshake {
     this.#session.greet();
   }
 
-  // --- the proxy
+  // --- PROXY protocol
 
   #awaitProxy(): void {
     if (this.#proxy === null) {
@@ -230,7 +230,7 @@ export class ConnectionHandshake {
     this.#connection.enter(nothing);
   }
 
-  /** Probes end like this all the time. */
+  /** Timeouts and non-TLS input are logged only at debug level, because health probes cause them constantly. */
   #fail(code: string, message: string): void {
     const { peers, log } = this.#deps;
     const text = `TLS ${peers ? `${peers} ` : ""}handshake error: ${message}`;

@@ -1,5 +1,5 @@
-// Pings clients: once soon after CONNECT to measure the round trip, then in intervals to those who are silent, and ends
-// those who never answer. Deadlines lie in the shared wheel; the connection carries what was measured.
+// Pings clients once soon after CONNECT to measure the round-trip time, then periodically while they are silent, and closes those
+// that do not reply. Deadlines are kept in the shared wheel and measurements on the connection.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
@@ -9,11 +9,11 @@ import type { Fabric } from "../../wasm/fabric.ts";
 import type { Connection } from "./connection.ts";
 import type { DeadlineWheel } from "./deadline-wheel.ts";
 
-/** The first PING after CONNECT comes so soon, at least for clients whose interval is longer. */
+/** The delay of the first PING after CONNECT, unless the ping interval is shorter. */
 export const firstPingMillis = 2000;
-/** A round trip measured so long ago is measured again, even when the client is busy. */
+/** A round-trip time older than this is measured again, even if the client is busy. */
 const roundTripAgeMillis = 60 * 60 * 1000;
-/** The first PING is put off by up to this share, so that clients that came together are not pinged together. */
+/** The first PING is delayed by up to this fraction, so that clients that connected together are not pinged together. */
 const spreadShare = 0.2;
 
 const pingLine: Uint8Array = new TextEncoder().encode("PING\r\n");
@@ -21,7 +21,7 @@ const pingLine: Uint8Array = new TextEncoder().encode("PING\r\n");
 export interface KeepaliveLimits {
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
-  /** Of clients behind websockets; 0 is as for others. */
+  /** The interval for WebSocket clients. With 0, `pingIntervalMillis` applies. */
   readonly websocketPingIntervalMillis: number;
 }
 
@@ -51,12 +51,12 @@ export class Keepalive {
     return this.#staleConnections;
   }
 
-  /** For a connection that may stay without CONNECT. */
+  /** Starts the keepalive of a connection that is not required to send CONNECT. */
   onAccepted(connection: Connection): void {
     this.#pingAfter(connection, this.#intervalOf(connection));
   }
 
-  /** Until a PONG tells better, the round trip is the time from our INFO to its CONNECT. */
+  /** Until the first PONG, the round-trip time is estimated as the time from INFO to CONNECT. */
   onConnect(connection: Connection): void {
     connection.roundTripMillis = this.#deps.clock.monotonicMillis() - connection.startMillis;
   }

@@ -1,22 +1,22 @@
-// Closes sockets gently: FIN first, both directions a little later, so that a peer still writing reads our last words
-// instead of a reset. One timer serves all.
+// Closes sockets gracefully: it sends FIN first and closes fully a little later, so that a peer that is still writing reads the
+// final bytes instead of a reset. One timer serves all sockets.
 
 import type { Clock } from "../../ports/clock.ts";
 import type { Socket } from "../../ports/network.ts";
 import type { Timers } from "../../ports/timers.ts";
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 
-/** Between our FIN and the end. A client that reads the last -ERR closes sooner by itself. */
+/** The delay between FIN and the full close. A client that reads the final -ERR closes sooner by itself. */
 const lingerMillis = 50;
-/** A socket that does not take our last words in this time is ended without. */
+/** A socket that has not accepted the final bytes within this time is closed anyway. */
 const giveUpMillis = 1000;
 
 export class Lingering {
   readonly #clock: Clock;
   readonly #timers: Timers;
-  /** When each is ended. */
+  /** The time at which each socket is closed. */
   readonly #sockets: Map<Socket, number> = new Map();
-  /** Of these, the ones that are reset. */
+  /** The sockets that are reset rather than closed normally. */
   readonly #refused: WeakSet<Socket> = new WeakSet();
   #timer: Disposable | null = null;
 
@@ -26,8 +26,8 @@ export class Lingering {
   }
 
   /**
-   * Everything was written: says goodbye. The socket must be read from meanwhile, its data thrown away. Who sent too large
-   * a message is reset, but not before it could read why: clients of the reference expect the broken connection.
+   * Starts the close after everything was written. The caller must keep reading and discarding input. A client that exceeded
+   * max_payload is reset after it had time to read the error, because clients of nats-server expect a broken connection.
    */
   finish(socket: Socket, reason: ClosedReason): void {
     if (reason === closedReason.maxPayloadExceeded && socket.kind === "tcp") {
@@ -38,17 +38,17 @@ export class Lingering {
     this.#endAfter(socket, lingerMillis);
   }
 
-  /** Something is still to be written: ends it all the same when that takes too long. */
+  /** Sets a deadline for closing a socket that still has bytes to write. */
   giveUpLater(socket: Socket): void {
     this.#endAfter(socket, giveUpMillis);
   }
 
-  /** The peer closed first. */
+  /** Call this when the peer closed first. */
   forget(socket: Socket): void {
     this.#sockets.delete(socket);
   }
 
-  /** Ends all at once: the server stops. */
+  /** Closes all sockets immediately, at shutdown. */
   stop(): void {
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;

@@ -1,5 +1,5 @@
-// What links to other servers have of the server's traffic and troubles, whose rest is clients'. A slot's counts go with it, so
-// those of closed links are kept here.
+// Counts the traffic, slow consumers and stale connections of links to other servers; the rest of the server's totals belongs to
+// clients. A slot's counters are lost when it closes, so those of closed links are accumulated here.
 
 import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts";
 import type { Fabric, SlotCounters } from "../../wasm/fabric.ts";
@@ -41,7 +41,7 @@ export class LinkShares {
     }
   }
 
-  /** Its slot still stands. */
+  /** Must be called while the slot is still open. */
   noteClosing({ session, connection }: OpenConnection, reason: ClosedReason): void {
     if ("remoteName" in session) {
       if (reason === closedReason.staleConnection) {

@@ -1,7 +1,7 @@
-// Reads the PROXY protocol header, versions 1 and 2, that a load balancer puts in front of a connection. It collects
-// bytes until the header is whole and gives back what lies behind it; it knows no sockets.
+// Parses the PROXY protocol header, versions 1 and 2, that a load balancer sends at the start of a connection. It buffers input
+// until the header is complete and returns the bytes that follow it.
 
-/** Longest line of version 1, its end included. */
+/** The maximum length of a version 1 line, including CRLF. */
 const maxLineBytes = 107;
 const prefixLength = 6;
 const versionOnePrefix = "PROXY ";
@@ -10,7 +10,7 @@ const versionTwoSignature = new Uint8Array([
 ]);
 const versionTwoHeader = 16;
 const addressLength = { four: 12, six: 36 } as const;
-/** Without a whole header for so long, the connection is closed. */
+/** The connection is closed if the header is not complete within this time. */
 export const proxyHeaderTimeoutMillis = 5000;
 
 export interface ProxyAddress {
@@ -25,7 +25,7 @@ export type ProxyRead =
   | { readonly kind: typeof proxyOutcome.refused; readonly text: string }
   | {
       readonly kind: typeof proxyOutcome.read;
-      /** Null when the proxy speaks for itself, or nobody spoke the PROXY protocol at all. */
+      /** Null if the header carries no client address, or if there was no header. */
       readonly address: ProxyAddress | null;
       readonly rest: Uint8Array;
     };
@@ -126,7 +126,7 @@ function readVersionTwo(bytes: Uint8Array): ProxyRead {
   return { kind: proxyOutcome.read, address, rest };
 }
 
-/** How many address bytes this family needs; null when it is not known. */
+/** Returns the number of address bytes for this family, or null if the family is unsupported. */
 function addressBytes(family: number, command: number): number | null {
   if (command === 0 || family === 0x00) {
     return 0;

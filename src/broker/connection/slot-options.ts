@@ -1,4 +1,4 @@
-// What a slot may do in the fabric: a client's before anybody knows who it is, and once it is known; another server's.
+// Builds the fabric's slot options for clients, before and after authentication, and for links to other servers.
 
 import type { Account } from "../../accounts/account.ts";
 import { type ConnectOptions, connectDefaults } from "../../protocol/connect-options.ts";
@@ -15,7 +15,7 @@ export interface Connected {
   readonly reportsFirstPing: boolean;
 }
 
-/** Everything, unless it must say first who it is. */
+/** Before CONNECT, a client may use all operations unless authentication is required. */
 export function openingSlotOptions(deps: SessionDeps, account: Account): SlotOptions {
   const opening = {
     account,
@@ -53,12 +53,12 @@ export function connectedSlotOptions(
   };
 }
 
-/** Lines between servers name many queue groups and addresses. */
+/** Control lines between servers can list many queue groups and addresses. */
 const maxLinkLineBytes = 262_016;
-/** What another server passes on was within its own limit. */
+/** A message from another server has already passed that server's own limit. */
 const maxLinkPayloadBytes = 1024 * 1024 * 1024;
 
-/** Nothing that the grammar of clients knows passes, and no limit of users holds. */
+/** A link's slot accepts no client operations and is not subject to user limits. */
 export function linkSlotOptions(account: Account): SlotOptions {
   return {
     account: account.index,

@@ -1,5 +1,5 @@
-// Judges receivers whose socket takes no more: one that makes progress slows its publishers, one that makes none is
-// declared stuck, slows nobody and is cut by bytes or by the write deadline. It knows no protocol and reads no bytes.
+// Handles receivers whose socket is full. A receiver that makes progress stalls its publishers. One that makes none is declared
+// stuck: it no longer stalls them, and is disconnected by max_pending or by the write deadline.
 
 import { goDuration } from "../../base/go-time.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -8,69 +8,78 @@ import { type ClosedReason, closedReason } from "../../protocol/closed-reason.ts
 import type { Fabric, SlotIndex } from "../../wasm/fabric.ts";
 
 /**
- * A blocked receiver without progress for so long no longer slows its publishers. Where several are blocked it is rather the
- * machine or the network that is late: each of them makes it as much longer.
+ * A blocked receiver that makes no progress for this long is declared stuck. The period is multiplied by the number of blocked
+ * receivers, because several at once suggest that the machine or the network is slow.
  */
 export const stuckGraceMillis = 15;
-/** One whose progress comes at such distances, or that is one of many, is given up to this long before it is called stuck. */
+/** The upper limit of the grace period, which grows for receivers with long gaps in their progress and when many are blocked. */
 const maxStuckGraceMillis = 400;
 /**
- * Blocked sockets are tried this often. The kernel takes bytes long before it calls a socket writable again (a third
- * of its buffer must be free for that), so this is what tells slow from stuck.
+ * The interval at which blocked sockets are retried. The kernel accepts bytes long before it reports a socket as writable (which
+ * needs a third of its buffer free), so retrying is what distinguishes slow from stuck.
  */
 const probeMillis = 2;
-/** Nothing taken for so long: it reads no more, or pauses. Instead of waiting, its publishers go on for a while. */
+/**
+ * A receiver that accepts nothing for this long has paused or stopped reading. Its publishers continue for a while instead of
+ * stalling.
+ */
 export const pauseMillis = 2;
-/** So much may wait at all blocked receivers together before they wait nevertheless; at most three quarters of max_pending. */
+/**
+ * The total that may be pending at paused receivers before their publishers stall after all. At most three quarters of
+ * max_pending.
+ */
 export const maxPauseBytes: number = 48 * 1024 * 1024;
-/** A stuck receiver slows its publishers again when its socket has gone on taking bytes for so long. */
+/** A stuck receiver stalls its publishers again after its socket has accepted bytes steadily for this long. */
 export const recoveryMillis = 5;
-/** With this share of max_pending waiting, the next byte taken is enough: better slow than cut. */
+/** With this fraction of max_pending used, any progress ends the stuck state, because stalling is better than disconnecting. */
 const nearlyFullShare = 0.75;
-/** Above this much waiting a receiver slows its publishers; also bounded by three quarters of max_pending. */
+/** A receiver stalls its publishers above this many pending bytes, or above three quarters of max_pending if that is lower. */
 export const maxStallBytes: number = 1024 * 1024;
-/** Publishers go on when what waits has fallen to this share of the stall bytes. */
+/** Publishers resume when the pending bytes have fallen to this fraction of the stall threshold. */
 const resumeShare = 0.5;
 
-/** The part of a connection that is judged. Exists only while its socket is full. */
+/** The state of a receiver that could not write all its pending bytes. */
 export interface BlockedState {
-  /** When the socket last took a byte. */
+  /** When the socket last accepted a byte. */
   progressAt: number;
-  /** How long no progress is forgiven. */
+  /** How long the receiver may go without progress before it is declared stuck. */
   graceMillis: number;
-  /** Its socket did not take what it was last offered. If it did, it is the server that is late, and nothing is held against it. */
+  /**
+   * The socket did not accept all of the last write. If it did, the server is the one that is late, and the receiver is not
+   * penalized.
+   */
   isFull: boolean;
   isStuck: boolean;
-  /** It is stuck, or pauses: nobody is told that it is full, and it is offered nothing but by the probe. */
+  /** The receiver is stuck or paused. The fabric does not report it as full, and only the periodic probe writes to it. */
   isLeftAlone: boolean;
-  /** Since when it takes bytes without gaps that would be called stuck. */
+  /** The start of the current period of progress without a gap longer than the grace period. */
   steadySince: number;
-  /** For write_timeout close: when what waited then must have left, and how much must still leave until that. */
+  /** For write_timeout: `owedBytes`, the rest of what was pending when the deadline was set, must be written by `deadlineAt`. */
   deadlineAt: number;
   owedBytes: number;
   /** Whether its missed deadline was reported (write_timeout retry). */
   isReported: boolean;
-  /** Publishers that are held until there is room. */
+  /** The publishers that are stalled until there is space. */
   waiters: Waiter[] | null;
 }
 
-/** A publisher held because of a full receiver. */
+/** A publisher that is stalled by a full receiver. */
 export interface Waiter {
-  /** There is room again, or nobody is waited for any more. */
+  /** Called when the receiver has space again or is no longer waited for. */
   goOn(): void;
 }
 
-/** A connection as the judge sees it. */
+/** The part of a connection that slow consumer handling uses. */
 export interface Receiver {
   readonly slot: SlotIndex;
   blockedState: BlockedState | null;
-  /** Null: as for all. */
+  /** If null, the server's limits apply. */
   readonly writeLimits: WriteLimits | null;
-  /** Offers the socket what waits. */
+  /** Writes pending bytes to the socket. */
   flush(): void;
-  /** No progress for the write deadline: it is cut. */
+  /** Disconnects the receiver because it missed the write deadline. */
   missedDeadline(): void;
-  /** Missed it, but may live on. */
+  /** Reports a missed write deadline without disconnecting. */
   reportMissedDeadline(): void;
 }
 
@@ -117,12 +126,12 @@ export class SlowConsumers {
     return this.#blocked.size;
   }
 
-  /** The socket took fewer bytes than it was offered. */
+  /** Called when the socket accepted only part of a write. */
   onShortWrite(receiver: Receiver): void {
     this.onPutOff(receiver).isFull = true;
   }
 
-  /** What waits is not offered in this turn, since others have had it: publishers wait as if the socket were full. */
+  /** Called when a write is deferred because the turn's budget is used up. Publishers stall as if the socket were full. */
   onPutOff(receiver: Receiver): BlockedState {
     if (receiver.blockedState !== null) {
       return receiver.blockedState;
@@ -145,7 +154,7 @@ export class SlowConsumers {
     return receiver.blockedState;
   }
 
-  /** A blocked receiver's socket took some bytes. */
+  /** Called when the socket of a blocked receiver accepted some bytes. */
   onProgress(receiver: Receiver, blockedState: BlockedState, bytes: number): void {
     const now = this.#clock.monotonicMillis();
     const gap = now - blockedState.progressAt;
@@ -154,10 +163,10 @@ export class SlowConsumers {
     }
     blockedState.progressAt = now;
     blockedState.isFull = false;
-    // One long gap is soon forgotten; who is always slow keeps its grace.
+    // The grace period decays quickly after one long gap, but stays long for a receiver that is always slow.
     const earned = Math.min(maxStuckGraceMillis, Math.max(2 * gap, blockedState.graceMillis / 2));
     blockedState.graceMillis = Math.max(stuckGraceMillis, earned);
-    // The kernels at both ends take a megabyte now and then from who sends to a peer that reads nothing.
+    // Require steady progress: the kernels at both ends occasionally accept a megabyte even if the peer reads nothing.
     if (
       blockedState.isStuck &&
       (now - blockedState.steadySince >= recoveryMillis || this.#isNearlyFull(receiver))
@@ -176,7 +185,7 @@ export class SlowConsumers {
     }
   }
 
-  /** Everything that waited was written, or the connection is gone. */
+  /** Called when all pending bytes are written or the connection is closed. */
   onUnblocked(receiver: Receiver): void {
     const blockedState = receiver.blockedState;
     if (blockedState === null) {
@@ -193,8 +202,7 @@ export class SlowConsumers {
   }
 
   /**
-   * Whether a publisher must wait for this receiver, which was just flushed. If so it is held until goOn(); if not, it
-   * may resume.
+   * Whether a publisher must stall for this receiver, which was just flushed. If so, the caller holds the publisher until goOn().
    */
   mustWait(receiver: Receiver): boolean {
     const blockedState = receiver.blockedState;
@@ -208,12 +216,13 @@ export class SlowConsumers {
       return false;
     }
     const isPausing = this.#isPausing(receiver, blockedState);
-    // Asked for each message, or once a turn: where little may wait, a turn can be too much.
+    // A receiver that is left alone is checked once per turn, not per message. With a low max_pending, one turn could overflow
+    // it.
     this.#leaveAlone(receiver, blockedState, isPausing && this.#pauseBytes === maxPauseBytes);
     return !isPausing;
   }
 
-  /** Messages came for it: whether it is of no use to offer them now. */
+  /** Called when the receiver has new messages. Returns whether writing them now would be pointless. */
   isLeftAlone(receiver: Receiver, blockedState: BlockedState): boolean {
     if (
       blockedState.isLeftAlone &&
@@ -233,14 +242,14 @@ export class SlowConsumers {
     }
   }
 
-  /** Lets those go on whose receivers have room now. They may fill others, or the same ones again. */
+  /** Resumes the publishers whose receivers have space again. They may fill the same or other receivers. */
   releaseReady(): void {
     if (this.#isReleasing) {
       return;
     }
     this.#isReleasing = true;
     try {
-      // One round per call: who is stalled again waits for the next drain, so this ends.
+      // One round per call guarantees termination: a publisher that stalls again waits for the next drain.
       const ready = this.#ready;
       this.#ready = [];
       for (const waiter of ready) {
@@ -318,7 +327,7 @@ export class SlowConsumers {
     return receiver.writeLimits ?? this.#limits;
   }
 
-  /** `slowingCount` receivers are blocked and not yet stuck. */
+  /** `slowingCount` is the number of receivers that are blocked but not yet stuck. */
   #evaluate(receiver: Receiver, blockedState: BlockedState, slowingCount: number): void {
     const now = this.#clock.monotonicMillis();
     const idle = now - blockedState.progressAt;
@@ -344,7 +353,7 @@ export class SlowConsumers {
   }
 }
 
-/** Which limit the receiver was cut by, in the words of the log. */
+/** Returns the log text for the limit that a slow consumer exceeded. */
 export function slowConsumerError(
   reason: ClosedReason,
   limits: { readonly maxPending: number; readonly writeDeadlineMillis: number },

@@ -1,29 +1,29 @@
-// How the connections of a listener come to be encrypted, as the broker needs it. Which certificate is shown, and whose is
-// taken, others know.
+// Defines the interface through which the broker upgrades a listener's connections to TLS. The implementation selects and
+// verifies the certificates.
 
 import type { NetworkError } from "../../base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../ports/network.ts";
 import type { TlsSession } from "../../ports/tls.ts";
 
 export interface TlsPolicy {
-  /** Clients begin with the handshake, and are greeted behind it. */
+  /** Clients start with the TLS handshake and receive INFO afterwards. */
   readonly isHandshakeFirst: boolean;
-  /** Who has not begun by then is greeted in clear after all; 0 is never. */
+  /** A client that has not started the handshake within this time receives a plaintext INFO instead. 0 disables the fallback. */
   readonly fallbackMillis: number;
-  /** Clients may go on in clear. */
+  /** Clients may continue without TLS. */
   readonly allowsPlain: boolean;
-  /** From the greeting to the end of the handshake. */
+  /** The time allowed from INFO to the end of the handshake. */
   readonly timeoutMillis: number;
 }
 
 export interface TransportSecurity {
-  /** As it is configured now; null: everybody speaks in clear. */
+  /** The current policy; null if TLS is not configured. */
   readonly policy: TlsPolicy | null;
-  /** Whether so much of the client's first words is enough to choose a certificate. */
+  /** Whether enough of the ClientHello has arrived to select a certificate. */
   isEnough(hello: Uint8Array): boolean;
-  /** False: too many handshakes began within a short time. Every question counts as one. */
+  /** Returns false if the handshake rate limit is exceeded. Every call counts as one handshake. */
   mayBegin(): boolean;
-  /** As the port for TLS does it, for a connection of which `hello` was read. */
+  /** Performs the server handshake, like the TLS port, on a socket from which `hello` has already been read. */
   secure(
     socket: Socket,
     hello: Uint8Array,

@@ -1,11 +1,11 @@
-// For senders inside the server that met a full receiver: when may they go on? It knows nothing of what they send.
+// Notifies senders inside the server when a full receiver can accept messages again.
 
 import type { Timers } from "../../ports/timers.ts";
 import type { SlotIndex } from "../../wasm/fabric.ts";
 import type { ConnectionRegistry } from "./connection-registry.ts";
 import type { SlowConsumers } from "./slow-consumer.ts";
 
-/** Gives what calls `onRoom`, once: when the slot has room, makes no progress any more, or is closed. */
+/** Returns a function that calls `onWritable` once, when the slot has space, stops making progress or is closed. */
 export function writableWatch(
   connections: ConnectionRegistry,
   slowConsumers: SlowConsumers,

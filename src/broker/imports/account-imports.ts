@@ -1,5 +1,5 @@
-// What imports and mappings add to the path of an account's clients, as one: it answers the requests of the sessions for
-// accounts that the broker opened. It knows no connection beyond its slot.
+// Applies the imports and mappings of open accounts to their clients' publishes and subscriptions. It implements ImportRouting
+// for the sessions and identifies connections only by slot.
 
 import type { Account } from "../../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../../accounts/account-registry.ts";
@@ -23,7 +23,7 @@ export class AccountImports implements ImportRouting {
   readonly services: ServiceImports;
   readonly #fabric: Fabric;
   readonly #registry: AccountRegistry;
-  /** Filled when an index is asked for that is not there yet. */
+  /** Filled lazily, when a lookup misses. */
   readonly #byIndex: Map<AccountIndex, Account> = new Map();
   readonly #watchers: Map<Account, Set<() => void>> = new Map();
   #lastMappedSubject = nowhere;
@@ -40,7 +40,7 @@ export class AccountImports implements ImportRouting {
 
   // --- accounts
 
-  /** To be called once, when all accounts stand in the fabric and nobody is connected. */
+  /** Call once, after all accounts are open in the fabric and before any client connects. */
   openAll(): void {
     for (const account of this.#registry.all) {
       this.#mapSubjects(account);
@@ -49,9 +49,9 @@ export class AccountImports implements ImportRouting {
   }
 
   /**
-   * What changed in the registry. Added accounts stand in the fabric already, removed ones still do and have no
-   * connections any more; the broker takes them out afterwards. `slots` are those of all connections that may have
-   * subscriptions with other shadow subscriptions. System imports stay; added accounts need theirs.
+   * Applies changes of the account registry. Added accounts are already open in the fabric. Removed accounts are still open but
+   * have no connections; the broker closes them afterwards. `slots` are the connections whose shadow subscriptions may have to
+   * change. Existing system imports are kept; those of added accounts must be added separately.
    */
   apply(changes: AccountChanges, slots: Iterable<SlotIndex>): void {
     for (const account of changes.removed) {
@@ -90,7 +90,7 @@ export class AccountImports implements ImportRouting {
     }
   }
 
-  /** What the account maps, and the services it takes, are as it says now, whatever they were before. */
+  /** Rebuilds the account's mappings and service imports from its current definition. */
   renew(account: Account): void {
     if (account.isOpen) {
       this.#byIndex.set(account.index, account);
@@ -101,7 +101,7 @@ export class AccountImports implements ImportRouting {
     }
   }
 
-  /** Requests of `account` on `local` go to `remote` in the system account. */
+  /** Routes requests of `account` on `local` to `remote` in the system account. */
   addSystemImport(account: string, local: string, remote: string, sharesRequester: boolean): void {
     const importer = this.#registry.find(account);
     const { system } = this.#registry;
@@ -110,12 +110,12 @@ export class AccountImports implements ImportRouting {
     }
   }
 
-  /** The server stops: what awaits an answer is forgotten. */
+  /** Abandons all pending responses, at shutdown. */
   stop(): void {
     this.services.pending.stop();
   }
 
-  // --- the requests of sessions
+  // --- calls from sessions
 
   hasStreamImports(account: AccountIndex): boolean {
     return (this.#accountAt(account)?.streamImports.length ?? 0) > 0;
@@ -132,7 +132,7 @@ export class AccountImports implements ImportRouting {
     }
   }
 
-  /** The same for a subscription from inside the server, which adds them itself. */
+  /** Returns the shadow subscriptions that an internal subscription needs. The caller creates them. */
   internalShadows(account: AccountIndex, subject: string): readonly InternalShadow[] {
     const imports = this.#accountAt(account)?.streamImports ?? [];
     if (imports.length === 0) {
@@ -158,13 +158,13 @@ export class AccountImports implements ImportRouting {
     return this.#lastMappedSubject;
   }
 
-  // --- the requests of traces
+  // --- calls from message traces
 
   mappedSubject(account: Account, subject: string): string {
     return mappedSubject(account, subject, this.services.clusterName) ?? nowhere;
   }
 
-  /** The import behind a shadow subscription in this account; null when it is none any more. */
+  /** Returns the import that a shadow subscription in this account belongs to, or null if it no longer exists. */
   shadowOf(
     { slot, sid, subject }: Pick<SubscriptionDetail, "slot" | "sid" | "subject">,
     exporter: Account,

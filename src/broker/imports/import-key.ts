@@ -1,4 +1,4 @@
-// Names an import by what it does, so that two servers can find out whether they define the same one.
+// Identifies an import by its effect, so that two servers can tell whether they define the same one.
 
 import type { ServiceImport, StreamImport } from "../../accounts/imports.ts";
 

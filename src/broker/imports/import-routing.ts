@@ -1,25 +1,25 @@
-// What an account's imports and mappings add to the path of its clients: the request of the sessions, fulfilled by the
-// account imports. Sessions call these; what lies in other accounts they do not know.
+// Defines the interface through which sessions apply an account's imports and mappings without knowing about other accounts.
+// AccountImports implements it.
 
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "../../wasm/fabric.ts";
 
 export interface ImportRouting {
-  /** Whether addStandIns must be told of every SUB made in this account. */
+  /** Whether `addShadows` must be called for every SUB in this account. */
   hasStreamImports(account: AccountIndex): boolean;
-  /** A client's SUB was taken: its shadow subscriptions in the exporting accounts are added. */
+  /** Adds the shadow subscriptions in the exporting accounts for a client's accepted SUB. */
   addShadows(primary: SubscriptionRef, account: AccountIndex, subject: string): void;
   /**
-   * Runs the publish of an opKind.mapped. Gives what fabric.publishMapped gave: -1 when publishing to the mapped
-   * subject is denied, -2 when using the reply is.
+   * Performs the publish of an opKind.mapped. Returns the result of fabric.publishMapped: -1 if the mapped subject is denied, -2
+   * if the reply subject is denied.
    */
   publishMapped(slot: SlotIndex, account: AccountIndex, subject: string): number;
-  /** Which subject the last publishMapped published to: what a denial names. */
+  /** The subject selected by the last `publishMapped`, for the error message of a denial. */
   readonly lastMappedSubject: string;
-  /** The slot is about to be closed: what waits for its answers or answers to it may be dropped. */
+  /** Called before the slot closes, so that its pending responses can be dropped. */
   onSlotClosing(slot: SlotIndex): void;
 }
 
-/** Which fabric account stands for which configured one. */
+/** Translates between account names and fabric account indexes. */
 export interface AccountIndexes {
   /** Undefined when there is no such account. */
   indexOf(name: string): AccountIndex | undefined;

@@ -1,5 +1,5 @@
-// A subscription from inside the server, and what it gets from other accounts by stream imports: a further subscription
-// in each exporting account, whose messages are shown as the importer sees them.
+// Implements a subscription from inside the server. For stream imports it adds a shadow subscription in each exporting account,
+// whose messages are presented under the importer's subjects.
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import type { AccountIndex, Fabric, InternalSource, SubscriptionRef } from "../../wasm/fabric.ts";
@@ -8,13 +8,13 @@ import type { Router } from "../router.ts";
 import type { Subscriber } from "../subscriber.ts";
 import { type ShadowSpec, shownSubject } from "./stream-imports.ts";
 
-/** A shadow subscription, and the account that it stands in. */
+/** A shadow subscription and the exporting account in which it is created. */
 export interface InternalShadow {
   readonly account: AccountIndex;
   readonly shadowSpec: ShadowSpec;
 }
 
-/** What of other accounts a subscription on this pattern gets too. `subject` is byte text. */
+/** Returns the shadow subscriptions that a subscription on this pattern needs. `subject` is byte text. */
 export type InternalShadowsOf = (
   account: AccountIndex,
   subject: string,
@@ -25,13 +25,13 @@ export interface InternalSubscriptionSpec {
   readonly subject: string;
   readonly queue: string;
   readonly subscriber: Subscriber;
-  /** Left out, other servers are told of it like of clients. */
+  /** If omitted, the interest is advertised to other servers like that of a client. */
   readonly source?: InternalSource;
 }
 
 const noShadows: readonly Disposable[] = [];
 
-/** Where subscriptions come from; every account has dozens, so that each is kept small. */
+/** The owner of internal subscriptions. Every account has dozens, so shared state is kept here rather than in each of them. */
 export interface SubscriptionHome {
   readonly fabric: Fabric;
   readonly router: Router;
@@ -59,7 +59,7 @@ export class InternalSubscription implements Disposable {
     return this.#subscription;
   }
 
-  /** Those it has are given up for these. */
+  /** Replaces the current shadow subscriptions. */
   shadowFor(shadowsOf: InternalShadowsOf): void {
     this.#endShadows();
     const { account, subject } = this.#wanted;
@@ -69,7 +69,7 @@ export class InternalSubscription implements Disposable {
     }
   }
 
-  /** Once; again does nothing. */
+  /** Idempotent. */
   [Symbol.dispose](): void {
     if (this.#isEnded) {
       return;
@@ -106,7 +106,7 @@ export class InternalSubscription implements Disposable {
   }
 }
 
-/** Hands on what was published in another account under the subject that the importer knows. */
+/** Passes on a message from an exporting account under the importer's subject. */
 class ShowingSubscriber implements Subscriber {
   readonly #shadow: ShadowSpec;
   readonly #inner: Subscriber;

@@ -1,5 +1,5 @@
-// Measures requests that cross accounts and publishes what came of them in the exporting account. It does not decide
-// when a request ended.
+// Measures the latency of requests that cross accounts and publishes the metrics in the exporting account. The caller reports
+// when a request ends.
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
@@ -28,7 +28,7 @@ const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const idLength = 22;
 const noBytes: Uint8Array = new Uint8Array(0);
 const encoder: TextEncoder = new TextEncoder();
-/** Whoever answers is known to the account that offers the service. */
+/** The exporting account always gets full details of its own responder. */
 const responderDisclosure: Disclosure = { isDetailed: true, namesServer: true, service: "" };
 
 /** One measured request. */
@@ -36,7 +36,7 @@ export interface Measurement {
   readonly exporter: Account;
   readonly latency: LatencyOptions;
   readonly origin: SlotIndex;
-  /** Null when it came from inside the server. */
+  /** Null if the request came from inside the server. */
   readonly requester: Requester | null;
   readonly disclosure: Disclosure;
   readonly trigger: TriggerHeaders;
@@ -60,7 +60,7 @@ export class LatencyReporter {
     this.#deps = deps;
   }
 
-  /** Null when this request is not to be measured. `headers` gives the request's header block. */
+  /** Returns null if this request is not sampled. `headers` returns the request's header block. */
   measure(
     exporter: Account,
     latency: LatencyOptions,
@@ -88,7 +88,7 @@ export class LatencyReporter {
     this.#publish(measurement, latencyStatus.answered, info, clock.wallNanos());
   }
 
-  /** It ended without an answer. */
+  /** Reports a request that ended without a response. */
   failed(measurement: Measurement, status: LatencyStatus): void {
     this.#publish(measurement, status, null, null);
   }
@@ -123,7 +123,7 @@ export class LatencyReporter {
     router.route();
   }
 
-  /** Its round trip time may have become known since. */
+  /** Looks up the requester again, because its round-trip time may have been measured since the request. */
   #requestorOf({ requester, origin, disclosure }: Measurement): ClientInfo | null {
     if (requester === null) {
       return null;

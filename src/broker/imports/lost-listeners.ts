@@ -1,5 +1,5 @@
-// Which reply subjects lost their listeners lately, by the accounts they lie in. It is told by the interest feed, and only
-// of accounts that await answers.
+// Tracks, per account, the reply subjects that recently lost a subscriber. It watches the interest feed only for accounts with
+// pending responses.
 
 import type { Account } from "../../accounts/account.ts";
 import { matches } from "../../subjects/overlap.ts";
@@ -7,11 +7,11 @@ import { hasWildcard } from "../../subjects/subject.ts";
 import type { InterestChange } from "../../wasm/fabric.ts";
 import type { InterestFeed } from "../interest-feed.ts";
 
-/** Of more patterns at once in one account, none is asked: any reply may be meant. */
+/** Beyond this many lost patterns in one account, patterns are not matched and every reply subject counts as affected. */
 const maxPatterns = 64;
 
 interface Awaiting {
-  /** How many answers go to this account. */
+  /** The number of pending responses destined for this account. */
   count: number;
   readonly feed: Disposable;
 }
@@ -28,13 +28,13 @@ export class LostListeners {
   readonly #lost: Map<Account, Lost> = new Map();
   #isAnywhere = false;
 
-  /** `onLost` is called whenever something was lost. */
+  /** `onLost` is called whenever interest is lost. */
   constructor(feed: InterestFeed, onLost: () => void) {
     this.#feed = feed;
     this.#onLost = onLost;
   }
 
-  /** One more answer goes to the account. */
+  /** Counts one more pending response destined for the account. */
   enter(account: Account): void {
     const awaiting = this.#awaiting.get(account);
     if (awaiting !== undefined) {
@@ -56,7 +56,7 @@ export class LostListeners {
     }
   }
 
-  /** Whether some subscription that heard this reply is gone; others may be there. */
+  /** Whether a subscription that matched this reply subject was removed. Others may remain. */
   has(account: Account, reply: string): boolean {
     const lost = this.#lost.get(account);
     return (

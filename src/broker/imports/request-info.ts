@@ -1,5 +1,5 @@
-// Who asks, as a service in another account may learn it: the Nats-Request-Info header. Blocks are kept per connection,
-// so that a request costs no JSON. It does not decide how much is disclosed.
+// Builds the Nats-Request-Info header, which identifies a requester to a service in another account. Header blocks are cached per
+// connection, so that a request needs no JSON encoding. The caller decides how much is disclosed.
 
 import { readableText } from "../../base/byte-text.ts";
 import { isJsonObject, parseJsonObject } from "../../base/decode.ts";
@@ -10,10 +10,10 @@ import type { SlotIndex } from "../../wasm/fabric.ts";
 
 export const requestInfoHeader = "Nats-Request-Info";
 
-/** One connection as others may know it. Immutable: whatever changes, the round trip time too, makes a new one. */
+/** The details of one connection. Immutable: any change, including that of the round-trip time, creates a new object. */
 export interface Requester {
   readonly account: string;
-  /** 0 while it is not known. */
+  /** 0 until it has been measured. */
   readonly rttNanos: number;
   readonly startNanos: bigint;
   readonly host: string;
@@ -22,44 +22,44 @@ export interface Requester {
   readonly name: string;
   readonly lang: string;
   readonly version: string;
-  /** "Client" and the like. */
+  /** For example "Client". */
   readonly kind: string;
-  /** "nats" and the like. */
+  /** For example "nats". */
   readonly clientType: string;
-  /** Where it asks, if not here. */
+  /** The requester's server, if it is not this one. */
   readonly server?: string;
 }
 
-/** A client by its own right; somebody who may only answer there (allow_responses); this server, or another. */
+/** A client with publish permission, a peer that may only respond there (allow_responses), or this or another server. */
 export type Publisher = "client" | "answerer" | "server";
 
-/** The connections behind slots, as account imports must know them. */
+/** Looks up the connections that own slots, for account imports. */
 export interface Requesters {
-  /** Null when neither a client nor a leaf node's link stands there (any more). The same object as long as nothing changed. */
+  /** Null if the slot does not belong to a client or leaf node. Returns the same object as long as nothing changes. */
   requesterOf(slot: SlotIndex): Requester | null;
-  /** As what the slot, or noSlot, has published on this subject, which is byte text. */
+  /** Classifies the slot (or noSlot) as a publisher on this subject, which is byte text. */
   publisherOf(slot: SlotIndex, subject: string): Publisher;
-  /** The round trip time of this connection is wanted and not known. */
+  /** Requests a measurement of the connection's round-trip time, which is not known yet. */
   wantRtt(slot: SlotIndex): void;
 }
 
-/** The cluster's may change while the server runs. */
+/** The cluster name may change while the server runs. */
 export interface ServerNames {
   readonly server: string;
-  /** "" is none. */
+  /** "" if the server is not in a cluster. */
   readonly cluster: string;
-  /** Other clusters, the nearest first. Another list is another object. */
+  /** The other clusters, nearest first. The array is replaced when the list changes. */
   readonly alternates?: readonly string[];
 }
 
-/** How much of a requester is told, and on behalf of which account on the way ("" is none). */
+/** How much is disclosed about a requester. `service` names the intermediate account in a chain of imports, or is "". */
 export interface Disclosure {
   readonly isDetailed: boolean;
   readonly namesServer: boolean;
   readonly service: string;
 }
 
-/** The fields in the order in which tools are used to see them. */
+/** The fields are in the order that existing tools expect. */
 export interface ClientInfo {
   readonly start: string | undefined;
   readonly host: string | undefined;
@@ -73,11 +73,11 @@ export interface ClientInfo {
   readonly rtt: number | undefined;
   readonly server: string | undefined;
   readonly cluster: string | undefined;
-  /** Other clusters, the nearest first. */
+  /** The other clusters, nearest first. */
   readonly alts?: readonly string[] | undefined;
   readonly kind: string | undefined;
   readonly client_type: string | undefined;
-  /** The requester's own reply, where the service must know it. */
+  /** The requester's original reply subject, if the service needs it. */
   readonly reply?: string;
 }
 
@@ -135,12 +135,12 @@ export function clientInfo(
   };
 }
 
-/** One header with one disclosure of one requester. */
+/** The encoded header for one requester and one disclosure. */
 interface Prepared {
   readonly json: string;
   /** `Nats-Request-Info: {...}` and its line end. */
   readonly line: Uint8Array;
-  /** A whole block of only this line. */
+  /** A complete header block that contains only this line. */
   readonly block: Uint8Array;
 }
 
@@ -161,7 +161,7 @@ const carriageReturn = 0x0d;
 export class RequestInfo {
   readonly #requesters: Requesters;
   readonly #names: ServerNames;
-  /** By slot. */
+  /** Cached headers, by slot. */
   readonly #known: Map<SlotIndex, Known> = new Map();
 
   constructor(requesters: Requesters, names: ServerNames) {
@@ -170,8 +170,8 @@ export class RequestInfo {
   }
 
   /**
-   * The header block to send instead of `headers` (empty is none). Undefined leaves it: nobody stands behind the slot.
-   * Disclosures are kept by identity: whoever calls often gives the same object. `reply` is told too, "" is not.
+   * Returns the header block to send instead of `headers` (empty if there are none), or undefined if the slot has no requester.
+   * The cache is keyed by the identity of `disclosure`, so callers should reuse that object. `reply` is included unless it is "".
    */
   headersFor(
     slot: SlotIndex,
@@ -202,7 +202,7 @@ export class RequestInfo {
     return withInfo(headers, prepared);
   }
 
-  /** The same for what no client sent: the server itself did, or it came by a link. */
+  /** Like `headersFor`, for a request that came from the server itself or over a link. */
   headersOfAccount(
     account: string,
     kind: string,
@@ -225,7 +225,7 @@ export class RequestInfo {
     this.#known.delete(slot);
   }
 
-  /** Disclosures that no path uses any more must not be kept. */
+  /** Clears the cache, so that it does not retain the disclosures of removed imports. */
   forgetAll(): void {
     this.#known.clear();
   }
@@ -238,7 +238,7 @@ function prepare(info: Partial<ClientInfo>): Prepared {
   return { json, line, block };
 }
 
-/** What the client itself wrote under that name is replaced: services trust it. */
+/** Replaces any header of this name that the client sent, because services trust it. */
 function withInfo(headers: Uint8Array, { json, line, block }: Prepared): Uint8Array {
   if (headers.length === 0) {
     return block;

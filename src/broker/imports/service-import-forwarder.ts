@@ -1,5 +1,5 @@
-// The two ways of a service import: requests into the exporting account, and answers back to who asked. Each is one
-// subscriber; what all of them share is at the desk.
+// Forwards both directions of a service import: requests into the exporting account, and responses back to the requester. Each
+// direction is an internal subscriber; their common state is in SharedServiceState.
 
 import type { Account } from "../../accounts/account.ts";
 import type { ServiceImport } from "../../accounts/imports.ts";
@@ -24,16 +24,16 @@ import {
   tokenLength,
 } from "./service-response.ts";
 
-/** Rewritten subjects remembered per import. */
+/** The maximum number of rewritten subjects cached per import. */
 const maxRememberedSubjects = 4096;
 const fastBatchEnd = ".$FI";
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Who follows a message through imports and records what becomes of it. */
+/** Follows a traced message through imports and records the events. */
 export interface ImportTrace {
-  /** It goes through an import, or back, as `to` into `account`. */
+  /** Records that the message passes through an import, or back, into `step.account`. */
   pass(step: TracedStep, headers: Uint8Array): Passage;
-  /** Sends it to whoever listens to `subject` in `account`, and records who got it. Gives what `send` gives. */
+  /** Calls `send`, records which subscribers of `subject` in `account` received the message, and returns the result of `send`. */
   watch(account: Account, subject: string, send: () => number): number;
 }
 
@@ -43,45 +43,45 @@ export interface TracedStep {
   readonly to: string;
   readonly allowsTrace: boolean;
   /**
-   * A subject in that account from which whatever comes goes to this one in the account before, as long as answers are waited
-   * for; of null one that nobody listens on.
+   * Returns a subject in `account` whose messages are forwarded to `subject` in the previous account until the response threshold
+   * expires. For null, returns a subject whose messages go nowhere.
    */
   readonly answersTo: (subject: string | null) => string;
 }
 
-/** How a message goes on. */
+/** The headers and trace with which a message continues. */
 export interface Passage {
   readonly headers: Uint8Array | undefined;
-  /** Null when nobody follows it any more. */
+  /** Null if the trace ends here. */
   readonly trace: ImportTrace | null;
 }
 
-/** One message on its way through one import or back. */
+/** One passage of a message through an import, or of a response back. */
 export interface HopStart {
-  /** Null when it came from its publisher. */
+  /** Null if the message came directly from its publisher. */
   readonly previous: Hop | null;
   readonly trace: ImportTrace | null;
-  /** What it goes through; null for an answer. */
+  /** The import that the message passes through; null for a response. */
   readonly forwarder: ServiceImportForwarder | null;
-  /** The account it was published in. */
+  /** The account in which the message was published. */
   readonly importer: Account;
   readonly pending: PendingResponse | null;
-  /** Who published it, or answered. */
+  /** The slot of the publisher or responder. */
   readonly origin: SlotIndex;
   readonly subject: string;
   readonly reply: string;
   readonly disclosure: Disclosure;
 }
 
-/** As long as rows that it caused in the next account still wait for further imports. */
+/** A hop whose rows in the next account are still waiting to pass through further imports. */
 export interface Hop extends HopStart {
-  /** Rows that may yet fail. */
+  /** The number of those rows that have not failed. */
   outstanding: number;
-  /** Others got it too. */
+  /** Whether any other subscriber received the message. */
   readonly wasDelivered: boolean;
 }
 
-/** What the paths of a server share. */
+/** The state shared by all forwarders of a server. */
 export interface SharedServiceState {
   readonly fabric: Fabric;
   readonly pending: PendingResponses;
@@ -90,19 +90,19 @@ export interface SharedServiceState {
   readonly clusterName: string;
   isSystem(account: Account): boolean;
   publisherOf(origin: SlotIndex, subject: string): Publisher;
-  /** What this row came through, if our own forwarding caused it. To be asked once per row. */
+  /** Returns the hop that produced this row, if forwarding produced it. Call once per row. */
   takeHop(row: number): Hop | null;
-  /** Who follows this row, which came through `previous`. */
+  /** Returns the trace that follows this row, which came through `previous`. */
   traceOf(row: number, previous: Hop | null): ImportTrace | null;
-  /** An `_R_` subject in this account that was never given to anybody. */
+  /** Returns an `_R_` subject in this account that belongs to no request. */
   deadEnd(account: Account): string;
   /** Whether the request came over a leaf node link whose other end has applied this import already. */
   isAppliedByPeer(origin: SlotIndex, forwarder: ServiceImportForwarder): boolean;
   /** Makes the interest in the response's `_R_` subject end when the response is dropped. */
   markAsPull(response: PendingResponse): void;
-  /** The `_R_` subject of a pending answer. */
+  /** The `_R_` subject of a pending response. */
   replySubjectOf(response: PendingResponse): string;
-  /** Gives whether anybody may have got it; a null subject reaches nobody. */
+  /** Returns whether any subscriber may have received the message. A null subject reaches none. */
   forward(
     row: number,
     to: Account,
@@ -111,11 +111,11 @@ export interface SharedServiceState {
     hop: HopStart,
     headers?: Uint8Array,
   ): boolean;
-  /** The hop reached nobody. */
+  /** Reports that the hop reached no subscriber. */
   fail(hop: HopStart): void;
 }
 
-/** Messages are read raw there: one without data may stand between others, and the end is told by a status. */
+/** Direct gets return raw messages, so an empty one can occur mid-batch. A status message marks the end instead. */
 const directGet = /^\$JS\.(?:[^.]+\.)?API\.DIRECT\.GET\./;
 
 /** One service import of one account. */
@@ -123,21 +123,24 @@ export class ServiceImportForwarder implements Subscriber {
   readonly taken: ServiceImport;
   readonly importer: Account;
   readonly exporter: Account;
-  /** The server's own doing, not the definition's. */
+  /** Whether the server added this import itself, rather than the account definition. */
   isOfSystem = false;
   receiver = 0;
   subscription: SubscriptionRef = 0 as SubscriptionRef;
   readonly #shared: SharedServiceState;
   readonly #queue: ResponseQueue;
   readonly #isSingle: boolean;
-  /** Null when many subjects are imported at once. */
+  /** Null if the import has wildcards. */
   readonly #from: string | null;
   readonly #to: string;
-  /** Of requests that come from their publisher; the same object each time, so that headers can be kept by it. */
+  /**
+   * The disclosure for requests that come directly from their publisher. It is one object, because it is a key in the header
+   * cache.
+   */
   readonly #disclosure: Disclosure;
-  /** Of requests that came through another import, by what was disclosed there. */
+  /** The disclosures for requests that came through another import, by that import's disclosure. */
   #furtherDisclosures: Map<Disclosure, Disclosure> | null = null;
-  /** Made when they are needed: every account has imports of the system, and few use them. */
+  /** Created on first use, because every account has system imports and few use them. */
   #rewritten: Map<string, string> | null = null;
   #key: string | null = null;
 
@@ -183,7 +186,7 @@ export class ServiceImportForwarder implements Subscriber {
     const reply = byteTextAt(rows.bytes, rows.replyStart(row), rows.replyLength(row));
     const wentRound = previous !== null && this.#wasPassed(previous);
     const measurement = wentRound ? null : this.#measure(message, origin, disclosure);
-    // An acknowledgement subject must come back as it was given out.
+    // An acknowledgement subject must be passed on unchanged.
     const isKept = wentRound || reply === "" || reply.startsWith(ackPrefix);
     const target = wentRound ? null : this.#allowedTarget(subject, reply, origin, previous);
     const pending = isKept ? null : this.#openPending(reply, origin, previous, measurement);
@@ -235,7 +238,7 @@ export class ServiceImportForwarder implements Subscriber {
     }
   }
 
-  /** As targetOf; null too for a request to streams that its publisher did not mean to make. */
+  /** Like `targetOf`, but also returns null for a JetStream request that its publisher did not intend. */
   #allowedTarget(
     subject: string,
     reply: string,
@@ -254,18 +257,18 @@ export class ServiceImportForwarder implements Subscriber {
     if (actsOnStreams(first.subject)) {
       return target;
     }
-    // A hop is left where it began as an answer that came back through an import.
+    // If `hop` is not null, the message began as a response that came back through an import.
     const publisher = hop === null ? this.#shared.publisherOf(origin, first.subject) : "answerer";
     return isBorrowed(publisher, first.reply) ? null : target;
   }
 
-  /** Whether somebody listens in the exporting account to what this subject becomes there. */
+  /** Whether the exporting account has interest in the translated subject. */
   hasInterest(subject: string): boolean {
     const target = this.targetOf(subject);
     return target !== null && this.#shared.fabric.hasInterest(this.exporter.index, target);
   }
 
-  /** The system account serves others: it has to know whom. */
+  /** The system account needs to know the requesting account even if no client sent the request. */
   #headersInside(previous: Hop | null, origin: SlotIndex, headers: Uint8Array): Uint8Array {
     const account = (previous === null ? this.importer : firstOf(previous).importer).name;
     const kind = origin === noSlot ? "Account" : "Leafnode";
@@ -307,7 +310,7 @@ export class ServiceImportForwarder implements Subscriber {
         );
   }
 
-  /** What a trace records of a request on this subject. */
+  /** Describes a request on this subject for a message trace. */
   stepFor(subject: string, target: string): TracedStep {
     return {
       account: this.exporter,
@@ -319,13 +322,13 @@ export class ServiceImportForwarder implements Subscriber {
     };
   }
 
-  /** What a request would have as headers behind this import, if it came from its publisher. */
+  /** Returns the headers that a request directly from its publisher would have after this import. */
   headersBehind(origin: SlotIndex, headers: Uint8Array, reply: string): Uint8Array {
     const { info } = this.#shared;
     return info.headersFor(origin, this.#disclosure, headers, forwardedReply(reply)) ?? headers;
   }
 
-  /** Several servers may tell of one request. */
+  /** Several servers may send a trace for one request, so multiple responses are allowed. */
   #openTraces(destination: string): string {
     const pending = this.#shared.pending.open({
       queue: this.#queue,
@@ -339,13 +342,13 @@ export class ServiceImportForwarder implements Subscriber {
     return this.#shared.replySubjectOf(pending);
   }
 
-  /** A request must not go through both: they are one, or take from one export. */
+  /** Whether both are the same import or use the same export. A request must not pass through both. */
   isSameWay(other: ServiceImportForwarder): boolean {
     const { offer } = this.taken;
     return other === this || (offer !== null && other.taken.offer === offer);
   }
 
-  /** The subject in the exporting account, its mappings applied; null is lost. */
+  /** Returns the subject in the exporting account, with its mappings applied, or null if a mapping drops the message. */
   targetOf(subject: string): string | null {
     const { keepsSubject, transform } = this.taken;
     const unmapped = keepsSubject ? subject : this.#to;
@@ -369,7 +372,7 @@ export class ServiceImportForwarder implements Subscriber {
     return made;
   }
 
-  /** A request must not go round: through one export it passes once. */
+  /** Prevents loops: a request passes through each export at most once. */
   #wasPassed(previous: Hop): boolean {
     for (let hop: Hop | null = previous; hop !== null; hop = hop.previous) {
       if (hop.forwarder !== null && this.isSameWay(hop.forwarder)) {
@@ -379,7 +382,7 @@ export class ServiceImportForwarder implements Subscriber {
     return false;
   }
 
-  /** What was told at the first import stays; the last account on the way is named. */
+  /** Keeps the level of detail chosen at the first import, and names the last account in the chain. */
   #disclosureAfter(previous: Hop | null): Disclosure {
     if (previous === null || previous.forwarder === null) {
       return this.#disclosure;
@@ -396,10 +399,10 @@ export class ServiceImportForwarder implements Subscriber {
   }
 }
 
-/** The answers that arrive in one account, on all its `_R_` subjects. */
+/** Forwards the responses that arrive on the `_R_` subjects of one account. */
 export class ReplyForwarder implements Subscriber {
   readonly account: Account;
-  /** "_R_.xxxxxx." */
+  /** Has the form "_R_.xxxxxx.". */
   readonly prefix: string;
   receiver = 0;
   subscription: SubscriptionRef = 0 as SubscriptionRef;
@@ -447,7 +450,7 @@ export class ReplyForwarder implements Subscriber {
     }
   }
 
-  /** What a trace records of an answer that is not sent; who waited for it waits no longer. */
+  /** Describes a trace-only response for a message trace, and drops the pending response. */
   giveUp(subject: string): TracedStep | null {
     const { pending } = this.#shared;
     const token = Uint8Array.from(subject.slice(this.prefix.length), (one) => one.charCodeAt(0));
@@ -465,12 +468,12 @@ export class ReplyForwarder implements Subscriber {
       : mappedSubject(requester, reply, this.#shared.clusterName);
   }
 
-  /** No trace follows an answer. */
+  /** Traces do not follow responses into the requester's account. */
   #stepTo(account: Account, from: string, to: string | null): TracedStep {
     return { account, from, to: to ?? nowhere, allowsTrace: false, answersTo: () => nowhere };
   }
 
-  /** An answer may ask back: its own reply gets a `_R_` subject too, in the account of who asked first. */
+  /** A response may have a reply subject of its own, which then gets an `_R_` subject in the original requester's account. */
   #hopBack(message: PassingMessage, answered: PendingResponse, origin: SlotIndex): HopStart {
     const { rows } = this.#shared.fabric;
     const row = message.row;
@@ -501,17 +504,22 @@ export class ReplyForwarder implements Subscriber {
   }
 }
 
-/** The end of a streamed answer. What wants a reply itself is none: a message of a stream, to be acknowledged. */
+/**
+ * Whether the message ends a streamed response. One with a reply subject does not: it is a stream message awaiting
+ * acknowledgement.
+ */
 function isBare({ headerLength, bodyLength, replyLength }: PassingMessage): boolean {
   return headerLength === 0 && bodyLength === 0 && replyLength === 0;
 }
 
-/** A publisher of a fast batch says in its reply what it sends: the stream behind the import must read it. */
+/**
+ * A fast batch publisher encodes batch details in its reply subject, so the stream in the exporting account needs that subject.
+ */
 function forwardedReply(reply: string): string {
   return reply.endsWith(fastBatchEnd) ? reply : "";
 }
 
-/** What the requester gave, before the first import gave another. */
+/** The requester's original reply subject, before the first import replaced it. */
 function firstReply(hop: Hop): string {
   return firstOf(hop).reply;
 }

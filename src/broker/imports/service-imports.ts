@@ -1,5 +1,5 @@
-// Services of other accounts: takes requests on the imported subjects into the exporting account, and answers on `_R_`
-// subjects back to who asked. Messages are forwarded where they lie; it reads no bodies and knows no connection.
+// Manages service imports: requests on imported subjects are forwarded into the exporting account, and responses on `_R_`
+// subjects back to the requester. Messages are forwarded in place, without reading their bodies.
 
 import type { Account } from "../../accounts/account.ts";
 import { defaultResponseThresholdMillis, type ServiceExport } from "../../accounts/exports.ts";
@@ -42,7 +42,7 @@ export interface ServiceDeps extends InternalDelivery {
   isSystem(account: Account): boolean;
 }
 
-/** Subscriptions of one account: its imports, and where answers to its own services arrive. */
+/** The internal subscriptions of one account: its imports, and those that receive the responses of its own services. */
 interface OpenAccount {
   readonly account: Account;
   readonly forwarders: ServiceImportForwarder[];
@@ -57,16 +57,16 @@ export class ServiceImports implements SharedServiceState {
   readonly latency: LatencyReporter;
   readonly pending: PendingResponses;
   readonly #open: Map<Account, OpenAccount> = new Map();
-  /** By subscription, to tell our own from others when nobody answers. */
+  /** By subscription, to distinguish import subscriptions from others when deciding whether to send "no responders". */
   readonly #forwarders: Map<SubscriptionRef, ServiceImportForwarder> = new Map();
   readonly #receivers: Set<number> = new Set();
   /** By export, so that all imports of it share one threshold. */
   readonly #queues: Map<ServiceExport | null, ResponseQueue> = new Map();
-  /** By row, for rows in this pass of the router that our forwarding caused. */
+  /** By row, for the rows that forwarding produced in the current pass of the router. */
   readonly #hops: Map<number, Hop> = new Map();
   /** By leaf node link: the keys of the imports that its peer applies to a request before sending it here. */
   readonly #appliedByPeer: Map<SlotIndex, ReadonlySet<string>> = new Map();
-  /** Who follows the rows below a number. */
+  /** The trace that follows all rows numbered less than `below`. */
   #traced: { readonly trace: ImportTrace; readonly below: number } | null = null;
 
   constructor(deps: ServiceDeps) {
@@ -87,14 +87,14 @@ export class ServiceImports implements SharedServiceState {
     return this.deps.names.cluster;
   }
 
-  /** Opens the paths of all service imports of an account that stands in the fabric. */
+  /** Creates the forwarders for all service imports of an account that is open in the fabric. */
   open(account: Account): void {
     for (const one of account.importsAndExports.serviceImports) {
       this.#add(account, one, false);
     }
   }
 
-  /** A service of the system account that this account need not import itself. Does nothing when the subject is taken. */
+  /** Adds an implicit import of a system account service. Does nothing if the account already imports that subject from there. */
   addSystemImport(
     account: Account,
     system: Account,
@@ -116,7 +116,7 @@ export class ServiceImports implements SharedServiceState {
     }
   }
 
-  /** Takes the paths of its definition away. Answers that are on their way still arrive, until dropAccount. */
+  /** Removes the imports that the account defines. Responses in flight are still delivered, until `dropAccount`. */
   close(account: Account): void {
     const forwarders = this.#open.get(account)?.forwarders ?? [];
     for (const forwarder of forwarders.splice(0)) {
@@ -129,7 +129,7 @@ export class ServiceImports implements SharedServiceState {
     this.info.forgetAll();
   }
 
-  /** The account is about to leave the fabric. */
+  /** Call this before the account is closed in the fabric. */
   dropAccount(account: Account): void {
     const opened = this.#open.get(account);
     this.pending.dropAccount(account);
@@ -161,7 +161,7 @@ export class ServiceImports implements SharedServiceState {
     return this.#appliedByPeer.get(origin)?.has(forwarder.key) ?? false;
   }
 
-  /** All exports are new objects: what waits for answers to the old ones keeps its threshold. */
+  /** Call this when exports may have been recompiled. Responses that are already pending keep their old threshold. */
   forgetExports(): void {
     this.#queues.clear();
   }
@@ -170,7 +170,7 @@ export class ServiceImports implements SharedServiceState {
     return this.deps.isSystem(account);
   }
 
-  /** The `_R_` subject of a pending answer. */
+  /** The `_R_` subject of a pending response. */
   replySubjectOf(response: PendingResponse): string {
     const prefix = response.pullPrefix ?? this.#repliesIn(response.host).prefix;
     return prefix + this.pending.token(response);
@@ -188,7 +188,7 @@ export class ServiceImports implements SharedServiceState {
     return opened.replies;
   }
 
-  /** What this row came through, if our own forwarding caused it. To be asked once per row. */
+  /** Returns the hop that produced this row, if forwarding produced it. Call once per row. */
   takeHop(row: number): Hop | null {
     if (this.#hops.size === 0) {
       return null;
@@ -198,7 +198,7 @@ export class ServiceImports implements SharedServiceState {
     return hop;
   }
 
-  /** Routes the rows of a publish that somebody follows: no others wait. */
+  /** Routes the rows of a traced publish. No other rows may be pending. */
   routeTraced(trace: ImportTrace): void {
     this.#traced = { trace, below: this.deps.fabric.rows.count };
     this.deps.router.route();
@@ -216,7 +216,7 @@ export class ServiceImports implements SharedServiceState {
     return this.#repliesIn(account).prefix + this.pending.unusedToken();
   }
 
-  /** The import, or the way back of answers, that stands behind this subscription of an account; null is none. */
+  /** Returns the request or reply forwarder that owns this subscription of an account, or null. */
   forwarderAt(
     account: Account,
     subscription: SubscriptionRef,
@@ -228,8 +228,8 @@ export class ServiceImports implements SharedServiceState {
   }
 
   /**
-   * Forwards a row; who is reached by further imports later in this pass counts as reached until that fails. Gives
-   * whether anybody may have got it.
+   * Forwards a row and returns whether any subscriber may have received it. A further import that is routed later in this pass
+   * counts as a receiver until it fails.
    */
   forward(
     row: number,
@@ -244,7 +244,7 @@ export class ServiceImports implements SharedServiceState {
     }
     const { fabric } = this.deps;
     const { rows } = fabric;
-    // Only within its own account can the origin meet its own subscriptions; elsewhere it stands for nothing.
+    // The origin matters only in its own account, where it can match its own subscriptions.
     const origin = to === hop.importer ? hop.origin : noSlot;
     const via = hop.forwarder === null ? noSlot : hop.origin;
     const before = rows.count;
@@ -257,7 +257,10 @@ export class ServiceImports implements SharedServiceState {
     return receivers > 0;
   }
 
-  /** The hop reached nobody: what waited for its answer is given up, and the hop before it may have failed with it. */
+  /**
+   * Handles a hop that reached no subscriber: drops its pending response, and fails the previous hop if this was its last
+   * receiver.
+   */
   fail(hop: HopStart): void {
     if (hop.pending !== null) {
       this.pending.drop(hop.pending, "noDelivery");
@@ -290,7 +293,7 @@ export class ServiceImports implements SharedServiceState {
     }
   }
 
-  /** 503 for who asked, unless somebody else heard the request; of several imports that failed, one says so. */
+  /** Sends a 503 to the requester unless another subscriber received the request. If several imports fail, only one sends it. */
   #sendNoResponders({ reply, origin, subject, importer, forwarder }: HopStart): void {
     const { fabric, requesters } = this.deps;
     if (reply === "" || origin === noSlot || requesters.requesterOf(origin) === null) {

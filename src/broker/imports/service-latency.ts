@@ -1,5 +1,5 @@
-// Latency metrics of exported services (ADR-3): which requests are measured, and the JSON that is published about them.
-// It does not follow requests; whoever does tells it when they began and how they ended.
+// Decides which requests to exported services are sampled, and formats their latency metrics as JSON (ADR-3). The caller tracks
+// the requests and supplies their times and outcomes.
 
 import { goJson, omitEmpty, sortedMap } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -12,7 +12,7 @@ export type TriggerHeaders = Readonly<Record<string, readonly string[]>>;
 
 const noTrigger: TriggerHeaders = {};
 
-/** Status and description of a metric, as the reference words them. */
+/** The status and description of a metric, with the same wording as nats-server. */
 export const latencyStatus = {
   answered: { status: 200, description: "" },
   badRequest: { status: 400, description: "Bad Request" },
@@ -23,8 +23,8 @@ export const latencyStatus = {
 export type LatencyStatus = (typeof latencyStatus)[keyof typeof latencyStatus];
 
 /**
- * Null when this request is not measured; else the headers that decided it (none when chance did). `headers` is called
- * only when the headers are to decide.
+ * Returns null if this request is not sampled, or else the tracing headers that triggered sampling (none if it was chosen at
+ * random). `headers` is called only if the decision depends on them.
  */
 export function sampled(
   latency: LatencyOptions,
@@ -65,13 +65,13 @@ function triggeredBy(headers: Headers): TriggerHeaders | null {
     : null;
 }
 
-/** trace:span:parent:flags, flags one or two hexadecimal digits, the lowest bit says sampled. */
+/** The format is trace:span:parent:flags. The flags are one or two hexadecimal digits, and the lowest bit means sampled. */
 function isUberSampled(value: string): boolean {
   const flags = value.split(":")[3] ?? "";
   return value.split(":").length === 4 && /^[0-9a-fA-F]{1,2}$/.test(flags) && isOdd(flags);
 }
 
-/** version-trace-parent-flags, flags two hexadecimal digits. */
+/** The format is version-trace-parent-flags. The flags are two hexadecimal digits. */
 function isParentSampled(value: string): boolean {
   const flags = value.split("-")[3] ?? "";
   return value.split("-").length === 4 && /^[0-9a-fA-F]{2}$/.test(flags) && isOdd(flags);
@@ -92,7 +92,7 @@ function pick(headers: Headers, names: readonly string[]): TriggerHeaders {
   return sortedMap(picked);
 }
 
-/** Names as HTTP writes them: "x-b3-TraceId" is X-B3-Traceid. */
+/** Parses headers with canonical HTTP names: "x-b3-TraceId" becomes X-B3-Traceid. */
 function canonical(block: Uint8Array): Headers {
   const headers = new Map<string, string[]>();
   for (const [key, value] of headerEntries(block)) {
@@ -112,12 +112,12 @@ function canonical(block: Uint8Array): Headers {
   return headers;
 }
 
-/** What is known when a metric is written. Times in nanoseconds of the wall clock. */
+/** The inputs of a metric. Times are wall clock nanoseconds. */
 export interface Measured {
   readonly requestedAtNanos: bigint;
   readonly requestor: ClientInfo | null;
   readonly trigger: TriggerHeaders;
-  /** Only of what was answered. */
+  /** Set only if there was a response. */
   readonly responder: ClientInfo | null;
   readonly answeredAtNanos: bigint | null;
 }

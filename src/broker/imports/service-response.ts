@@ -1,5 +1,5 @@
-// Requests that await an answer from another account: the `_R_` reply subjects they were given, when they expire, and
-// which are no longer wanted. It forwards nothing; it says where an answer belongs.
+// Tracks requests that await a response from another account: their `_R_` reply subjects, their expiry, and whether the requester
+// still has interest. It only looks up where a response belongs; the forwarders deliver it.
 
 import type { Account } from "../../accounts/account.ts";
 import { assert } from "../../base/assert.ts";
@@ -12,34 +12,36 @@ import type { InterestFeed } from "../interest-feed.ts";
 import type { Measurement } from "./latency-reporter.ts";
 import { LostListeners } from "./lost-listeners.ts";
 
-/** Of one export. The oldest gives way: a flood of requests that nobody answers must not eat the memory. */
+/** The limit per export. The oldest is dropped first, so that a flood of unanswered requests cannot exhaust memory. */
 export const maxPendingPerExport: number = 1 << 17;
-/** Of the server, over all exports. */
+/** The limit for the whole server. */
 export const maxPending: number = 1 << 19;
-/** Above so many pending ones, those that nobody awaits any more are looked for less often than every turn. */
+/**
+ * With a table larger than this, the scan for responses that lost interest is delayed instead of running at the end of the turn.
+ */
 const scanLimit = 16_384;
 const busyScanMillis = 100;
 
 const digits = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const base = digits.length;
 const prefixDigits = 6;
-/** Tokens are four digits of the place and four by chance. */
+/** A token has four base-62 digits for the table index and four random ones. */
 const pairCount = base * base;
 export const tokenLength = 8;
 
-/** All two-digit numbers of that base, so that a token is four pieces; made for the first one. */
+/** All two-digit base-62 numbers, so that a token is built from four pieces. Created on first use. */
 let pairs: readonly string[] | null = null;
 const noDigit = 255;
-/** By character code. */
+/** Digit values, by character code. */
 const digitValues: Uint8Array = new Uint8Array(256).fill(noDigit);
 for (let value = 0; value < base; value++) {
   digitValues[digits.charCodeAt(value)] = value;
 }
 
-/** Why a pending answer was given up. */
+/** Why a pending response was dropped. */
 export type DropReason = "answered" | "noDelivery" | "timeout" | "interestLost";
 
-/** The pending answers of one export, least recently used first. */
+/** The pending responses of one export, least recently used first. */
 export class ResponseQueue {
   thresholdMillis: number;
   oldest: PendingResponse | null = null;
@@ -56,23 +58,23 @@ export class PendingResponse {
   readonly place: number;
   readonly nonce: number;
   readonly queue: ResponseQueue;
-  /** Where the `_R_` subject lives. */
+  /** The account in which the `_R_` subject is subscribed. */
   readonly host: Account;
-  /** Where the answer goes, and under which subject. */
+  /** The account to which the response is forwarded, on the subject `reply`. */
   readonly requester: Account;
   readonly reply: string;
   readonly origin: SlotIndex;
-  /** The pending answer whose `_R_` subject is our reply: the hop before this one. */
+  /** The pending response of the previous hop, whose `_R_` subject is this one's `reply`. */
   readonly upstream: PendingResponse | null;
   readonly isSingle: boolean;
-  /** Whether an empty answer is the last one. */
+  /** Whether an empty message ends the response. */
   endsByEmpty = true;
   measurement: Measurement | null = null;
   /** For a pull request: the prefix of its `_R_` subject, which has a subscription of its own. */
   pullPrefix: string | null = null;
   usedAtMillis: number;
   isLive = true;
-  /** How many live ones have this as their upstream. */
+  /** The number of live responses that have this one as their upstream. */
   downstream = 0;
   older: PendingResponse | null = null;
   newer: PendingResponse | null = null;
@@ -90,7 +92,7 @@ export class PendingResponse {
     this.usedAtMillis = usedAtMillis;
   }
 
-  /** An empty answer ends nothing, here and at the hops before this one. */
+  /** Stops empty messages from ending the response, at this hop and all previous ones. */
   mayBeEmpty(): void {
     for (let hop: PendingResponse | null = this; hop !== null; hop = hop.upstream) {
       hop.endsByEmpty = false;
@@ -127,7 +129,7 @@ export class PendingResponses {
   readonly #lost: LostListeners;
   #isScanWanted = false;
   #scanTimer: Disposable | null = null;
-  /** Those whose timer is armed. */
+  /** The queues whose timer is armed. */
   readonly #armed: Set<ResponseQueue> = new Set();
 
   constructor(
@@ -144,7 +146,7 @@ export class PendingResponses {
     return this.#count;
   }
 
-  /** A new prefix for the `_R_` subjects of one account, with its dot. */
+  /** Returns a new prefix for the `_R_` subjects of one account, including the final dot. */
   makePrefix(): string {
     let prefix = serviceReplyPrefix;
     for (let i = 0; i < prefixDigits; i++) {
@@ -178,18 +180,18 @@ export class PendingResponses {
     return response;
   }
 
-  /** The last token of its `_R_` subject. */
+  /** The last token of the response's `_R_` subject. */
   token({ place, nonce }: PendingResponse): string {
     return pair(place, pairCount) + pair(place, 1) + pair(nonce, pairCount) + pair(nonce, 1);
   }
 
-  /** A token that no answer has, nor is likely to get. */
+  /** Returns a random token that is very unlikely to match any pending response. */
   unusedToken(): string {
     const digit = (): string => digits.charAt(this.#deps.random.below(base));
     return Array.from({ length: tokenLength }, digit).join("");
   }
 
-  /** The pending answer whose token stands at `start`, of `length` bytes, or null. */
+  /** Returns the pending response for the token of `length` bytes at `start`, or null. */
   find(bytes: Uint8Array, start: number, length: number): PendingResponse | null {
     if (length !== tokenLength) {
       return null;
@@ -201,7 +203,7 @@ export class PendingResponses {
       : null;
   }
 
-  /** It was used and stays: its time begins anew. */
+  /** Restarts the expiry of a response that was used and stays pending. */
   touch(response: PendingResponse): void {
     if (response.isLive) {
       response.usedAtMillis = this.#deps.clock.monotonicMillis();
@@ -210,7 +212,7 @@ export class PendingResponses {
     }
   }
 
-  /** Does nothing when it is gone already. */
+  /** Does nothing if the response was already dropped. */
   drop(response: PendingResponse, reason: DropReason): void {
     if (!response.isLive) {
       return;
@@ -221,7 +223,7 @@ export class PendingResponses {
     this.#free.push(response.place);
     this.#count -= 1;
     if (this.#count === 0) {
-      // After a flood, scans are short again.
+      // Shrink the table, so that scans are short again after a flood.
       this.#places.length = 0;
       this.#free.length = 0;
     }
@@ -236,7 +238,7 @@ export class PendingResponses {
     this.#onDropped(response, reason);
   }
 
-  /** An account leaves: whatever waits there, or would go there, waits in vain. */
+  /** Drops all responses that are awaited in, or destined for, an account that is being removed. */
   dropAccount(account: Account): void {
     for (const response of this.#places) {
       if (response !== null && (response.host === account || response.requester === account)) {
@@ -245,7 +247,7 @@ export class PendingResponses {
     }
   }
 
-  /** What this connection asked for may be wanted by nobody once it is gone, which is before the turn ends. */
+  /** Schedules a check of this connection's requests, which may lose interest when it closes before the end of the turn. */
   onSlotClosing(slot: SlotIndex): void {
     if (this.#count > 0) {
       this.#closedSlots.add(slot);
@@ -253,7 +255,7 @@ export class PendingResponses {
     }
   }
 
-  /** Some may be awaited by nobody any more. */
+  /** Schedules a scan for responses that lost interest. */
   #wantScan(): void {
     if (this.#isScanWanted) {
       return;
@@ -279,12 +281,12 @@ export class PendingResponses {
     this.#lost.clear();
   }
 
-  /** Who never listened may still begin to: silence alone says nothing. */
+  /** A requester that has not subscribed yet may still do so. Only interest that was lost is a reason to check. */
   #mayBeUnwanted({ upstream, origin, requester, reply }: PendingResponse): boolean {
     return upstream !== null || this.#closedSlots.has(origin) || this.#lost.has(requester, reply);
   }
 
-  /** Interest in a reply that a mapping of its account rewrites lies elsewhere: such answers stay until they expire. */
+  /** If the account maps the reply subject, the interest is on another subject, so such responses stay until they expire. */
   #isWanted({ upstream, requester, reply }: PendingResponse): boolean {
     if (upstream !== null) {
       return upstream.isLive;
@@ -292,7 +294,7 @@ export class PendingResponses {
     return requester.mappings.maps(reply) || this.#deps.fabric.hasInterest(requester.index, reply);
   }
 
-  /** No timer goes on; nothing is told of what still waits. */
+  /** Cancels all timers. Responses that are still pending are not reported as dropped. */
   stop(): void {
     for (const queue of this.#armed) {
       queue.timer?.[Symbol.dispose]();
@@ -322,7 +324,7 @@ export class PendingResponses {
     }
   }
 
-  /** Four digits by chance; replies need not be secret, only not met by accident. */
+  /** Returns a four-digit xorshift random number. Reply subjects need not be secret, only unlikely to collide. */
   #nextChance(): number {
     let chance = this.#chance;
     chance ^= chance << 13;
@@ -340,7 +342,7 @@ function makePairs(): readonly string[] {
   );
 }
 
-/** Two digits of a number: the low ones by 1, the high ones by pairCount. */
+/** Returns two digits of a number: the low ones if `by` is 1, the high ones if it is `pairCount`. */
 function pair(number: number, by: number): string {
   pairs ??= makePairs();
   const text = pairs[Math.floor(number / by) % pairCount];
@@ -348,7 +350,7 @@ function pair(number: number, by: number): string {
   return text;
 }
 
-/** The number that four digits write, or -1. */
+/** Parses four base-62 digits. Returns -1 if one is invalid. */
 function numberAt(bytes: Uint8Array, start: number): number {
   let number = 0;
   for (let at = start; at < start + tokenLength / 2; at++) {
@@ -385,7 +387,7 @@ function detach(response: PendingResponse): void {
   } else {
     newer.older = older;
   }
-  // What is gone must not hold on to what still waits, or one old response keeps all later ones in memory.
+  // Clear the links, or one old response that is still referenced would keep all later ones in memory.
   response.older = null;
   response.newer = null;
   queue.count -= 1;

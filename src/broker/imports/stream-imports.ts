@@ -1,5 +1,5 @@
-// Streams of other accounts: which shadow subscriptions a subscription needs in the exporting accounts, on which subjects, and
-// under which subject the client sees their messages. The fabric delivers; this only says where.
+// Computes the shadow subscriptions that a subscription needs in exporting accounts for its stream imports, and the subjects
+// under which the client sees their messages. The fabric does the delivery.
 
 import type { StreamImport } from "../../accounts/imports.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
@@ -13,13 +13,13 @@ export interface ShadowSpec {
   readonly exporter: string;
   /** The pattern in the exporting account. */
   readonly subject: string;
-  /** What the client sees, with $1, $2... for what the wildcards of `subject` matched; null is what was published. */
+  /** The subject that the client sees, with $1, $2... for the wildcards of `subject`. Null keeps the published subject. */
   readonly show: string | null;
-  /** Traces may follow its messages. */
+  /** Whether message traces may follow its messages. */
   readonly allowsTrace: boolean;
 }
 
-/** One for each import that can bring messages to a subscription on `subject`. */
+/** Returns one shadow subscription for each import that can deliver to a subscription on `subject`. */
 export function shadowsFor(
   subject: string,
   imports: readonly StreamImport[],
@@ -34,10 +34,7 @@ export function shadowsFor(
   return found;
 }
 
-/**
- * The part of the import that the subscription wants, in the importer's subjects: the import when it lies within the
- * subscription, the subscription when it lies within the import, or what their tokens have in common.
- */
+/** Returns the intersection of the subscription and the import, in the importer's subjects, or null if there is none. */
 function sharedPart(subject: string, imported: string): string | null {
   if (subject === imported || isSubset(subject, imported)) {
     return subject;
@@ -53,7 +50,7 @@ function sharedPart(subject: string, imported: string): string | null {
   return isSubsetOfTokens(narrowed, importedTokens) ? narrowed.join(".") : null;
 }
 
-/** The subscription's tokens with its wildcards replaced by what the import says there. */
+/** Returns the subscription's tokens, with each wildcard replaced by the import's tokens at that position. */
 function narrow(tokens: readonly string[], imported: readonly string[]): readonly string[] {
   const narrowed = tokens.map((token, position) => {
     const other = imported[position];
@@ -69,7 +66,7 @@ function narrow(tokens: readonly string[], imported: readonly string[]): readonl
 function shadowFor(one: StreamImport, seen: string): ShadowSpec {
   const { exporter, from, to, transform, allowsTrace } = one;
   if (transform === null) {
-    // Either the subjects are the same on both sides, or one literal stands for another.
+    // Either the subjects are the same on both sides, or one literal maps to another.
     return from === to
       ? { exporter, subject: seen, show: null, allowsTrace }
       : { exporter, subject: from, show: to, allowsTrace };
@@ -78,7 +75,7 @@ function shadowFor(one: StreamImport, seen: string): ShadowSpec {
   return { exporter, subject, show: shownAs(transform.destination, from, subject), allowsTrace };
 }
 
-/** What the client sees of a message published on a subject that the shadow subscription matches. Byte texts. */
+/** Returns the subject that the client sees for a message that matches the shadow subscription. Both subjects are byte text. */
 export function shownSubject({ subject, show }: ShadowSpec, published: string): string {
   if (show === null) {
     return published;
@@ -98,7 +95,7 @@ export function shownSubject({ subject, show }: ShadowSpec, published: string): 
     .join(".");
 }
 
-/** The destination of the import, whose $n count the wildcards of `from`, for the narrower `subject`. */
+/** Rewrites the import's destination, whose $n refer to the wildcards of `from`, to refer to those of the narrower `subject`. */
 function shownAs(destination: string, from: string, subject: string): string {
   const fromTokens = tokensOf(from);
   const filled = tokensOf(withPlaceholders(subject));

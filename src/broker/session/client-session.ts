@@ -1,5 +1,5 @@
-// The client protocol over one connection: INFO, CONNECT, the SUBs that need a decision, and protocol errors. The fabric
-// handles publishing and delivery, and the session's Admission handles authentication and limits.
+// Implements the client protocol for one connection: INFO, CONNECT, the SUBs that need a decision, and protocol errors. The
+// fabric handles publishing and delivery, and the session's Admission handles authentication and limits.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Permissions } from "../../accounts/permissions.ts";
@@ -70,14 +70,14 @@ export class ClientSession implements Client, AdmittedSession {
   readonly #deps: SessionDeps;
   #account: Account;
   #permissionSet: PermissionSet | null = null;
-  /** Without secrets: they are not kept. */
+  /** The CONNECT options, with secrets removed. */
   #options: ConnectOptions = connectDefaults;
-  /** Whom a refused client claimed to be. */
+  /** The user that a rejected client claimed to be. */
   #refusedUser = "";
   #isOpenToAll: boolean;
-  /** It takes INFO at any time: it asked for that, and had the first PONG. */
+  /** The client accepts asynchronous INFO: its protocol version allows that, and it has been sent the first PONG. */
   #takesInfo = false;
-  /** The listeners were told of it. */
+  /** Whether the connection listeners were notified of this client. */
   #isAnnounced = false;
 
   constructor(deps: SessionDeps, connection: Connection, account: Account) {
@@ -151,7 +151,7 @@ export class ClientSession implements Client, AdmittedSession {
     return `${program === "" ? "" : ` - ${goQuote(program)}`}${user}`;
   }
 
-  // --- the connection tells
+  // --- calls from the connection
 
   greet(): void {
     const { limits } = this.#deps;
@@ -211,7 +211,7 @@ export class ClientSession implements Client, AdmittedSession {
     }
   }
 
-  /** The first PONG is written: now the client may be told how it is connected. */
+  /** After the first PONG is written, sends the INFO that describes the client's own connection. */
   afterResume(): void {
     if (!this.#takesInfo && !this.connection.isClosed) {
       this.#takesInfo = true;
@@ -330,7 +330,7 @@ export class ClientSession implements Client, AdmittedSession {
     this.#deps.onAuthenticationFailed(this, reason);
   }
 
-  // --- what its slot may do
+  // --- slot options
 
   #applySlotOptions(): void {
     this.#deps.fabric.setSlotOptions(
@@ -358,7 +358,7 @@ export class ClientSession implements Client, AdmittedSession {
     }
   }
 
-  // --- for the broker
+  // --- calls from the broker
 
   sendInfo(isLameDuck: boolean): boolean {
     if (!this.#takesInfo) {
@@ -400,7 +400,7 @@ export class ClientSession implements Client, AdmittedSession {
 
   // --- violations
 
-  /** +OK means nothing, INFO must be readable, -ERR ends the connection. */
+  /** Handles +OK, INFO and -ERR from a client. +OK is ignored, INFO must be valid JSON, and -ERR closes the connection. */
   #passOver(op: PendingOp): OpResult {
     const text = textOf(op, op.bodyStart, op.bodyLength).trim();
     if (text === "" || parseJsonObject(text).ok) {
@@ -442,7 +442,7 @@ function decidePublish(deps: SessionDeps, session: ClientSession, op: PendingOp)
   }
 }
 
-/** A publish with headers is too large, which ends its connection: who wanted its trace is told. */
+/** Sends the message trace, if one was requested, for an oversized publish with headers before the connection is closed. */
 function traceTooLarge(deps: SessionDeps, session: ClientSession, op: PendingOp): void {
   if (op.headerLength > 0) {
     const size = Number(announcedSize(op));
@@ -520,7 +520,7 @@ function decideSubscription(deps: SessionDeps, session: ClientSession, op: Pendi
   accept(session);
 }
 
-/** What of the permissions must be looked at again for every message of a subscription. */
+/** Returns the deny filter that must be applied to every message of a subscription. */
 function denials(
   permissions: Permissions | undefined,
   subject: string,
@@ -532,7 +532,7 @@ function denials(
   return { filtersDenied: true, alsoDenied: permissions.deniedToQueue(queue).map(byteTextOf) };
 }
 
-/** Tells the client when it may not. */
+/** Sends the client an error if the subscription is not allowed. */
 function maySubscribe(
   deps: SessionDeps,
   session: ClientSession,
@@ -564,7 +564,7 @@ function maySubscribe(
   return true;
 }
 
-/** After a reload: takes away what is no longer allowed, and tells the client. */
+/** After a reload, removes the subscriptions that are no longer allowed and notifies the client. */
 function recheckSubscriptions(
   deps: SessionDeps,
   session: ClientSession,
@@ -591,7 +591,7 @@ function recheckSubscriptions(
   }
 }
 
-/** Whether a standing subscription must be made anew, its filter being decided when it is made. */
+/** Whether an existing subscription must be re-created because its deny filter, which is fixed at creation, has changed. */
 function hasOtherDenials(
   permissions: Permissions,
   former: Permissions | undefined,
@@ -620,7 +620,7 @@ function revoke(
   );
 }
 
-/** Made anew, since whether deliveries are filtered is decided when a subscription is made. Its count begins again. */
+/** Re-creates a subscription with a new deny filter. Its count of delivered messages restarts. */
 function filterFromNow(
   deps: SessionDeps,
   subscription: SubscriptionDetail,

@@ -1,5 +1,5 @@
-// The sessions of clients: how many are let in, what INFO says to them, what they need of the broker, and who hears that they
-// came and went.
+// Creates client sessions: it enforces max_connections, maintains their INFO lines, supplies their dependencies, and notifies
+// listeners of connects and disconnects.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import { type LoginRequirements, makeNonce } from "../../auth/authenticator.ts";
@@ -27,7 +27,7 @@ import { PermissionSets } from "./permission-sets.ts";
 import type { SessionFactory } from "./session.ts";
 import type { BrokerLimits, SessionDeps } from "./session-deps.ts";
 
-/** Of a connection with more subscriptions than this, none are kept when it closes. */
+/** The record of a closed connection omits its subscriptions if there were more than this. */
 const maxClosedSubscriptions = 10_000;
 
 export interface ClientSessionsDeps {
@@ -36,7 +36,7 @@ export interface ClientSessionsDeps {
   readonly log: Log;
   readonly accounts: AccountRegistry;
   readonly serverInfo: ServerInfo;
-  /** Of clients on TCP. */
+  /** The TLS settings of the TCP client listener. */
   readonly security: TransportSecurity;
 }
 
@@ -83,13 +83,13 @@ export class ClientSessions {
     return connection ?? ignoringHandlers;
   }
 
-  // --- who hears of them
+  // --- connection listeners
 
   listen(listener: ConnectionListener): void {
     this.#listeners.push(listener);
   }
 
-  /** Its slot still stands. Gives what to do when it is gone. */
+  /** Called while the slot is still open. Returns a callback to run after the slot is closed. */
   onClosing({ connection, session }: OpenClient, reason: ClosedReason): () => void {
     const { fabric, connections } = this.#broker;
     const last = session.record();
@@ -109,7 +109,7 @@ export class ClientSessions {
     };
   }
 
-  // --- what INFO says
+  // --- INFO
 
   applyServerInfo(info: ServerInfo, forWebsockets: ServerInfo): void {
     this.#serverInfo = info;
@@ -117,7 +117,7 @@ export class ClientSessions {
     this.applyInfo();
   }
 
-  /** The broker's limits or its authenticator may be others. */
+  /** Call this after the broker's limits or authenticator may have changed. */
   applyInfo(): void {
     const { limits, authenticator } = this.#broker;
     const { isRequired, isAnnounced } = authenticator.requirementsFor("STANDARD");
@@ -127,12 +127,12 @@ export class ClientSessions {
       authRequired: isRequired,
     };
     this.#infoLines.replace({ ...this.#serverInfo, ...inForce }, isAnnounced);
-    // A client behind a websocket is told even when it could stay without credentials.
+    // WebSocket clients see auth_required even if they could connect without credentials.
     const isAnnouncedThere = isRequired || authenticator.requirementsFor("WEBSOCKET").isRequired;
     this.#websocketInfoLines.replace({ ...this.#websocketInfo, ...inForce }, isAnnouncedThere);
   }
 
-  // --- what sessions ask
+  // --- dependencies of sessions
 
   #factory(ofWebsockets: boolean): SessionFactory {
     const { accounts } = this.#deps;

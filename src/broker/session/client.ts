@@ -1,5 +1,5 @@
-// What the broker asks of whoever uses the server as a client, in whichever protocol: it counts in an account and obeys
-// the limits, reloads and farewells of clients.
+// Defines what the broker requires of a client session in any protocol. A client counts towards its account and is subject to
+// client limits, reloads and lame duck mode.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Identity } from "../../auth/identity.ts";
@@ -11,13 +11,13 @@ export interface Client extends AnySession {
   readonly kind: "client" | "mqtt";
   readonly account: Account;
   readonly details: ClientDetails;
-  /** Null until it is known who this is. */
+  /** Null until the client has authenticated. */
   readonly identity: Identity | null;
   readonly permissionSet: PermissionSet | null;
-  /** The listeners were told of it. */
+  /** Whether the connection listeners were notified of this client. */
   readonly isAnnounced: boolean;
-  /** It gets what it publishes where it listens itself. */
+  /** Whether the client receives its own publishes on matching subscriptions. */
   readonly hasEcho: boolean;
-  /** Tells the client how the server has changed, if it takes that. */
+  /** Sends an updated INFO. Returns false if the client does not accept asynchronous INFO. */
   sendInfo(isLameDuck: boolean): boolean;
 }

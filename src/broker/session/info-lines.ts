@@ -1,25 +1,26 @@
-// The INFO line of each connection. Most of it is the same for all, so it is encoded once and only what differs is put
-// in between.
+// Builds the INFO lines for clients. The common part is encoded once, and only the per-connection fields are inserted.
 
 import { infoJson, type ServerInfo } from "../../protocol/server-info.ts";
 
-/** What differs from connection to connection. */
+/** The INFO fields that differ per connection. */
 export interface PersonalInfo {
   readonly clientId: number;
-  /** "" leaves it out. */
+  /** "" omits the field. */
   readonly clientIp: string;
   readonly nonce: string;
-  /** What it hears of TLS: "configured" as all do, "required" behind a handshake, "none" where there can be none. */
+  /**
+   * The advertised TLS state: "configured" as for all clients, "required" after a handshake, "none" if the transport has no TLS.
+   */
   readonly tls: "configured" | "required" | "none";
 }
 
-/** Stands where the id will be; no value of another field looks like it. */
+/** Marks the position of the client ID. No other field can have this value. */
 const placeholder = 987_654_321_987_654;
 const placeholderText = `"client_id":${placeholder}`;
 
 const encoder: TextEncoder = new TextEncoder();
 
-/** One kind of INFO, for as long as what it says does not change. */
+/** One encoded kind of INFO, valid until its content changes. */
 export class InfoTemplate {
   readonly #head: string;
   readonly #tail: string;
@@ -49,7 +50,7 @@ function withTls(info: ServerInfo, tls: PersonalInfo["tls"]): ServerInfo {
       };
 }
 
-/** Every kind of INFO, each encoded once per change of what the server says of itself. */
+/** Caches every kind of INFO, encoding each once per change of the server's info. */
 export class InfoLines {
   #info: ServerInfo;
   #isAuthAnnounced: boolean;
@@ -75,7 +76,7 @@ export class InfoLines {
     }));
   }
 
-  /** To a client that was let in, once. */
+  /** Sent once, after the client was accepted. */
   connected(
     personal: PersonalInfo,
     maxPayload: number,
@@ -90,12 +91,12 @@ export class InfoLines {
     }));
   }
 
-  /** When something has changed, to clients that take it. */
+  /** Sent after a change, to clients that accept asynchronous INFO. */
   update(personal: PersonalInfo, maxPayload: number): Uint8Array {
     return this.#line(`update ${maxPayload}`, personal, () => this.#later(maxPayload));
   }
 
-  /** Please go elsewhere. The addresses of others are given by the caller's info. */
+  /** Asks the client to reconnect elsewhere. The addresses of other servers come from the ServerInfo supplied by the caller. */
   lameDuck(personal: PersonalInfo, maxPayload: number): Uint8Array {
     return this.#line(`lameDuck ${maxPayload}`, personal, () => ({
       ...this.#later(maxPayload),

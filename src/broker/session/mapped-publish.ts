@@ -1,12 +1,13 @@
-// Publishes to subjects that an account maps: which subject they get this time. Who checks and delivers is not known here.
+// Selects the destination subject of a publish in an account with mappings. The caller checks permissions and delivers the
+// message.
 
 import type { Account } from "../../accounts/account.ts";
 import { lost } from "../../accounts/mappings.ts";
 
-/** Matches nothing, so that what is published to it is lost. */
+/** A subject that matches nothing, so a message published to it is dropped. */
 export const nowhere = "";
 
-/** The subject that a publish in this account gets, or null when a mapping loses it. */
+/** Returns the subject after the account's mappings, or null if a mapping drops the message. */
 export function mappedSubject(account: Account, subject: string, cluster: string): string | null {
   const selected = account.mappings.select(subject, cluster);
   return selected === lost ? null : selected;

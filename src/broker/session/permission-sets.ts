@@ -1,5 +1,5 @@
-// The compiled permissions of users, with their set in the fabric: one for all who may do the same. Counted, so that a set
-// that nobody uses any more is closed.
+// Shares compiled permissions, and their counterpart in the fabric, among all users with identical permissions. Sets are
+// reference-counted and closed when no longer used.
 
 import { type PermissionLists, Permissions } from "../../accounts/permissions.ts";
 import { assert } from "../../base/assert.ts";
@@ -10,7 +10,7 @@ import type { Fabric, PermissionsRef, PermissionsSpec } from "../../wasm/fabric.
 export interface PermissionSet {
   readonly permissions: Permissions;
   readonly ref: PermissionsRef;
-  /** SUBs need a decision. */
+  /** Whether each SUB must be checked by the session. */
   readonly limitsSubscriptions: boolean;
 }
 
@@ -20,16 +20,16 @@ interface CountedSet extends PermissionSet {
 
 export class PermissionSets {
   readonly #fabric: Fabric;
-  /** By what the options say. */
+  /** By the JSON of the options. */
   readonly #sets: Map<string, CountedSet> = new Map();
-  /** What options say, which is worked out once for each object. */
+  /** Caches the JSON of each options object. */
   readonly #contents: WeakMap<PermissionOptions, string> = new WeakMap();
 
   constructor(fabric: Fabric) {
     this.#fabric = fabric;
   }
 
-  /** Null options allow everything. To be released. */
+  /** Null options allow everything. The caller must release the result. */
   acquire(options: PermissionOptions | null): PermissionSet | null {
     if (options === null) {
       return null;
@@ -51,7 +51,7 @@ export class PermissionSets {
     return set;
   }
 
-  /** No slot may use it any more when this is the last. */
+  /** When the last reference is released, no slot may still be using the set. */
   release(set: PermissionSet | null): void {
     if (set === null) {
       return;
@@ -69,7 +69,7 @@ export class PermissionSets {
     }
   }
 
-  /** All options are made by one decoder, so that their fields stand in the same order. */
+  /** The JSON is a usable key because one decoder creates all options, so their fields are in the same order. */
   #contentOf(options: PermissionOptions): string {
     let content = this.#contents.get(options);
     if (content === undefined) {
@@ -80,7 +80,7 @@ export class PermissionSets {
   }
 }
 
-/** The fabric compares bytes. */
+/** Converts the patterns to byte text, because the fabric compares bytes. */
 function inBytes(lists: PermissionLists): PermissionsSpec {
   return {
     publishAllow: lists.publishAllow?.map(byteTextOf) ?? null,

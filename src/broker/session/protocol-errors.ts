@@ -1,4 +1,4 @@
-// How a connection ends whose bytes broke the protocol: what the log says, and what the client is told.
+// Closes a connection after a protocol error, with the appropriate log message and -ERR.
 
 import { closedReason } from "../../protocol/closed-reason.ts";
 import { goQuoteBytes } from "../../protocol/go-quote.ts";
@@ -47,7 +47,7 @@ function violationOf(op: PendingOp): string {
   return goQuoteBytes(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
 }
 
-/** The size that a publish announced which was too large. */
+/** Returns the payload size declared by an oversized publish. */
 export function announcedSize(op: PendingOp): string {
   const offence = violationOf(op);
   return offence.match(/\d+/g)?.at(-1) ?? offence;

@@ -1,5 +1,5 @@
-// Protocol tracing for the log: reads the bytes of one connection beside the fast path, which stays untouched by it, and
-// writes a line per op. Secrets in CONNECT are blotted out. It judges nothing; what it cannot read it skips.
+// Logs a protocol trace of one connection, one line per operation. It parses the bytes separately, so the fast path is
+// unaffected. Secrets in CONNECT are redacted, and input that it cannot parse is skipped.
 
 import type { Log } from "../../ports/log.ts";
 import { goQuoteBytes } from "../../protocol/go-quote.ts";
@@ -9,7 +9,7 @@ import { calloutSubject } from "../../subjects/reserved.ts";
 export interface TraceLimits {
   /** Only the header blocks of messages are shown. */
   readonly traceHeaders: boolean;
-  /** 0 is no limit. */
+  /** 0 means no limit. */
   readonly maxTracedMessageLength: number;
 }
 
@@ -22,7 +22,7 @@ const headerEndLength = 4;
 /** A line longer than this is not an op. */
 const maxLineBytes = 1024 * 1024;
 
-/** A line that announces a message: how long its block of headers and its whole payload are. */
+/** The header length and total length declared by a message's control line. */
 interface Announced {
   readonly headerLength: number;
   readonly length: number;
@@ -103,7 +103,7 @@ export class ProtocolTrace {
   }
 }
 
-/** Splits one direction of bytes into lines and the payloads that lines announce. */
+/** Splits the bytes of one direction into control lines and their payloads. */
 class OpStream {
   readonly #limits: () => TraceLimits;
   readonly #onLine: (line: string) => Announced | null;
@@ -130,7 +130,7 @@ class OpStream {
       bytes.length > maxLineBytes && this.#awaited === null ? bytes.slice(0, 0) : bytes.slice();
   }
 
-  /** Gives how many bytes were understood; 0 when more are needed. */
+  /** Returns the number of bytes consumed, or 0 if more are needed. */
   #step(bytes: Uint8Array): number {
     if (this.#awaited !== null) {
       const whole = this.#awaited.length + lineEndLength;
@@ -178,7 +178,7 @@ function opOf(line: string): { readonly verb: string; readonly argument: string 
   return { verb: verb.toUpperCase(), argument };
 }
 
-/** The last one or two numbers of the line. A number that is none ends the connection anyway. */
+/** Reads the lengths from the last one or two fields. An invalid number closes the connection anyway. */
 function announced(argument: string, hasHeaders: boolean): Announced | null {
   const fields = argument.split(/[ \t]+/).filter((field) => field !== "");
   const length = Number(fields.at(-1));

@@ -1,5 +1,5 @@
-// The clients and leaf nodes behind slots as account imports know them: one immutable record per connection, made again only
-// when something in it has changed.
+// Describes the client or leaf node that owns a slot, for account imports. Each connection has one immutable record, which is
+// re-created only when it changes.
 
 import type { Identity } from "../../auth/identity.ts";
 import { readableText } from "../../base/byte-text.ts";

@@ -1,4 +1,4 @@
-// What client sessions share and need of the broker: read anew at every use, since a reload replaces most of it.
+// Declares the dependencies that client sessions share. Sessions read them at every use, because a reload replaces most of them.
 
 import type { Account } from "../../accounts/account.ts";
 import type { LoginRequirements } from "../../auth/authenticator.ts";
@@ -14,7 +14,7 @@ import type { ClientSession } from "./client-session.ts";
 import type { InfoLines } from "./info-lines.ts";
 import type { PermissionSets } from "./permission-sets.ts";
 
-/** The numbers and switches of the configuration that the broker obeys. */
+/** The configuration values that the broker enforces. */
 export interface BrokerLimits
   extends Pick<
     Options,
@@ -34,7 +34,7 @@ export interface BrokerLimits
     | "proxyProtocol"
   > {
   readonly authTimeoutMillis: number;
-  /** Of clients behind websockets; 0 is as for others. */
+  /** The overrides for WebSocket clients. With 0, the general value applies. */
   readonly websocketAuthTimeoutMillis: number;
   readonly websocketPingIntervalMillis: number;
   readonly traceHeaders: boolean;
@@ -69,7 +69,7 @@ export interface SessionDeps {
   readonly fabric: Fabric;
   readonly log: Log;
   readonly limits: BrokerLimits;
-  /** Of the kind of client that the sessions are for, like the next two. */
+  /** This and the next two fields are specific to the kind of client (WebSocket or not). */
   readonly login: LoginRequirements;
   readonly authTimeoutMillis: number;
   readonly infoLines: InfoLines;

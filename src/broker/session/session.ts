@@ -1,5 +1,5 @@
-// What every kind of session must answer: the protocol's decisions over one connection. The connection moves bytes and
-// asks; it does not know what is spoken.
+// Defines the interface of every kind of session. A session makes the protocol decisions for one connection, while the connection
+// only moves bytes.
 
 import type { Account } from "../../accounts/account.ts";
 import type { ClosedReason } from "../../protocol/closed-reason.ts";
@@ -11,64 +11,64 @@ import type { ConnectionHandshake } from "../connection/handshake.ts";
 import type { Requester } from "../imports/request-info.ts";
 import type { Client } from "./client.ts";
 
-/** What the connection does after a session looked at an op. */
+/** Tells the connection how to proceed after the session has handled an operation. */
 export const opResult = {
-  /** Nothing: the session closed the connection, or holds it until it calls goOn(). */
+  /** Stop: the session closed the connection, or holds it until it calls goOn(). */
   stop: 0,
-  /** The rest of the bytes may be taken. */
+  /** Continue with the rest of the input. */
   resume: 1,
-  /** The same, and the session is told behind the next outcome. */
+  /** Continue, and call `afterResume` after the next outcome. */
   resumeAndReport: 2,
 } as const;
 export type OpResult = (typeof opResult)[keyof typeof opResult];
 
-/** Those of clients are `Client`, the others `Link`. */
+/** Client sessions implement `Client`, and the others `Link`. */
 export type SessionKind = Session["kind"];
 
 export interface AnySession {
-  /** Null while it belongs to none, or to all. */
+  /** Null if the session has no account yet, or carries all accounts. */
   readonly account: Account | null;
-  /** What log lines about this connection say behind its address; "" or begins with a blank. */
+  /** The text that follows the address in log messages. It is "" or starts with a space. */
   readonly logSuffix: string;
-  /** Who reads the bytes of the peer; without one the fabric does, by the grammar of clients. */
+  /** Parses the peer's input. If omitted, the fabric parses it as the client protocol. */
   readonly decoder?: Decoder;
-  /** To be asked while the slot stands. */
+  /** Must be called while the slot is open. */
   record(): ConnectionRecord;
-  /** The first words to the peer. */
+  /** Sends the first bytes to the peer. */
   greet(): void;
-  /** What the peer says from now on is its own: the time in which it must say who it is begins. */
+  /** Called when protocol input begins. Starts the authentication deadline. */
   awaitPeer(): void;
-  /** Only of who has the fabric read. The op's ranges are valid until this returns. */
+  /** Needed only if the fabric parses the input. The byte ranges of `op` are valid until this returns. */
   decide?(op: PendingOp): OpResult;
-  /** Behind the outcome that followed a resumeAndReport. */
+  /** Called after the outcome that follows a `resumeAndReport`. */
   afterResume?(): void;
-  /** The deadline that the session set has come. */
+  /** Called when the deadline that the session set expires. */
   onDue(nowMillis: number): void;
-  /** The connection is closed; its slot is gone already. */
+  /** Called after the connection and its slot are closed. */
   onClosed(reason: ClosedReason): void;
 }
 
-/** What is spoken with another server. It is no client: no limit, page, event or reload of clients concerns it. */
+/** A session with another server. Client limits, monitoring, events and reload handling do not apply to it. */
 export interface Link extends AnySession {
   readonly kind: "route" | "gateway" | "leafnode";
-  /** The other server's, or "" while it is not known. */
+  /** The name of the other server, or "" until it is known. */
   readonly remoteName: string;
   readonly connection: Connection;
-  /** The other server tells itself what became of traced messages. */
+  /** Whether the other server supports message tracing and reports its own events. */
   readonly takesTraces: boolean;
-  /** As services are told who asks, of a leaf node's link. The same object as long as nothing changed. */
+  /** For a leaf node link, the requester reported to services. It is the same object as long as nothing changes. */
   readonly requester: Requester | null;
-  /** Whether it may send on this subject only as the answer to what it was asked. */
+  /** Whether the peer may publish to this subject only in response to a request. */
   mayOnlyAnswer(subject: string): boolean;
 }
 
 export type Session = Client | Link;
 
-/** Makes the sessions of a listener, or of what was dialled. */
+/** Creates the sessions for a listener or a dialled connection. */
 export interface SessionFactory {
-  /** What the slot of a new connection may do, before its session says more. Left out, it is as for all links. */
+  /** The initial slot options of a new connection. If omitted, the defaults for links apply. */
   slotOptions?(): SlotOptions;
   open(connection: Connection): Session;
-  /** What must come before the peer's own words, if anything. */
+  /** The PROXY or TLS handshake that must precede the protocol, if any. */
   handshake?(connection: Connection, session: Session): ConnectionHandshake | null;
 }

@@ -1,5 +1,5 @@
-// Follows one message: notes who listens before it is sent and who has got it after, or, when it is not to be sent, who
-// would get it. It sends nothing itself.
+// Records the deliveries of one traced message by comparing the matching subscriptions before and after it is sent. For a
+// trace-only message it records the subscriptions that would receive it.
 
 import type { Account } from "../../accounts/account.ts";
 import { readableText } from "../../base/byte-text.ts";
@@ -28,7 +28,7 @@ import { traceDestination, traceHop, tracingDisabled } from "./trace-headers.ts"
 import type { TracedConnection, TraceRecord, Undelivered } from "./trace-record.ts";
 import { connectionKind, endsThere, undelivered } from "./trace-record.ts";
 
-/** A client as traces see it. */
+/** The client details that a trace needs. */
 export interface TracedReceiver {
   readonly connection: TracedConnection;
   readonly permissionSet: PermissionSet | null;
@@ -40,9 +40,9 @@ export interface TraceDeps {
   readonly random: Random;
   receiverAt(slot: SlotIndex): TracedReceiver | null;
   linkAt(slot: SlotIndex): Link | null;
-  /** The import behind a shadow subscription in this account; null when it is none any more. */
+  /** Returns the import that a shadow subscription in this account belongs to, or null if it no longer exists. */
   shadowOf(detail: SubscriptionDetail, exporter: Account): ShadowSpec | null;
-  /** Who keeps messages under this subscription; null is nobody. */
+  /** Returns the subscriber that stores messages for this subscription, or null. */
   internalReceiverAt(subscription: SubscriptionRef): Subscriber | null;
   forwarderAt(
     account: Account,
@@ -50,34 +50,34 @@ export interface TraceDeps {
   ): ServiceImportForwarder | ReplyForwarder | null;
 }
 
-/** A message as it is published in one account. */
+/** A message as published in one account. */
 export interface Published {
   readonly account: Account;
   readonly subject: string;
-  /** Nobody in other queue groups gets it; null names all. */
+  /** The only queue groups that may receive it; null means all. */
   readonly groups: readonly string[] | null;
 }
 
-/** What other servers get, beside the hop. */
+/** The parts of the message that are sent to other servers, apart from the hop header. */
 export interface TracedMessage {
-  /** Byte text. */
+  /** The trace destination, as byte text. */
   readonly destination: string;
   readonly headers: Uint8Array;
-  // Only of one that is not to be delivered.
+  // `reply` and `body` are needed only for a trace-only message.
   readonly reply: string;
   readonly body: Uint8Array;
 }
 
 interface Leg extends Published {
-  /** It came through a service import: no stream import carries it on. */
+  /** The message came through a service import, so stream imports do not apply to it. */
   readonly isImported: boolean;
-  /** The imports it came through. */
+  /** The imports that the message has passed through. */
   readonly passed: readonly ServiceImportForwarder[];
 }
 
 type HasReceived = (detail: SubscriptionDetail) => boolean;
 
-/** Who listens: here, and on other servers. */
+/** The matching subscriptions, local and on other servers. */
 interface Listening {
   readonly here: readonly SubscriptionDetail[];
   readonly linked: readonly SubscriptionDetail[];
@@ -85,7 +85,7 @@ interface Listening {
 
 const twoLineEnds = 4;
 
-/** A header block up to the number of the next hop. */
+/** Returns the header block up to the position of the next hop number. */
 function untilHop(headers: Uint8Array, start: string): Uint8Array {
   return withOnlyHeader(headers, traceHop, start).subarray(0, -twoLineEnds);
 }
@@ -107,9 +107,9 @@ export class DeliveryTrace implements ImportTrace {
     this.#message = message;
   }
 
-  // --- a message that is sent
+  // --- messages that are delivered
 
-  /** As watch, for the publish itself: stream imports carry it on. */
+  /** Like `watch`, for the original publish, to which stream imports apply. */
   watchPublish(published: Published, send: () => number): number {
     return this.#watch({ ...published, isImported: false, passed: [] }, send);
   }
@@ -138,7 +138,7 @@ export class DeliveryTrace implements ImportTrace {
     };
   }
 
-  /** Traces of other servers are published in the account that the message came to, and find back like answers. */
+  /** Other servers publish their traces in the account that the message entered, so those are routed back like responses. */
   #destinationBehind({ account, to, answersTo }: TracedStep): string {
     const { here, linked } = this.#listening({ account, subject: to, groups: null });
     const goesOn =
@@ -158,7 +158,7 @@ export class DeliveryTrace implements ImportTrace {
     for (const { ref, delivered } of fabric.match(leg.account.index, leg.subject)) {
       counts.set(ref, delivered);
     }
-    // Who is gone has had its last message.
+    // A subscription that no longer exists has just received its last message.
     const hasReceived: HasReceived = ({ ref, delivered }) =>
       (counts.get(ref) ?? delivered + 1) > delivered;
     if (result >= 0) {
@@ -184,7 +184,7 @@ export class DeliveryTrace implements ImportTrace {
     return { here: all.filter((one) => !isLinked(one)), linked: all.filter(isLinked) };
   }
 
-  /** Each link is sent it with a hop of its own. */
+  /** Sends the message, with a different hop header for each link. */
   #sendOn({ linked }: Listening, send: () => number, isOnly: boolean): LinkedDelivery {
     if (linked.length === 0 && isOnly) {
       return { result: 0, chosen: [], passedTo: noSlot };
@@ -194,7 +194,7 @@ export class DeliveryTrace implements ImportTrace {
     return this.#deps.fabric.links.follow({ headers, hops, isOnly }, send);
   }
 
-  /** In the order of their hops. */
+  /** `slots` must be in hop order. */
   #noteLinks(slots: Iterable<SlotIndex>, errorOf: (link: Link) => string): void {
     for (const slot of slots) {
       const link = this.#deps.linkAt(slot);
@@ -233,11 +233,11 @@ export class DeliveryTrace implements ImportTrace {
     }
   }
 
-  // --- a message that is not
+  // --- trace-only messages
 
   /**
-   * Records who would get it. Gives whether anybody would. Other servers tell that themselves: `send` publishes it for them,
-   * if it is not published as it is.
+   * Records the subscribers that would receive the message, and returns whether there are any. Other servers report their own.
+   * `send`, if given, replaces the default way of publishing the message to them.
    */
   survey(published: Published, send?: () => number): boolean {
     return this.#survey({ ...published, isImported: false, passed: [] }, send);
@@ -330,8 +330,8 @@ export class DeliveryTrace implements ImportTrace {
   }
 
   /**
-   * The subject under which this subscription would show the message. Null when the trace ends before it: it is no
-   * longer somebody's, or in another account that traces may not enter.
+   * Returns the subject under which this subscription would see the message. Null if the trace ends before it, because the
+   * subscription no longer exists or belongs to an account that traces may not enter.
    */
   #export(leg: Leg, detail: SubscriptionDetail): string | null {
     if (!detail.isShadow) {
@@ -347,7 +347,7 @@ export class DeliveryTrace implements ImportTrace {
     return shadowSpec.allowsTrace ? shown : null;
   }
 
-  /** Why it does not get what is shown to it so; null when nothing speaks against it. */
+  /** Returns the reason why the subscription does not receive the message under the subject `shown`, or null. */
   #refusal({ slot, queue }: SubscriptionDetail, shown: string): Undelivered | null {
     const receiver = this.#deps.receiverAt(slot);
     if (receiver === null) {
@@ -362,7 +362,7 @@ export class DeliveryTrace implements ImportTrace {
       : null;
   }
 
-  /** False: nobody keeps messages under this subscription. */
+  /** Returns false if this subscription does not store messages. */
   #noteKept({ subject }: Leg, { ref }: SubscriptionDetail): boolean {
     const kept = this.#deps.internalReceiverAt(ref)?.trace?.(subject);
     if (kept !== undefined) {
@@ -389,7 +389,7 @@ export function tracedLink({ kind, connection, remoteName, account }: Link): Tra
   return { kind: connectionKind[kind], cid, name: remoteName, account: account?.name ?? "" };
 }
 
-/** Of a queue group that got it on another server, nobody here does. */
+/** Excludes the local members of queue groups for which a member on another server was chosen. */
 function withoutGroupsOf(
   chosen: readonly SubscriptionDetail[],
   here: readonly SubscriptionDetail[],

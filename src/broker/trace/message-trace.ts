@@ -1,5 +1,5 @@
-// Message path tracing (ADR-41): which publishes are traced, and where the record of each is sent. The message itself goes
-// its way, unless only the trace is wanted. What the record says others write.
+// Implements message path tracing (ADR-41): it decides which publishes are traced and sends each trace to its destination. The
+// message is delivered as usual unless it is trace-only. DeliveryTrace records the deliveries.
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextAt, byteTextOf, readableText } from "../../base/byte-text.ts";
@@ -23,25 +23,25 @@ import {
 } from "./trace-headers.ts";
 import { connectionKind, type TracedConnection, TraceRecord } from "./trace-record.ts";
 
-/** Who sends traces out. Without it nobody can tell where they come from, and none are sent. */
+/** Supplies the server identity and compression for traces. Without it, no traces are sent. */
 export interface TracePublisher {
-  /** Who this server is, for one event. */
+  /** Returns this server's identification for one event. */
   stamp(): object;
   gzip(bytes: Uint8Array): Uint8Array;
 }
 
-/** What a traced publish meets beside the fabric. */
+/** The dependencies of a traced publish other than the fabric. */
 export interface TraceRouting {
   readonly clock: Clock;
   readonly deps: TraceDeps;
-  /** Which subject a publish on this one gets. */
+  /** Applies the account's mappings to a subject. */
   mappedSubject(account: Account, subject: string): string;
-  /** Routes what the publish left for receivers inside, followed by its trace. */
+  /** Routes the rows that the publish produced for internal receivers, with the trace attached. */
   routeTraced(trace: DeliveryTrace): void;
   isSystemAccount(account: Account): boolean;
 }
 
-/** How a session tells the other side, or its log. */
+/** Reports errors to the session's peer or to the log. */
 interface Refusals {
   refusePublish(subject: string): void;
   logError(text: string): void;
@@ -51,29 +51,29 @@ export interface PublishRefusals extends Refusals {
   refuseReply(reply: string): void;
 }
 
-/** Of a link. */
+/** The permissions and error reporting of a link. */
 export interface TraceLimits extends Refusals {
   mayPublish(subject: string): boolean;
 }
 
-/** What another server sent. */
+/** A message received from another server. */
 export interface Arrival {
   readonly account: Account;
   readonly message: LinkMessage;
-  /** As it is published here; null is lost. */
+  /** The message after local mappings; null if a mapping drops it. */
   readonly mapped: LinkMessage | null;
 }
 
 interface Sender {
   readonly account: Account;
-  /** It is decided here whether to trace what others trace; behind a link that was done. */
+  /** Whether this is the first server, which makes the sampling decision for traceparent headers. False for links. */
   readonly isFirst: boolean;
   mayPublish(subject: string): boolean;
 }
 
 type TraceDecision =
   | { readonly kind: "dropped" }
-  /** It goes on untraced; with other headers, if given. */
+  /** The message continues untraced, with replaced headers if given. */
   | { readonly kind: "untraced"; readonly headers?: Uint8Array }
   | Traced;
 
@@ -85,11 +85,11 @@ interface Traced {
 
 const noHeaders: Uint8Array = new Uint8Array(0);
 const encoder: TextEncoder = new TextEncoder();
-/** A longer record, of a message with hundreds of thousands of receivers, is not sent. */
+/** A larger trace, as produced by hundreds of thousands of receivers, is not sent. */
 const maxRecordBytes = 64 * 1024 * 1024;
 const payloadTooLarge = "maximum payload exceeded";
 
-/** Before the subject of an answer across gateways. */
+/** The prefix of a reply subject that crosses gateways. */
 const wayBack = /^_GR_\..{6}\..{6}\.(?=.)/s;
 
 export class MessageTraces {
@@ -102,7 +102,7 @@ export class MessageTraces {
     this.#routing = routing;
   }
 
-  /** Takes an opKind.traced on, traced or not. */
+  /** Performs a client's opKind.traced publish, whether or not it ends up being traced. */
   publish(session: ClientSession, op: PendingOp, refusals: PublishRefusals): void {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, true);
@@ -132,7 +132,7 @@ export class MessageTraces {
     }
   }
 
-  /** A publish with headers was too large: so much is here of its block. */
+  /** Traces an oversized publish, using the part of its header block that has arrived. */
   tooLarge(session: ClientSession, op: PendingOp, size: number, refusals: PublishRefusals): void {
     const block = op.bytes.subarray(op.headerStart, op.headerStart + op.headerLength);
     const validated = this.#validate(this.#senderOf(session), block, refusals, false);
@@ -144,7 +144,7 @@ export class MessageTraces {
     }
   }
 
-  /** Takes an opKind.traced of a link on, traced or not. */
+  /** Performs a link's opKind.traced publish, whether or not it ends up being traced. */
   passOn(link: Link, { account, message, mapped }: Arrival, limits: TraceLimits): void {
     const { links } = this.#delivery.fabric;
     const sender = { account, isFirst: false, mayPublish: limits.mayPublish };
@@ -166,7 +166,7 @@ export class MessageTraces {
       const { slot } = link.connection;
       const traced = { ...message, destination: validated.destination };
       const trace = new DeliveryTrace(this.#routing.deps, record, slot, traced);
-      // An answer from beyond a gateway is delivered on its bare subject.
+      // A reply that crossed a gateway is delivered on its subject without the prefix.
       const subject = mapped.subject.replace(wayBack, "");
       const published = { account, subject, groups: mapped.queues };
       const send = (): number => links.publish(mapped);
@@ -180,7 +180,7 @@ export class MessageTraces {
     this.#send(account, validated, record, limits);
   }
 
-  // --- whether it is traced
+  // --- deciding whether to trace
 
   #senderOf(session: ClientSession): Sender {
     const { account, permissionSet } = session;
@@ -251,7 +251,7 @@ export class MessageTraces {
     );
   }
 
-  // --- what becomes of it
+  // --- recording and sending the trace
 
   #recordOf(
     origin: TracedConnection,

@@ -1,4 +1,4 @@
-// Joins message traces to the paths and connections of one broker.
+// Connects message tracing to the imports and connections of one broker.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import type { Clock } from "../../ports/clock.ts";

@@ -1,16 +1,15 @@
-// What the header block of a message says about tracing it (ADR-41), read as the reference reads it. Whether the request is
-// granted is not decided here.
+// Parses the message tracing headers (ADR-41) in the same way as nats-server. The caller decides whether to grant the request.
 
 import { byteTextAt, readableText } from "../../base/byte-text.ts";
 import { sortedMap } from "../../base/go-json.ts";
 import { trim } from "../../base/trim.ts";
 
 export const traceDestination = "Nats-Trace-Dest";
-/** As the destination: no trace, here or further on. It is no subject. */
+/** The destination value that disables tracing here and on later hops. It is not a valid subject. */
 export const tracingDisabled = "trace disabled";
 
 const versionLine = "NATS/1.0\r\n";
-/** By which way a message came: the number of the link at each server, with dots between them. */
+/** The path that a message took: the number of the link at each server, separated by dots. */
 export const traceHop = "Nats-Trace-Hop";
 
 const traceOnly = "Nats-Trace-Only";
@@ -23,15 +22,15 @@ const flagBits = /^\+?([0-9a-f]{1,2})$/i;
 const largestFlags = 0x7f;
 
 export interface TraceRequest {
-  /** Byte text; null is where the account sends traces of what others trace (traceparent). */
+  /** Byte text. Null if a traceparent header triggered the trace, in which case the account's destination applies. */
   readonly destination: string | null;
   /** The message itself is not to be delivered. */
   readonly isOnly: boolean;
-  /** As the server before wrote it; "" is none. */
+  /** The hop header set by the previous server, or "". */
   readonly hop: string;
-  /** What servers of old wrote, and nobody may now; "" is nothing. */
+  /** A header that older servers set and that is no longer allowed; "" if absent. */
   readonly originAccount: string;
-  /** The encodings that the trace may have, in lower case; "" is none. */
+  /** The accepted encodings of the trace, in lower case, or "". */
   readonly encodings: string;
   /** All headers, as the trace shows them. */
   readonly headers: Readonly<Record<string, readonly string[]>>;
@@ -39,7 +38,7 @@ export interface TraceRequest {
 
 type Lines = readonly (readonly [key: string, value: string])[];
 
-/** Null when it wants no trace. */
+/** Returns null if the message requests no trace. */
 export function readTraceRequest(block: Uint8Array): TraceRequest | null {
   const lines = linesOf(byteTextAt(block, 0, block.length));
   const destination = firstOf(lines, traceDestination);
@@ -56,7 +55,7 @@ export function readTraceRequest(block: Uint8Array): TraceRequest | null {
   };
 }
 
-/** A line without a colon becomes part of the next key; one without key or value is passed over. */
+/** A line without a colon becomes part of the next key. A line with an empty key or value is skipped. */
 function linesOf(block: string): Lines {
   const lines: (readonly [string, string])[] = [];
   let at = block.startsWith(versionLine) ? versionLine.length : block.length;
@@ -94,7 +93,9 @@ function firstOf(lines: Lines, wanted: string): string {
   return lines.find(([key]) => key === wanted)?.[1] ?? "";
 }
 
-/** version-trace-parent-flags: the lowest bit of the flags says sampled. The flags are a signed byte to the reference. */
+/**
+ * The format is version-trace-parent-flags, and the lowest flag bit means sampled. nats-server parses the flags as a signed byte.
+ */
 function isSampledElsewhere([key, value]: Lines[number]): boolean {
   if (!traceParent.test(key)) {
     return false;

@@ -1,5 +1,4 @@
-// The record of one message on its way: what happened to it, event by event, and the JSON that is published of it. It
-// observes nothing itself.
+// Collects the events of one traced message and formats them as the JSON that is published.
 
 import { readableText } from "../../base/byte-text.ts";
 import { goJson, omitEmpty } from "../../base/go-json.ts";
@@ -8,7 +7,7 @@ import type { Clock } from "../../ports/clock.ts";
 import type { KeptTrace } from "../subscriber.ts";
 import type { TraceRequest } from "./trace-headers.ts";
 
-/** Why somebody who listens did not get the message, as the reference words it. */
+/** The reasons why a subscriber did not receive the message, with the same wording as nats-server. */
 export const undelivered = {
   noEcho: "Not delivered because of no echo",
   denied: "Not delivered because subscription denies this subject",
@@ -17,32 +16,32 @@ export const undelivered = {
 } as const;
 export type Undelivered = (typeof undelivered)[keyof typeof undelivered];
 
-/** It was delivered, and that is the last that is heard of it. */
+/** The message was delivered to a server that does not report traces. */
 export const endsThere =
   "Message delivered but remote does not support message tracing so no trace event generated from there";
 
-/** Numbers of the reference. */
+/** The values that nats-server uses. */
 export const connectionKind = { client: 0, route: 1, gateway: 2, leafnode: 4 } as const;
 
-/** Of a connection, as events name it. */
+/** Identifies a connection in events. */
 export interface TracedConnection {
   readonly kind: (typeof connectionKind)[keyof typeof connectionKind];
   readonly cid: number;
   readonly name: string;
-  /** "" when it belongs to all. */
+  /** "" if the connection carries all accounts. */
   readonly account: string;
 }
 
 export interface Egress {
   readonly to: TracedConnection;
   readonly subject: string;
-  /** "" is none. */
+  /** "" for a plain subscription. */
   readonly queue: string;
   /** Null when it was delivered. */
   readonly error: Undelivered | null;
 }
 
-/** Texts are readable ones. */
+/** String arguments are readable text, not byte text. */
 export class TraceRecord {
   readonly #clock: Clock;
   readonly #wanted: TraceRequest;
@@ -51,9 +50,9 @@ export class TraceRecord {
   readonly #events: object[] = [];
   readonly #subject: string;
   readonly #startNanos: bigint;
-  /** Links that it was sent, or would have been. */
+  /** The number of links to which the message was, or would have been, sent. */
   #hops = 0;
-  /** Why the message went no further than here. */
+  /** The error that stopped the message at ingress. */
   #error = "";
 
   constructor(
@@ -71,7 +70,7 @@ export class TraceRecord {
     this.#startNanos = clock.wallNanos();
   }
 
-  /** The message was refused. */
+  /** Records that the message was rejected. */
   refused(error: string): void {
     this.#error = error;
   }
@@ -80,12 +79,12 @@ export class TraceRecord {
     this.#add("sm", { to });
   }
 
-  /** It left for the account of a stream import. */
+  /** Records that the message entered an account through a stream import. */
   exported(account: string, to: string): void {
     this.#add("se", { acc: account, to });
   }
 
-  /** It left for the account of a service, or came back from there. */
+  /** Records that the message passed through a service import, in either direction. */
   imported(account: string, from: string, to: string): void {
     this.#add("si", { acc: account, from, to });
   }
@@ -94,13 +93,13 @@ export class TraceRecord {
     return this.#hops;
   }
 
-  /** What stands before the number of a hop from here; byte text. Clients have no say in it. */
+  /** The prefix of the hop numbers from this server, as byte text. A hop header sent by a client is ignored. */
   get hopStart(): string {
     const { hop } = this.#wanted;
     return hop === "" || this.#origin.kind === connectionKind.client ? "" : `${hop}.`;
   }
 
-  /** It left over the next link; `error` says what became of it there, if anything. */
+  /** Records that the message was sent over the next link. `error` is "" or describes the problem there. */
   linked({ kind, cid, name, account }: TracedConnection, error: string): void {
     this.#hops += 1;
     this.#add("eg", {
@@ -134,7 +133,7 @@ export class TraceRecord {
     });
   }
 
-  /** `server` says who tells this. */
+  /** `server` identifies the reporting server. */
   json(server: object): string {
     return goJson({
       server,
