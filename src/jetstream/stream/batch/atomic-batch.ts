@@ -1,5 +1,5 @@
-// Atomic batches (ADR-50): messages are kept aside until the last one comes, then judged one behind the other, and all
-// stored, or none. What is kept aside is in memory: a batch that was not committed is nothing.
+// Implements atomic batches (ADR-50). Messages are staged until the last one arrives, then validated in order and stored all or
+// none. Staging is in memory only, so an uncommitted batch leaves no trace.
 
 import { withHeader, withoutHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -15,7 +15,7 @@ import { BatchView } from "./batch-view.ts";
 const longestId = 64;
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Why a batch was given up, as advisories say it. */
+/** The reason why a batch was abandoned, as reported in the advisory. */
 type AbandonReason = "timeout" | "large" | "incomplete" | "unsupported";
 type Commit = "none" | "withMessage" | "endOfBatch" | "invalid";
 
@@ -30,7 +30,7 @@ interface AtomicBatch {
   readonly id: string;
   readonly staged: StagedMessage[];
   stagedBytes: number;
-  /** The sequence within the batch of the last message that came. */
+  /** The batch sequence of the last message received. */
   last: number;
 }
 
@@ -51,7 +51,7 @@ export class AtomicBatches {
     });
   }
 
-  /** Batches that are not committed yet. */
+  /** The number of open batches. */
   get size(): number {
     return this.#batches.size;
   }
@@ -64,7 +64,7 @@ export class AtomicBatches {
     }
   }
 
-  /** Gives all of them up without a word. */
+  /** Abandons all open batches without replies or advisories. */
   stop(): void {
     for (const id of [...this.#batches.keys()]) {
       this.#remove(id);
@@ -72,7 +72,7 @@ export class AtomicBatches {
     this.#deadlines.clear();
   }
 
-  /** What needs no knowledge of the batch. */
+  /** Runs the checks that do not depend on the state of the batch. */
   #refusalOf(draft: MessageDraft, id: string): ApiError | null {
     const { config } = this.#core;
     if (config.sealed) {
@@ -133,7 +133,7 @@ export class AtomicBatches {
     return this.#commit(batch, draft, commit === "endOfBatch");
   }
 
-  /** Null: there is no such batch and none may begin. */
+  /** Opens a batch. Returns null if this is not its first message or too many batches are open. */
   #begin(id: string, sequence: number): AtomicBatch | null {
     const { maxInflightPerStream, maxInflightTotal } = this.#core.settings.batches;
     if (
@@ -149,7 +149,7 @@ export class AtomicBatches {
     return batch;
   }
 
-  /** False: too much is kept aside. */
+  /** Returns false if the staged messages would exceed the buffering limit. */
   #stage(batch: AtomicBatch, draft: MessageDraft): boolean {
     const headers = draft.headers.has(natsHeader.requiredApiLevel)
       ? withoutHeader(draft.headerBlock, "Nats-Required-Api-Level")
@@ -173,7 +173,7 @@ export class AtomicBatches {
     for (const [index, staged] of batch.staged.entries()) {
       const draft = draftOf(staged);
       if (isEndOfBatch && index === batch.staged.length - 1) {
-        // Whoever reads the stream sees the end of the batch where it is.
+        // Mark the last stored message, so that readers of the stream can see where the batch ends.
         draft.setHeaders(withHeader(draft.headerBlock, "Nats-Batch-Commit", "1"));
       }
       const refusal = this.#validate(draft, view);
@@ -201,7 +201,7 @@ export class AtomicBatches {
     return null;
   }
 
-  /** The rules of every publish, and those that hold within a batch. */
+  /** Runs the admission rules and the additional rules for a message in a batch. */
   #validate(draft: MessageDraft, view: BatchView): ApiError | null {
     const { headers } = draft;
     if (headers.hasValue(natsHeader.expectedLastMessageId)) {
@@ -239,7 +239,7 @@ export class AtomicBatches {
   }
 }
 
-/** What a message expects cannot be judged by what the same batch wrote. */
+/** Whether the message has an expected sequence that depends on earlier messages of the same batch, which is not allowed. */
 function expectsOfBatch(draft: MessageDraft, view: BatchView, isRight: boolean): boolean {
   const { headers } = draft;
   if (headers.hasValue(natsHeader.expectedLastSubjectSequence)) {
@@ -248,7 +248,7 @@ function expectsOfBatch(draft: MessageDraft, view: BatchView, isRight: boolean):
       return true;
     }
   }
-  // Of the stream's sequence: only the first of a batch may expect one, and a wrong one is told with its number.
+  // Only the first message may expect a stream sequence. A wrong expectation keeps its own error, which includes the sequence.
   return isRight && view.drafts.length > 0 && headers.hasValue(natsHeader.expectedLastSequence);
 }
 
@@ -269,7 +269,7 @@ function draftOf(staged: StagedMessage): MessageDraft {
   return draft;
 }
 
-/** Null: not there, or no number. */
+/** Returns null if Nats-Batch-Sequence is missing or not a number. */
 function sequenceOf(draft: MessageDraft): number | null {
   const sequence = draft.headers.number(natsHeader.batchSequence);
   return sequence === null || sequence < 0 ? null : sequence;

@@ -1,4 +1,5 @@
-// What publishers of batches are told, as JSON: the acknowledgement of a whole batch, and the flow of a fast one.
+// Builds the JSON replies to batch publishers: the acknowledgement of a whole batch and the flow control messages of a fast
+// batch.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goJson } from "../../../base/go-json.ts";
@@ -6,7 +7,7 @@ import type { ApiError } from "../../api-error.ts";
 
 export interface BatchAck {
   readonly stream: string;
-  /** "" is none. */
+  /** The JetStream domain, or "" if there is none. */
   readonly domain: string;
   readonly sequence: number;
   readonly batchId: string;
@@ -22,12 +23,12 @@ export function batchAck(ack: BatchAck): Uint8Array {
   );
 }
 
-/** All up to `sequence` are stored (with gaps allowed: those that came); the next word comes after `messages` more. */
+/** Confirms the received messages up to batch sequence `sequence`. The next confirmation follows after `messages` more. */
 export function flowAck(sequence: number, messages: number): Uint8Array {
   return utf8Bytes(`{"type":"ack","seq":${sequence},"msgs":${messages}}`);
 }
 
-/** Messages from `expected` up to, without, `current` never came. */
+/** Reports that the messages from `expected` up to, but excluding, `current` were not received. */
 export function flowGap(expected: number, current: number): Uint8Array {
   return utf8Bytes(`{"type":"gap","last_seq":${expected},"seq":${current}}`);
 }

@@ -1,5 +1,5 @@
-// Which batches have been idle for too long. All wait equally long, so that their order is the order of their last
-// sign of life; one timer serves them all.
+// Expires batches that have been idle for too long. All have the same timeout, so they expire in order of their last activity and
+// one timer is enough.
 
 import type { Clock } from "../../../ports/clock.ts";
 import type { Timers } from "../../../ports/timers.ts";
@@ -8,7 +8,7 @@ export class BatchDeadlines {
   readonly #clock: Clock;
   readonly #timers: Timers;
   readonly #onExpired: (batchId: string) => void;
-  /** Of each batch the monotonic time of its end, the earliest first. */
+  /** The deadline of each batch in monotonic time, earliest first. */
   readonly #ends: Map<string, number> = new Map();
   #timer: Disposable | null = null;
 
@@ -18,7 +18,7 @@ export class BatchDeadlines {
     this.#onExpired = onExpired;
   }
 
-  /** A sign of life. */
+  /** Restarts a batch's timeout. */
   extend(batchId: string, millis: number): void {
     this.#ends.delete(batchId);
     this.#ends.set(batchId, this.#clock.monotonicMillis() + millis);

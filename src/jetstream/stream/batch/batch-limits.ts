@@ -1,12 +1,12 @@
-// What both kinds of batches are held to: how many the server bears, how large a message may be, and which features of
-// the API a publisher may count on.
+// Defines the limits that atomic and fast batches share: the server-wide count of open batches, the message size and the required
+// API level.
 
 import { apiLevel } from "../../engine-settings.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
 
-/** Batches that are open now, of all streams of the server. */
+/** The numbers of open batches across all streams of the server. */
 export interface BatchTotals {
   atomic: number;
   fast: number;

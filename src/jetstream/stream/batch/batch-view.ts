@@ -1,5 +1,5 @@
-// A stream as it would be behind the messages of a batch that are not committed yet: what the rules see while the batch
-// is judged message by message. It decides nothing.
+// Provides a view of a stream that includes the uncommitted messages of a batch. The admission rules use it while the batch is
+// validated message by message.
 
 import { matches } from "../../../subjects/overlap.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
@@ -7,9 +7,9 @@ import { type CostKind, messageCost } from "../../store/message-cost.ts";
 import type { MessageDraft } from "../publish/message-draft.ts";
 import type { StreamView } from "../stream-view.ts";
 
-/** A view that also knows messages that no store has yet. */
+/** A view that also includes messages that are not stored yet. */
 export interface StagedView extends StreamView {
-  /** Null: that sequence is stored, or not yet given. */
+  /** Returns null if the sequence is already stored or not assigned yet. */
   stagedAt(sequence: number): MessageDraft | null;
 }
 
@@ -43,7 +43,7 @@ export class BatchView implements StagedView {
     return this.#drafts;
   }
 
-  /** Admitted: it stands behind all others from now on. */
+  /** Appends an admitted message to the view. */
   add(draft: MessageDraft): void {
     this.#drafts.push(draft);
     const cost = messageCost(

@@ -1,4 +1,5 @@
-// The two kinds of batches (ADR-50), told apart: an atomic one names itself in headers, a fast one in the reply subject.
+// Dispatches publishes to the two kinds of batch (ADR-50). An atomic batch is identified by its headers and a fast batch by its
+// reply subject.
 
 import { byteTextAt } from "../../../base/byte-text.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
@@ -14,7 +15,7 @@ import { isFastBatchReply } from "./fast-batch-reply.ts";
 export class Batches implements BatchFeature, FeatureLifecycle {
   readonly #core: StreamCore;
   readonly #totals: BatchTotals;
-  /** Made for the first batch. */
+  /** Each is created on first use. */
   #atomic: AtomicBatches | null = null;
   #fast: FastBatches | null = null;
 
@@ -38,7 +39,10 @@ export class Batches implements BatchFeature, FeatureLifecycle {
     return false;
   }
 
-  /** Atomic ones are in the log when they are whole, and begin anew where they were not. */
+  /**
+   * Followers only track fast batches. An atomic batch enters the log only when complete, and an incomplete one must be
+   * restarted.
+   */
   followed(entry: StreamEntry): void {
     if (entry.kind === "append" && entry.hasReply) {
       this.#fast ??= new FastBatches(this.#core, this.#totals);
@@ -46,7 +50,7 @@ export class Batches implements BatchFeature, FeatureLifecycle {
     }
   }
 
-  /** Open batches of both kinds. */
+  /** The number of open batches of both kinds. */
   get size(): number {
     return (this.#atomic?.size ?? 0) + (this.#fast?.size ?? 0);
   }
@@ -55,7 +59,7 @@ export class Batches implements BatchFeature, FeatureLifecycle {
     this.#fast?.start();
   }
 
-  /** Open batches are given up: their publishers find out when they go on. */
+  /** Abandons the open batches. Their publishers receive an error on their next message. */
   stop(): void {
     this.#atomic?.stop();
     this.#fast?.stop();

@@ -1,4 +1,4 @@
-// What the reply subject of a fast batch's publish says: <prefix>.<id>.<flow>.<ok|fail>.<sequence>.<operation>.$FI
+// Parses the reply subject of a fast batch publish: <prefix>.<id>.<flow>.<ok|fail>.<sequence>.<operation>.$FI
 
 const suffix = ".$FI";
 const suffixBytes: readonly number[] = [0x2e, 0x24, 0x46, 0x49];
@@ -11,10 +11,10 @@ export type FastOperation = (typeof operations)[number];
 
 export interface FastBatchPublish {
   readonly id: string;
-  /** The publisher wants to hear at least every so many messages. */
+  /** The publisher wants a flow acknowledgement after at most this many messages. */
   readonly flow: number;
   readonly allowsGaps: boolean;
-  /** Within the batch, from 1. */
+  /** The sequence within the batch, starting at 1. */
   readonly sequence: number;
   readonly operation: FastOperation;
 }
@@ -23,7 +23,7 @@ export function isFastBatchReply(reply: string): boolean {
   return reply.length > suffix.length && reply.endsWith(suffix);
 }
 
-/** The same of a reply where it lies. */
+/** Like `isFastBatchReply`, for a subject in a byte range. */
 export function isFastBatchReplyAt(bytes: Uint8Array, start: number, length: number): boolean {
   const place = start + length - suffixBytes.length;
   return (
@@ -33,13 +33,13 @@ export function isFastBatchReplyAt(bytes: Uint8Array, start: number, length: num
   );
 }
 
-/** Null: it has the suffix, and else is not of that form. */
+/** Parses a subject that ends in ".$FI". Returns null if the rest is malformed. */
 export function parseFastBatchReply(reply: string): FastBatchPublish | null {
   const tokens = reply.slice(0, -suffix.length).split(".");
   const [id, flow, gaps, sequenceText = "", operationText = ""] = tokens.slice(-5);
   const operation = digitsOnly.test(operationText) ? operations[Number(operationText)] : undefined;
   const sequence = digitsOnly.test(sequenceText) ? Number(sequenceText) : 0;
-  // The prefix has a token at least.
+  // The prefix has at least one token.
   if (tokens.length < 6 || id === undefined || operation === undefined) {
     return null;
   }

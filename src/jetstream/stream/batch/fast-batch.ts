@@ -1,5 +1,5 @@
-// Fast batches (ADR-50): a publisher streams messages without waiting, and hears now and then how far they are stored;
-// gaps end the batch, or are told and borne, as it wishes. Every message is stored by itself: nothing is kept aside.
+// Implements fast batches (ADR-50). The publisher sends messages without waiting and receives periodic flow acknowledgements. It
+// chooses whether a gap ends the batch or is only reported. Each message is stored individually, without staging.
 
 import { byteTextAt, readableText } from "../../../base/byte-text.ts";
 import { withoutHeader } from "../../../protocol/headers.ts";
@@ -17,7 +17,7 @@ import {
 } from "./fast-batch-reply.ts";
 
 const longestId = 64;
-/** All fast batches of a stream together hear once for so many messages, each at least. */
+/** The largest interval between flow acknowledgements, in messages. It is divided among the open fast batches of a stream. */
 const flowShared = 500;
 
 interface FastBatch {
@@ -25,13 +25,13 @@ interface FastBatch {
   readonly allowsGaps: boolean;
   readonly largestFlow: number;
   flow: number;
-  /** The highest sequence within the batch that came. */
+  /** The highest batch sequence received. */
   last: number;
-  /** The stream's sequence of the message stored last. */
+  /** The stream sequence of the last stored message. */
   storedSequence: number;
-  /** Up to where the publisher was told. */
+  /** The batch sequence last acknowledged to the publisher. */
   ackedSequence: number;
-  /** While the stream is led elsewhere: who is to hear of it when it is led here. */
+  /** On a follower, the reply subject to acknowledge to if this server becomes the leader. */
   publisher: Uint8Array | null;
 }
 
@@ -52,7 +52,7 @@ export class FastBatches {
     return this.#batches.size;
   }
 
-  /** `reply` is the publisher's own: what an import made of it the draft knows. */
+  /** `reply` is the publisher's original reply subject. The draft has the one that a service import may have replaced it with. */
   take(draft: MessageDraft, reply: string): void {
     const publish = parseFastBatchReply(reply);
     const refusal = this.#refusalOf(draft, publish);
@@ -76,7 +76,7 @@ export class FastBatches {
     }
   }
 
-  /** While the stream is led elsewhere: a message was stored that may be of a batch. */
+  /** On a follower, tracks an applied message that may belong to a fast batch. */
   followed(draft: MessageDraft): void {
     const { replyBytes, replyStart, replyLength } = draft;
     const reply = byteTextAt(replyBytes, replyStart, replyLength);
@@ -84,7 +84,7 @@ export class FastBatches {
     if (publish === null) {
       return;
     }
-    // Each that goes on there is known here: what was too much was refused.
+    // The limits on open batches are not checked here, because the leader has already enforced them.
     const batch = this.#batches.get(publish.id) ?? this.#open(publish);
     if (publish.sequence <= batch.last) {
       return;
@@ -99,7 +99,7 @@ export class FastBatches {
     }
   }
 
-  /** The stream is led here from now on: who publishes a batch hears how far it is stored. */
+  /** Called when this server becomes the leader. Tells the publisher of each open batch how far it is stored. */
   start(): void {
     for (const batch of this.#batches.values()) {
       if (batch.publisher !== null) {
@@ -136,7 +136,7 @@ export class FastBatches {
     return publish.id.length > longestId ? apiErrors.batchPublishInvalidBatchId : null;
   }
 
-  /** Null: it is not known, and no further one may begin. */
+  /** Returns the open batch or opens a new one. Returns null if this is not its first message or too many batches are open. */
   #batchOf(publish: FastBatchPublish): FastBatch | null {
     const known = this.#batches.get(publish.id);
     if (known !== undefined) {
@@ -159,7 +159,7 @@ export class FastBatches {
       id: publish.id,
       allowsGaps: publish.allowsGaps,
       largestFlow: publish.flow,
-      // Alone it may have what it asked for; else it begins slowly.
+      // The only open batch starts at the requested flow. Otherwise it starts at 1 and ramps up.
       flow: isAlone ? Math.min(flowShared, publish.flow) : 1,
       last: 0,
       storedSequence: 0,
@@ -171,7 +171,7 @@ export class FastBatches {
     return batch;
   }
 
-  /** Takes the header off; false: the publisher wants more than we serve, and was told. */
+  /** Checks and removes Nats-Required-Api-Level. Returns false, after sending an error, if the level is not supported. */
   #takeApiLevel(draft: MessageDraft, batch: FastBatch): boolean {
     if (!draft.headers.has(natsHeader.requiredApiLevel)) {
       return true;
@@ -211,7 +211,7 @@ export class FastBatches {
       }
     }
     if (operation === "endOfBatch") {
-      // With gaps allowed, what was lost before the end counts as come.
+      // If gaps are allowed, messages lost just before the end are included in the count.
       batch.last = sequence - 1;
       this.#end(draft, batch);
       return;
@@ -240,7 +240,7 @@ export class FastBatches {
     }
   }
 
-  /** `error` null: it is known under `duplicateOf`. */
+  /** Handles a message that was not stored. If `error` is null, it is a duplicate of sequence `duplicateOf`. */
   #refused(
     draft: MessageDraft,
     batch: FastBatch,
@@ -249,7 +249,7 @@ export class FastBatches {
     duplicateOf: number,
   ): void {
     if (error === null) {
-      // What is known already counts as stored.
+      // A duplicate counts as stored.
       this.#sendFlowAck(draft, batch);
       if (!ends) {
         return;
@@ -270,7 +270,7 @@ export class FastBatches {
     this.#end(draft, batch);
   }
 
-  /** A batch that fails with its first message is answered as a plain publish is. */
+  /** A batch that fails on its first message gets the same reply as an ordinary publish. */
   #answerFirst(
     draft: MessageDraft,
     batch: FastBatch,
@@ -284,7 +284,7 @@ export class FastBatches {
     }
   }
 
-  /** The publisher hears what was stored of the batch, which is over. */
+  /** Closes the batch and sends its final acknowledgement. */
   #end(draft: MessageDraft, batch: FastBatch): void {
     this.#remove(batch.id);
     this.#acknowledge(draft, batch, batch.storedSequence, false);
@@ -302,7 +302,7 @@ export class FastBatches {
     this.#core.reply(draft, ack);
   }
 
-  /** When it is time: how far it is stored, and when we speak next. Gives whether it was time. */
+  /** Sends a flow acknowledgement if one is due, with the adjusted interval until the next. Returns whether it sent one. */
   #sendFlowAck(draft: MessageDraft, batch: FastBatch): boolean {
     if (batch.last < batch.ackedSequence + batch.flow) {
       return false;

@@ -1,5 +1,5 @@
-// Whether a stream may be a mirror, or have these sources: what they exclude, whether their filters and prefixes
-// overlap, and whether the account's streams would feed each other in a circle. Pure.
+// Validates the mirror and sources of a stream configuration: incompatible options, overlapping filters and prefixes, and cycles
+// between the streams of the account.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { goQuote } from "../../../protocol/go-quote.ts";
@@ -20,7 +20,7 @@ import type { StreamConfig } from "./stream-config.ts";
 
 const apiPrefix = "$JS.API";
 
-/** The errors of a mirror, or of a source, where both have one for the same fault. */
+/** The errors that exist in both a mirror and a source variant. */
 interface OriginErrors {
   readonly consumer: ApiError;
   readonly manyFilters: ApiError;
@@ -90,7 +90,7 @@ function mirrorExcludes(config: OpenConfig): ApiError | null {
   return excluded.find(([isAsked]) => isAsked)?.[1] ?? null;
 }
 
-/** The origin need not be there; where it is, it is looked at, and its direct gets are taken over. */
+/** The origin need not exist. If it does, the mirror is checked against it and inherits its direct get setting. */
 function visibleMirrorRefusal(
   config: OpenConfig,
   mirror: StreamSourceConfig,
@@ -158,14 +158,14 @@ function sourceRefusal(
   return origin !== null && isSmaller(config, origin) ? sourceErrors.tooLarge : null;
 }
 
-/** Two sources are the same when they take the same from the same. */
+/** Two sources are duplicates if they have the same origin, consumer, filters and destinations. */
 function identityOf(source: StreamSourceConfig): string {
   const transforms = source.subjectTransforms.map(({ src, dest }) => [src || ">", dest || ">"]);
   const takes = transforms.length > 0 ? transforms : [[source.filterSubject || ">", ">"]];
   return JSON.stringify([source.name, source.external?.api, source.consumer?.name, takes]);
 }
 
-/** A consumer that exists is taken as it is. */
+/** An existing consumer is used as it is, so the source may not set a start position or a filter. */
 function consumerRefusal(source: StreamSourceConfig, errors: OriginErrors): ApiError | null {
   const { consumer } = source;
   if (consumer === null) {
@@ -181,7 +181,7 @@ function consumerRefusal(source: StreamSourceConfig, errors: OriginErrors): ApiE
   return isUsable ? null : errors.consumer;
 }
 
-/** `isStrict`: no subject may be taken by two of them; else only none by all that takes another. */
+/** With `isStrict`, the filters may not overlap at all. Otherwise only a filter that is a subset of another is rejected. */
 function transformsRefusal(
   transforms: readonly SubjectTransformConfig[],
   errors: OriginErrors,
@@ -212,7 +212,7 @@ function isSmaller(config: StreamConfig, origin: StreamConfig): boolean {
   );
 }
 
-/** Prefixes under which another account or domain is reached. */
+/** Validates the API and deliver prefixes of origins in other accounts or domains. */
 function prefixRefusal(config: OpenConfig, { configOf }: StreamCheckContext): ApiError | null {
   const origins = [...(config.mirror === null ? [] : [config.mirror]), ...config.sources];
   const subjects = origins
@@ -238,7 +238,7 @@ function prefixRefusal(config: OpenConfig, { configOf }: StreamCheckContext): Ap
   return null;
 }
 
-/** `tree` has the subjects: most prefixes meet none of them. */
+/** `tree` contains `subjects` and quickly rules out most prefixes. */
 function deliverPrefixRefusal(
   prefix: string,
   subjects: readonly string[],
@@ -267,11 +267,11 @@ function isLiteral(subject: string): boolean {
   return isValidSubject(subject) && !hasWildcard(subject);
 }
 
-/** Whether what leaves the stream could come back to it by streams of the same account. */
+/** Whether the stream's messages could return to it through mirrors and sources in the same account. */
 function feedsItself(config: StreamConfig, { configOf }: StreamCheckContext): boolean {
   const toVisit: StreamConfig[] = [config];
   const visited = new Set<string>();
-  // It grows meanwhile. Several may name one stream before it is looked at.
+  // The list grows during the loop. A stream can be in it more than once if several streams source from it.
   for (const current of toVisit) {
     if (!addNew(visited, current.name)) {
       continue;
@@ -289,7 +289,7 @@ function feedsItself(config: StreamConfig, { configOf }: StreamCheckContext): bo
   return false;
 }
 
-/** Those of the same account. A mirror takes all. */
+/** Returns the origins in the same account. A mirror is treated as unfiltered. */
 function originsHere({ sources, mirror }: StreamConfig): readonly StreamSourceConfig[] {
   const origins = mirror === null ? sources : [...sources, { ...mirror, filterSubject: "" }];
   return origins.filter(({ external }) => external === null);
@@ -299,7 +299,7 @@ function takesSome(subjects: PatternTree, filter: string): boolean {
   return filter === "" || (isValidSubject(filter) && subjects.collides([filter]));
 }
 
-/** Filters without transforms. */
+/** Validates the `filter_subject` of the mirror and of each source. */
 function filterRefusal(config: OpenConfig): ApiError | null {
   const { mirror } = config;
   const isBad = (origin: StreamSourceConfig): boolean =>

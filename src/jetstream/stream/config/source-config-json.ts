@@ -1,4 +1,4 @@
-// Where a mirror or a source takes its messages from, as it stands in requests, answers and descriptions on disk.
+// Converts the configuration of a mirror or source to and from the JSON used in requests, responses and on disk.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { omitEmpty } from "../../../base/go-json.ts";
@@ -77,7 +77,7 @@ export function sourceJson(source: StreamSourceConfig): object {
   };
 }
 
-/** Undefined when there are none. */
+/** Returns undefined if there are no transforms. */
 export function transformsJson(
   transforms: readonly SubjectTransformConfig[],
 ): readonly object[] | undefined {

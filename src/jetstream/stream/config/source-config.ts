@@ -1,4 +1,4 @@
-// Where a mirror or a source takes its messages from, and how subjects are rewritten on the way.
+// Defines the configuration of a mirror or source: its origin stream and its subject transforms.
 
 export interface SubjectTransformConfig {
   readonly src: string;
@@ -7,13 +7,13 @@ export interface SubjectTransformConfig {
 
 export interface StreamSourceConfig {
   readonly name: string;
-  /** 0 is not given. */
+  /** 0 if not set. */
   readonly optStartSequence: bigint;
-  /** Nanoseconds since 1970; null is not given. */
+  /** Unix time in nanoseconds, or null if not set. */
   readonly optStartTimeNanos: bigint | null;
   readonly filterSubject: string;
   readonly subjectTransforms: readonly SubjectTransformConfig[];
   readonly external: { readonly api: string; readonly deliver: string } | null;
-  /** An existing durable consumer that feeds it (ADR-60); null makes its own. */
+  /** An existing durable consumer to read from (ADR-60). If null, the server creates a consumer. */
   readonly consumer: { readonly name: string; readonly deliverSubject: string } | null;
 }

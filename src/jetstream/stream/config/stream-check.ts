@@ -1,25 +1,25 @@
-// What the checks of a stream's configuration share: what they may know, and the words in which they refuse.
+// Defines the context and the helpers that the checks of a stream configuration share.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamConfig } from "./stream-config.ts";
 
-/** What the check must know of account and server. */
+/** The account and server information that the checks need. */
 export interface StreamCheckContext {
   readonly isPedantic: boolean;
-  /** `jetstream{limits{duplicate_window}}`; 0 is none. */
+  /** `jetstream{limits{duplicate_window}}`, or 0 for no limit. */
   readonly duplicateWindowLimitNanos: bigint;
   readonly maxBytesRequired: boolean;
-  /** There may be several replicas. */
+  /** Whether a stream may have more than one replica. */
   readonly isClustered?: boolean;
-  /** The most that one stream of this storage may ask for; 0 or below is no limit. */
+  /** Returns the highest `max_bytes` allowed for this storage type. A value of 0 or less means no limit. */
   maxStreamBytes(storage: StreamConfig["storage"]): number;
-  /** Of another stream of the account; null is not there. */
+  /** Returns the configuration of another stream in the account, or null if it does not exist. */
   configOf(stream: string): StreamConfig | null;
 }
 
-/** A configuration while it is being checked. */
+/** A mutable configuration, in which the checks fill in defaults. */
 export type OpenConfig = { -readonly [Key in keyof StreamConfig]: StreamConfig[Key] };
 
 export type StreamCheck = (config: OpenConfig, context: StreamCheckContext) => ApiError | null;
@@ -30,7 +30,7 @@ export function invalid(text: string): ApiError {
   return apiErrors.streamInvalidConfig(text);
 }
 
-/** Of streams and consumers. */
+/** Whether the name is valid for a stream or a consumer. */
 export function isValidAssetName(name: string): boolean {
   return name !== "" && !notInNames.test(name);
 }
@@ -39,7 +39,9 @@ export function badSubject(subject: string): string {
   return `invalid subject ${readableText(subject)}`;
 }
 
-/** Null is none. An empty destination changes nothing. */
+/**
+ * Returns the error in a subject mapping, or null if it is valid. An empty destination is valid and leaves subjects unchanged.
+ */
 export function mappingError(source: string, destination: string): string | null {
   const parsed = destination === "" ? null : SubjectTransform.parseMapping(source, destination);
   return parsed === null || parsed.ok ? null : parsed.refusal;

@@ -1,5 +1,5 @@
-// Whether a stream may be what it is asked to be, and what it then is: defaults filled in, contradictions refused in the
-// words that tools know. Pure: of the configuration and of what the account already has.
+// Validates a stream configuration and fills in its defaults. Client tools match the error texts. The result depends only on the
+// configuration and the check context.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goDuration } from "../../../base/go-time.ts";
@@ -26,7 +26,7 @@ const maxReplicas = 5;
 const minNanos = 100_000_000n;
 const defaultWindowNanos: bigint = 120n * bigNanosPerSecond;
 
-/** In order; the first refusal counts. */
+/** The checks run in this order, and the first error is returned. */
 const checks: readonly StreamCheck[] = [
   nameRefusal,
   textRefusal,
@@ -49,7 +49,7 @@ const checks: readonly StreamCheck[] = [
   placementRefusal,
 ];
 
-/** Gives the configuration as it will be kept. */
+/** Returns the configuration to store, with defaults filled in. */
 export function checkStreamConfig(
   asked: StreamConfig,
   context: StreamCheckContext,
@@ -68,7 +68,7 @@ export function checkStreamConfig(
   return accepted(config);
 }
 
-/** Of a stream that is made: on a server alone it has one replica. */
+/** Validates the configuration of a new stream. A standalone server allows only one replica. */
 export function checkNewStream(
   asked: StreamConfig,
   context: StreamCheckContext,
@@ -120,7 +120,7 @@ const limits = [
   ["maxConsumers", "max_consumers"],
 ] as const;
 
-/** 0 and whatever is negative is no limit: -1. */
+/** Normalizes 0 and negative limits to -1, which means unlimited. */
 function limitRefusal(config: OpenConfig, { isPedantic }: StreamCheckContext): ApiError | null {
   for (const [limit, name] of limits) {
     if (isPedantic && config[limit] < -1) {
@@ -170,7 +170,7 @@ function windowRefusal(config: OpenConfig, context: StreamCheckContext): ApiErro
     : null;
 }
 
-/** Two minutes, or less where the server or the age of messages wants less. */
+/** The default duplicate window is two minutes, reduced to the server's limit or to `max_age` if either is lower. */
 function defaultWindowRefusal(
   config: OpenConfig,
   { isPedantic, duplicateWindowLimitNanos: limit }: StreamCheckContext,
@@ -228,7 +228,7 @@ export function discardRefusal(config: OpenConfig): ApiError | null {
     : null;
 }
 
-/** Markers are messages that expire and that replace those before them. */
+/** Subject delete markers expire and roll up their subject, so they require message TTLs and rollups. */
 function markerRefusal(config: OpenConfig, { isPedantic }: StreamCheckContext): ApiError | null {
   const ttl = config.subjectDeleteMarkerTtlNanos;
   if (ttl <= 0n) {

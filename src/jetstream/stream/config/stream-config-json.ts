@@ -1,5 +1,5 @@
-// What a stream is asked to be, as it stands in requests, answers and descriptions on disk: names, order and what is
-// left out as clients of the reference know them. It checks types and nothing else; zeros stand for what was not said.
+// Converts a stream configuration to and from the JSON used in requests, responses and on disk. Field names, order and omitted
+// fields match nats-server. Only types are validated, and missing fields decode to zero values.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { goJson, omitEmpty, sortedMap } from "../../../base/go-json.ts";
@@ -32,7 +32,7 @@ import type { Placement, StreamConfig } from "./stream-config.ts";
 
 const largestSequence = BigInt(Number.MAX_SAFE_INTEGER);
 
-/** The number a stream starts with must be one it can count on from. */
+/** The first sequence must be a safe integer, so that later sequences are exact. */
 const firstSequence: Kind<number> = {
   zero: 0,
   typeName: bits64.typeName,
@@ -115,7 +115,7 @@ export interface StreamRequest {
   readonly isPedantic: boolean;
 }
 
-/** A request to create or update; the refusal is the reason. */
+/** Decodes a request to create or update a stream. On failure, the result holds the reason. */
 export function decodeStreamRequest(
   text: string,
   strictness: Strictness,
@@ -131,13 +131,13 @@ export interface StreamDescription {
   readonly createdNanos: bigint;
 }
 
-/** What is kept on disk. */
+/** Encodes the stored configuration of a stream. */
 export function encodeStreamDescription({ config, createdNanos }: StreamDescription): Uint8Array {
   const description = { created: goTime(createdNanos), config: streamConfigJson(config) };
   return new TextEncoder().encode(goJson(description));
 }
 
-/** Fields that this server does not know refuse the whole: it could not keep what they promise. */
+/** An unknown field makes the whole configuration invalid, because this server could not honour it. */
 export function decodeStreamDescription(bytes: Uint8Array): Result<StreamDescription, string> {
   const text = new TextDecoder().decode(bytes);
   const decoded = decodeRequest(text, descriptionKind, { isStrict: true });
@@ -200,7 +200,7 @@ function streamConfigOf(record: StreamRecord): StreamConfig {
   };
 }
 
-/** For goJson. */
+/** Returns an object to serialize with goJson. */
 export function streamConfigJson(config: StreamConfig): object {
   return {
     name: readableText(config.name),

@@ -1,4 +1,4 @@
-// What a stream is asked to be. Durations are nanoseconds as they came (63 bits), counts are numbers.
+// Defines the configuration of a stream. Durations are 63-bit nanosecond values as received, and counts are numbers.
 
 import type { StreamSourceConfig, SubjectTransformConfig } from "./source-config.ts";
 
@@ -18,7 +18,7 @@ export interface RepublishConfig {
   readonly headersOnly: boolean;
 }
 
-/** As kept: defaults are filled in, -1 is no limit. The names on the wire are in stream-config-json.ts. */
+/** A configuration with defaults filled in. A limit of -1 means unlimited. The JSON field names are in stream-config-json.ts. */
 export interface StreamConfig {
   readonly name: string;
   readonly description: string;
@@ -40,7 +40,7 @@ export interface StreamConfig {
   readonly mirror: StreamSourceConfig | null;
   readonly sources: readonly StreamSourceConfig[];
   readonly compression: "none" | "s2";
-  /** 0 is not given. */
+  /** 0 if not set. */
   readonly firstSequence: number;
   readonly subjectTransform: SubjectTransformConfig | null;
   readonly republish: RepublishConfig | null;
@@ -50,7 +50,7 @@ export interface StreamConfig {
   readonly denyDelete: boolean;
   readonly denyPurge: boolean;
   readonly allowRollup: boolean;
-  /** 0 is not given. */
+  /** Each limit is 0 if not set. */
   readonly consumerLimits: {
     readonly inactiveThresholdNanos: bigint;
     readonly maxAckPending: number;
@@ -62,6 +62,6 @@ export interface StreamConfig {
   readonly allowBatched: boolean;
   readonly allowSchedules: boolean;
   readonly persistMode: "default" | "async";
-  /** Null is not given. */
+  /** Null if not set. */
   readonly metadata: Readonly<Record<string, string>> | null;
 }

@@ -1,4 +1,4 @@
-// Which subjects a stream may have, and how it may rewrite and republish them. Pure.
+// Validates the subjects, subject transform and republish settings of a stream configuration.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { goQuote } from "../../../protocol/go-quote.ts";
@@ -18,7 +18,7 @@ import {
 const everything = ">";
 const reservedByApi: readonly string[] = ["$JS.>", "$JSC.>", "$NRG.>"];
 
-/** None at all is the stream's name, unless it lives on another stream. */
+/** Without subjects, a stream listens on its own name, unless it is a mirror or has sources. */
 export function subjectRefusal(config: OpenConfig): ApiError | null {
   if (config.subjects.length === 0) {
     if (config.mirror === null && config.sources.length === 0) {
@@ -108,7 +108,9 @@ function captureRefusal(config: OpenConfig): ApiError | null {
   return config.replicas === 1 ? null : invalid("capturing all subjects requires replicas of 1");
 }
 
-/** A stream that answers could answer its own API. Events may be kept. */
+/**
+ * A stream that sends acknowledgements must not overlap the API subjects, or it would reply to API requests. Events are allowed.
+ */
 function reservedRefusal(subject: string): ApiError | null {
   const isOfApi = reservedByApi.some((namespace) => collide(subject, namespace));
   if (isOfApi && !isSubset(subject, "$JS.EVENT.>")) {
@@ -119,7 +121,7 @@ function reservedRefusal(subject: string): ApiError | null {
     : null;
 }
 
-/** A stream that rewrites all its subjects and republishes everything means what it wrote. */
+/** Whether the stream transforms its only subject and republishes ">" to ">". That implicitly means the transformed subjects. */
 function followsTransform({ republish, subjectTransform, subjects }: OpenConfig): boolean {
   return (
     republish?.dest === everything &&

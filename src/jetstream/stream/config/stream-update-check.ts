@@ -1,4 +1,4 @@
-// What of a stream may change, and what becomes of it: the new configuration as it will be kept, or why not. Pure.
+// Validates an update of a stream's configuration. It returns the configuration to store or the reason for rejecting it.
 
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -9,7 +9,7 @@ import { checkStreamConfig, discardRefusal } from "./stream-config-check.ts";
 
 const notUpdatable = "stream configuration update can not";
 
-/** Limits of account and server are the caller's to check. */
+/** The caller checks the account and server limits. */
 export function checkStreamUpdate(
   former: StreamConfig,
   asked: StreamConfig,
@@ -50,7 +50,7 @@ function kindRefusal(
     : null;
 }
 
-/** What was forbidden stays so. */
+/** `sealed`, `deny_delete` and `deny_purge` cannot be turned off again. */
 function permissionRefusal(former: StreamConfig, config: StreamConfig): ApiError | null {
   if (former.sealed && !config.sealed) {
     return invalid(`${notUpdatable} unseal a sealed stream`);
@@ -64,7 +64,7 @@ function permissionRefusal(former: StreamConfig, config: StreamConfig): ApiError
 }
 
 function featureRefusal(former: StreamConfig, config: StreamConfig): ApiError | null {
-  // Without its origin a mirror becomes a stream of its own; another origin it cannot get.
+  // Removing the mirror setting promotes the stream to an ordinary one, but a mirror cannot be changed or added.
   if (config.mirror !== null && !sameOrigin(config.mirror, former.mirror)) {
     return apiErrors.streamMirrorNotUpdatable;
   }
@@ -90,7 +90,7 @@ function sameOrigin(one: StreamSourceConfig, other: StreamSourceConfig | null): 
   return other !== null && textOf(one) === textOf(other);
 }
 
-/** In a fixed order of fields, whoever made it. */
+/** Serializes the fields in a fixed order, for comparison. */
 function textOf(origin: StreamSourceConfig): string {
   const { external, consumer } = origin;
   return JSON.stringify([
@@ -104,7 +104,7 @@ function textOf(origin: StreamSourceConfig): string {
   ]);
 }
 
-/** Nothing leaves a sealed stream either. */
+/** Overrides the settings that could remove messages from a sealed stream. */
 function sealedConfig(config: StreamConfig): StreamConfig {
   return {
     ...config,

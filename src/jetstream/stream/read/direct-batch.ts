@@ -1,5 +1,5 @@
-// Direct gets of many messages: from a place on, or the last of many subjects. A batch that its reader cannot take in
-// one go waits for it and goes on.
+// Serves direct gets for multiple messages: a batch from a start position, or the last messages of several subjects. A response
+// pauses while the client's connection has too much buffered output.
 
 import { attemptRead, isAwaited, readMessage, readNext } from "../../store/message-reads.ts";
 import type { MessageStore } from "../../store/message-store.ts";
@@ -9,14 +9,14 @@ import type { DirectGetRequest } from "./direct-get-request.ts";
 import type { MessageMetadata, MetadataPurpose } from "./message-metadata.ts";
 import { sequenceAtNanos } from "./sequence-at.ts";
 
-/** As many last messages are sent at most. */
+/** The most messages that a `multi_last` request may match. */
 export const maxLastMessages = 1024;
 
-/** What a batch needs of those who send. */
+/** The operations that a batch needs to send its responses. */
 export interface DirectAnswers {
   readonly store: MessageStore;
   readonly metadata: MessageMetadata;
-  /** Where the request names no limit of its own. */
+  /** The byte limit for a request that does not set `max_bytes`. */
   readonly maxBytes: number;
   isHeld(sequence: number): boolean;
   mustWait(onWritable: () => void): boolean;
@@ -30,7 +30,7 @@ export const missingStatus = {
   unavailable: "500 Message Can Not Be Read Now",
 } as const;
 
-/** The sequence a request starts at; 0 if it names none. */
+/** Returns the sequence at which a request starts, or 0 if it gives none. */
 export function startOf(store: MessageStore, request: DirectGetRequest): number | "unavailable" {
   const { start_time: time, seq } = request;
   return time === null ? seq : attemptRead(store, () => sequenceAtNanos(store, time));
@@ -47,13 +47,13 @@ export function beginMetadata(
   metadata.time(message.timeMicros, message.restNanos);
 }
 
-/** What both kinds of batches do with a message. */
+/** Sends the messages and statuses of both kinds of batch. */
 class BatchSender {
   readonly answers: DirectAnswers;
   readonly to: Uint8Array;
   readonly #hasMetadata: boolean;
   readonly #maxBytes: number;
-  /** The last that was sent; 0 is none. */
+  /** The sequence last sent, or 0 if there is none. */
   lastSequence = 0;
   sentBytes = 0;
   #isHeld = false;
@@ -65,7 +65,7 @@ class BatchSender {
     this.#maxBytes = request.max_bytes === 0 ? answers.maxBytes : request.max_bytes;
   }
 
-  /** False when that was all that may be sent. */
+  /** Returns false once the byte limit has been reached. */
   send(message: MessageView, pending: number): boolean {
     const { metadata } = this.answers;
     if (this.#hasMetadata) {
@@ -74,7 +74,7 @@ class BatchSender {
       metadata.line("Nats-Last-Sequence: ", this.lastSequence);
       metadata.end();
     }
-    // Behind one that waits, all wait: they come in order.
+    // Once one message waits to become durable, all later ones must wait too, to keep the order.
     this.#isHeld ||= this.answers.isHeld(message.sequence);
     const headers = this.#hasMetadata ? metadata.block : noHeaders;
     this.answers.sendMessage(this.to, message, headers, this.#isHeld);
@@ -191,7 +191,7 @@ export class LastOfManyRead {
     }
   }
 
-  /** 0 when nothing is old enough. */
+  /** Returns the highest sequence to consider, or 0 if no message is old enough. */
   #ceiling(): number {
     const { up_to_seq: upToSequence, up_to_time: upToTime } = this.#request;
     const { firstSequence, lastSequence } = this.#store.state;
@@ -233,7 +233,7 @@ export class LastOfManyRead {
   }
 }
 
-/** In order, each once; null when they are too many. */
+/** Returns the matching sequences in ascending order without duplicates, or null if there are too many. */
 function lastSequences(
   store: MessageStore,
   request: DirectGetRequest,
@@ -258,7 +258,7 @@ function lastSequences(
   return [...found].sort((one, other) => one - other);
 }
 
-/** Subjects whose last message is newer than that: the one before. */
+/** For subjects whose last message is after `upTo`, adds the last one at or before it. */
 function addNewer(
   store: MessageStore,
   subjects: readonly string[],

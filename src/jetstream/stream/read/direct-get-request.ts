@@ -1,4 +1,4 @@
-// What a direct get asks for (ADR-31), decoded and judged. A refusal is the status line's text.
+// Decodes and validates direct get requests (ADR-31). An error is returned as the text of a status line.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { isContainedError } from "../../../base/input-guard.ts";
@@ -16,7 +16,7 @@ import {
   timeNanos,
 } from "../../json/json-kinds.ts";
 
-/** Named as on the wire. */
+/** The fields have their JSON names. */
 export interface DirectGetRequest {
   readonly seq: number;
   readonly last_by_subj: string;
@@ -47,7 +47,7 @@ export const badRequest = "408 Bad Request";
 const emptyRequest = "408 Empty Request";
 const malformedRequest = "408 Malformed Request";
 
-/** A text is the refusal. */
+/** Returns the request, or the status text with which to reject it. */
 export function readRequest(body: Uint8Array, log: Log): DirectGetRequest | string {
   if (body.length === 0) {
     return emptyRequest;
@@ -69,7 +69,7 @@ export function readRequest(body: Uint8Array, log: Log): DirectGetRequest | stri
   return isContradictory(request) ? badRequest : request;
 }
 
-/** The form with the subject behind the stream's name: it may only leave out headers. */
+/** Decodes a request that has the subject appended to the API subject. Its body may not select messages in any other way. */
 export function readLastRequest(
   body: Uint8Array,
   subject: string,

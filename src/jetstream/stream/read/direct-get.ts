@@ -1,5 +1,5 @@
-// Reads of a stream without its API (ADR-31): one message or a batch, raw, under a subject of the stream's own. What was
-// read and is not durable yet is told only when it is.
+// Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API. A message that is
+// not durable yet is only sent once it is.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { OutgoingMessage } from "../../../base/outgoing-message.ts";
@@ -41,7 +41,7 @@ import { MessageMetadata } from "./message-metadata.ts";
 
 const none: Uint8Array = new Uint8Array(0);
 const requiredLevel = "412 Required Api Level";
-/** A replica that cannot answer looks to the client like one that is not there. */
+/** A replica that cannot serve a request responds as if it were absent. */
 const noResponders = "503";
 
 export interface DirectGetDeps {
@@ -54,7 +54,7 @@ export interface DirectGetDeps {
   readonly isReplicated: boolean;
 }
 
-/** What is read of a request. */
+/** The parts of a request message that a direct get uses. */
 export type DirectRequest = Pick<
   PassingMessage,
   "bytes" | "replyStart" | "replyLength" | "headerStart" | "headerLength" | "body" | "bodyLength"
@@ -75,7 +75,7 @@ export class DirectGet implements DirectAnswers {
   readonly #outgoing: OutgoingMessage = new OutgoingMessage();
   #own: Disposable | null = null;
   #origin: { readonly name: string; readonly service: Disposable } | null = null;
-  /** Null: what is stored is all there is. */
+  /** Null if the local store is always up to date. */
   gate: ReadGate | null = null;
 
   constructor(deps: DirectGetDeps, queue: AckQueue) {
@@ -88,7 +88,7 @@ export class DirectGet implements DirectAnswers {
     return this.#deps.store;
   }
 
-  /** Under the stream's own name, or no longer. */
+  /** Starts or stops serving requests under the stream's own name. */
   serveOwn(isServed: boolean): void {
     if (isServed) {
       this.#own ??= this.serve(this.#deps.name);
@@ -98,7 +98,7 @@ export class DirectGet implements DirectAnswers {
     }
   }
 
-  /** Under the name of a mirror's origin, for a replica that others lead; "" is no longer. */
+  /** On a follower of a mirror, serves requests under the origin's name. An empty name stops that. */
   serveOrigin(name: string): void {
     if (name !== (this.#origin?.name ?? "")) {
       this.#origin?.service[Symbol.dispose]();
@@ -111,7 +111,7 @@ export class DirectGet implements DirectAnswers {
     this.serveOrigin("");
   }
 
-  /** Serves under this stream's name, which may be that of the origin of a mirror. Disposing ends it. */
+  /** Serves requests under this stream name, which may be a mirror's origin, until the result is disposed. */
   serve(stream: string): Disposable {
     const { accountClient, settings } = this.#deps;
     const prefixes = ["$JS.API.DIRECT.GET."];
@@ -135,7 +135,7 @@ export class DirectGet implements DirectAnswers {
     };
   }
 
-  /** Answers it, at once or when what it may ask for is here. */
+  /** Serves a request immediately, or once the read gate allows it. */
   take(passing: PassingMessage, lastOf: string | null): void {
     if (passing.replyLength > 0 && this.gate?.mustWait()) {
       const kept = keptRequest(passing);
@@ -147,7 +147,7 @@ export class DirectGet implements DirectAnswers {
     }
   }
 
-  /** `request` is null where the passing message's body says it; the reply is read from the message. */
+  /** `lastOf` is the subject appended to the API subject, or null if the request is entirely in the body. */
   answer(passing: DirectRequest, lastOf: string | null): void {
     if (passing.replyLength === 0) {
       return;
@@ -176,13 +176,13 @@ export class DirectGet implements DirectAnswers {
     }
   }
 
-  // --- what batches use
+  // --- operations for batches
 
   get maxBytes(): number {
     return this.#deps.settings.maxPending;
   }
 
-  /** Whether a reader is too full; then `onRoom` is called once. */
+  /** Whether a client's connection has too much buffered output. If so, `onWritable` is called once when it has space again. */
   mustWait(onWritable: () => void): boolean {
     return this.#deps.accountClient.mustWait(onWritable);
   }
@@ -205,7 +205,7 @@ export class DirectGet implements DirectAnswers {
     );
   }
 
-  /** Whether what stands there waits to be durable. */
+  /** Whether the message must become durable before it is sent. */
   isHeld(sequence: number): boolean {
     return !this.#deps.isReplicated && sequence > this.#deps.visibleSequence;
   }

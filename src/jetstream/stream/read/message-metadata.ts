@@ -1,5 +1,5 @@
-// Header blocks that tell where a stored message stands (ADR-31, ADR-28): its stream, subject, sequence, time. Written as
-// bytes into memory that is reused; what a message brings itself stands before them, each header once.
+// Builds header blocks with a stored message's stream, subject, sequence and timestamp, for direct gets (ADR-31) and republishing
+// (ADR-28). They are written into a reused buffer after the message's own headers, and replace any of those with the same key.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goTime } from "../../../base/go-time.ts";
@@ -14,10 +14,10 @@ const bareBlock: Uint8Array = utf8Bytes("NATS/1.0\r\n");
 const subjectKey: Uint8Array = utf8Bytes("Nats-Subject: ");
 const sequenceKey: Uint8Array = utf8Bytes("Nats-Sequence: ");
 const timeKey: Uint8Array = utf8Bytes("Nats-Time-Stamp: ");
-/** `bare` is republished without its body. */
+/** "bare" is a message that is republished without its body. */
 export type MetadataPurpose = "get" | "batch" | "republish" | "bare";
 
-/** What is written here. */
+/** The keys that this file writes for every purpose. */
 const placeKeys = ["Nats-Stream:", "Nats-Subject:", "Nats-Sequence:", "Nats-Time-Stamp:"] as const;
 const writtenKeys: Readonly<Record<MetadataPurpose, readonly string[]>> = {
   get: placeKeys,
@@ -33,7 +33,7 @@ export class MessageMetadata {
   bytes: Uint8Array = noBytes;
   length = 0;
   readonly #streamLine: Uint8Array;
-  /** "2026-07-01T" of the day that was written last. */
+  /** The day last written, cached with its text, such as "2026-07-01T". */
   #day = Number.NaN;
   #dayText: Uint8Array = noBytes;
 
@@ -41,12 +41,12 @@ export class MessageMetadata {
     this.#streamLine = utf8Bytes(`Nats-Stream: ${stream}\r\n`);
   }
 
-  /** The block, valid until the next one is begun. */
+  /** The header block. It is valid until the next call of `begin`. */
   get block(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
 
-  /** With the message's own headers, or none, but for the keys that are written here. */
+  /** Starts a block with the message's own headers, except for the keys that are written for this purpose. */
   begin(headerBytes: Uint8Array, start: number, length: number, purpose: MetadataPurpose): void {
     this.length = 0;
     const own = length - lineEnd.length;
@@ -93,7 +93,7 @@ export class MessageMetadata {
     this.append(lineEnd, 0, lineEnd.length);
   }
 
-  /** Any other line; `key` with its colon and blank. */
+  /** Adds a numeric header. `key` includes its colon and space. */
   line(key: string, value: number): void {
     const bytes = utf8Bytes(key);
     this.append(bytes, 0, bytes.length);
@@ -133,7 +133,7 @@ export class MessageMetadata {
     this.length += digits;
   }
 
-  /** RFC 3339 in UTC with as many decimals as it takes. */
+  /** Writes an RFC 3339 time in UTC, without trailing zeros in the fraction. */
   #time(micros: number, restNanos: number): void {
     const seconds = Math.floor(micros / microsPerSecond);
     const day = Math.floor(seconds / secondsPerDay);

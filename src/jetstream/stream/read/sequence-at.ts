@@ -1,11 +1,11 @@
-// The first message at a time or later, to the nanosecond.
+// Finds the first message stored at or after a given time, with nanosecond precision.
 
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 
-/** The last sequence + 1 when there is none. */
+/** Returns the last sequence + 1 if there is no such message. */
 export function sequenceAtNanos(store: MessageStore, nanos: bigint): number {
   const micros = nanos / bigNanosPerMicro;
   const rest = Number(nanos - micros * bigNanosPerMicro);

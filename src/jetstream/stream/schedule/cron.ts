@@ -1,5 +1,5 @@
-// Six-field cron expressions: which seconds of a calendar they name, and the next of them. It knows no clock; what a
-// wall shows at an instant it asks a zone.
+// Parses six-field cron expressions and finds the next matching second. It reads no clock, and uses a ScheduleZone for local
+// time.
 
 import { daysOfMonth } from "../../../base/parse-go-time.ts";
 import { type LocalTime, type ScheduleZone, weekdayOf } from "./schedule-zone.ts";
@@ -12,7 +12,7 @@ interface FieldRange {
 
 interface CronField {
   readonly values: ReadonlySet<number>;
-  /** Written with a star, or a question mark, and no step above 1. */
+  /** True if the field is written with `*` or `?` and has no step above 1. */
   readonly isOpen: boolean;
 }
 
@@ -37,7 +37,7 @@ const weekdayRange: FieldRange = {
 };
 const numberForm = /^[+-]?\d+$/;
 
-/** An expression that names nothing within so many years is refused. */
+/** An expression with no match within this many years is rejected. */
 const yearsAhead = 5;
 
 const shorthands: ReadonlyMap<string, string> = new Map([
@@ -50,7 +50,7 @@ const shorthands: ReadonlyMap<string, string> = new Map([
   ["@hourly", "0 0 * * * *"],
 ]);
 
-/** Null when it is none. */
+/** Returns null if the text is not a valid cron expression. */
 export function parseCron(text: string): Cron | null {
   const fields = (shorthands.get(text) ?? text).split(/\s+/).filter((field) => field !== "");
   const ranges = [secondRange, secondRange, hourRange, dayRange, monthRange, weekdayRange];
@@ -66,7 +66,7 @@ export function parseCron(text: string): Cron | null {
   return { second, minute, hour, dayOfMonth, month, weekday };
 }
 
-/** The first second behind `after` (seconds since 1970) that the expression names; null when there is none in years. */
+/** Returns the first matching second after `after` (Unix time), or null if there is none within `yearsAhead`. */
 export function nextCronSecond(cron: Cron, after: number, zone: ScheduleZone): number | null {
   if ([cron.second, cron.minute, cron.hour].some((field) => field.values.size === 0)) {
     return null;
@@ -96,7 +96,7 @@ export function nextCronSecond(cron: Cron, after: number, zone: ScheduleZone): n
   return null;
 }
 
-/** Both the day of the month and the weekday must fit when one of them is open; else either is enough. */
+/** If the day of the month or the weekday is a wildcard, both must match. Otherwise either is enough. */
 function namesDay(cron: Cron, year: number, month: number, day: number): boolean {
   const fitsMonth = cron.dayOfMonth.values.has(day);
   const fitsWeek = cron.weekday.values.has(weekdayOf(year, month, day));
@@ -105,7 +105,7 @@ function namesDay(cron: Cron, year: number, month: number, day: number): boolean
     : fitsMonth || fitsWeek;
 }
 
-/** The day's first instant: where a clock is put forward at midnight, that is not 0:00. */
+/** Returns the first instant of a day. That is not 0:00 if daylight saving time starts at midnight. */
 function startOfDay(year: number, month: number, day: number, zone: ScheduleZone): number {
   let at = zone.instantOf(year, month, day);
   while (zone.localTime(at).day !== day) {
@@ -114,7 +114,7 @@ function startOfDay(year: number, month: number, day: number, zone: ScheduleZone
   return at;
 }
 
-/** Walks from that instant by hours, minutes and seconds as they pass, up to the end of its day. */
+/** Searches from `from` to the end of its day, advancing in elapsed hours, minutes and seconds. */
 function nextOfDay(cron: Cron, from: number, zone: ScheduleZone): number | null {
   const { day } = zone.localTime(from);
   let at = from;
@@ -132,7 +132,7 @@ function nextOfDay(cron: Cron, from: number, zone: ScheduleZone): number | null 
   return null;
 }
 
-/** A list of ranges. Empty entries of the list count for nothing. */
+/** Parses a comma-separated list of ranges. Empty elements are ignored. */
 function parseField(text: string, range: FieldRange): CronField | null {
   const values: Set<number> = new Set();
   let isOpen = false;
@@ -159,7 +159,7 @@ interface RangePart {
   readonly isOpen: boolean;
 }
 
-/** `*`, `7`, `mon-fri`, each perhaps with `/step`; `7/step` reaches up to the largest. */
+/** Parses `*`, `7` or `mon-fri`, each with an optional `/step`. `7/step` extends to the field's maximum. */
 function parseRange(text: string, range: FieldRange): RangePart | null {
   const [span = "", stepText, ...moreSteps] = text.split("/");
   const [low = "", high, ...moreBounds] = span.split("-");

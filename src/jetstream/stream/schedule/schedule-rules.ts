@@ -1,5 +1,4 @@
-// Whether a publish may schedule a message, or end a schedule (ADR-51): the checks of its headers. Pure but for asking
-// what the stream holds.
+// Validates the headers of a publish that creates or ends a message schedule (ADR-51). The checks have no side effects.
 
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
@@ -14,14 +13,14 @@ import { ScheduleZone } from "./schedule-zone.ts";
 export const endsSchedule = "purge";
 const wholeSeconds = /^\d+$/;
 
-/** A schedule, "none", or what is wrong with it. */
+/** A schedule, "none" if the message has no schedule, or the error in its headers. */
 export type ScheduleReading = ScheduleSpec | "none" | ApiError;
 
 export function isSpec(reading: ScheduleReading): reading is ScheduleSpec {
   return typeof reading === "object" && "kind" in reading;
 }
 
-/** What the headers say of a schedule, whatever the stream allows. */
+/** Parses the schedule headers, regardless of whether the stream allows schedules. */
 export function readSchedule(headers: NatsHeaders): ScheduleReading {
   let zone: ScheduleZone | null = null;
   if (headers.has(natsHeader.scheduleTimeZone)) {
@@ -37,7 +36,7 @@ export function readSchedule(headers: NatsHeaders): ScheduleReading {
   return parseSchedule(text, zone) ?? apiErrors.messageSchedulesPatternInvalid;
 }
 
-/** Of a message with a schedule: null when the stream takes it. `subject` is its own. */
+/** Validates a message that has a schedule. Returns null if the stream accepts it. `subject` is the message's own subject. */
 export function scheduleRefusal(
   headers: NatsHeaders,
   spec: ScheduleSpec,
@@ -83,8 +82,8 @@ export function scheduleRefusal(
 }
 
 /**
- * Of a message from a client that names a scheduler: it may only end that schedule. `holdsOther` says whether the
- * subject's last message is no schedule.
+ * Validates Nats-Scheduler and Nats-Schedule-Next from a client, which may only use them to end a schedule. `holdsOther` returns
+ * whether a subject's last message is something other than a schedule.
  */
 export function schedulerRefusal(
   headers: NatsHeaders,
@@ -106,7 +105,7 @@ export function schedulerRefusal(
   return holdsOther(scheduler) ? apiErrors.messageSchedulesSchedulerInvalid : null;
 }
 
-/** "never", a duration of a second at least, or whole seconds. */
+/** Accepts "never", a duration of at least one second, or a whole number of seconds. */
 export function isTtl(text: string): boolean {
   if (text.toLowerCase() === "never") {
     return true;

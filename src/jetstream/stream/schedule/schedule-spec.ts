@@ -1,5 +1,4 @@
-// What a message says about its schedule, as its headers have it: when it fires, and whether again. Pure: the time is
-// passed in.
+// Parses the Nats-Schedule header and computes when a schedule fires next. The caller passes in the time.
 
 import { goTime } from "../../../base/go-time.ts";
 import { daysSinceEpoch, parseGoDuration, parseGoTime } from "../../../base/parse-go-time.ts";
@@ -14,7 +13,7 @@ export type ScheduleSpec =
   | { readonly kind: "every"; readonly intervalNanos: bigint }
   | { readonly kind: "cron"; readonly cron: Cron; readonly zone: ScheduleZone };
 
-/** `zone` null is not given; @at and @every bear none. Null: it is no schedule. */
+/** Returns null if the text is not a valid schedule. `zone` is null if none was given; @at and @every do not allow one. */
 export function parseSchedule(text: string, zone: ScheduleZone | null): ScheduleSpec | null {
   if (text.startsWith("@at ")) {
     const nanos = zone === null ? parseGoTime(tidied(text.slice(4))) : null;
@@ -31,8 +30,8 @@ export function parseSchedule(text: string, zone: ScheduleZone | null): Schedule
 }
 
 /**
- * When it fires next, if it fired (or was stored) at `lastNanos`. Ticks missed up to now are left out, so that it fires
- * once for all of them. Null: never.
+ * Returns the next firing time of a schedule that last fired or was stored at `lastNanos`, or null if there is none. Firings
+ * missed before `nowNanos` are skipped.
  */
 export function nextFiring(spec: ScheduleSpec, lastNanos: bigint, nowNanos: bigint): bigint | null {
   if (spec.kind === "at") {
@@ -42,7 +41,7 @@ export function nextFiring(spec: ScheduleSpec, lastNanos: bigint, nowNanos: bigi
   return next !== null && next < nowNanos ? following(spec, wholeSecond(nowNanos)) : next;
 }
 
-/** RFC 3339 as its zone shows it, which is what messages say of their next firing. */
+/** Formats a firing time as RFC 3339 in the schedule's time zone, for the Nats-Schedule-Next header. */
 export function firingText(spec: ScheduleSpec, nanos: bigint): string {
   const zone = spec.kind === "cron" ? spec.zone : ScheduleZone.utc;
   const second = Number(nanos / bigNanosPerSecond);
@@ -67,12 +66,12 @@ function following(spec: ScheduleSpec & { kind: "every" | "cron" }, nanos: bigin
   return second === null ? null : BigInt(second) * bigNanosPerSecond;
 }
 
-/** The nearest; half a second goes up. */
+/** Rounds to the nearest second, with halves rounded up. */
 function wholeSecond(nanos: bigint): bigint {
   return ((nanos + bigNanosPerSecond / 2n) / bigNanosPerSecond) * bigNanosPerSecond;
 }
 
-/** An hour of one digit, and a comma before the fraction, are borne too. */
+/** Normalizes a one-digit hour and a decimal comma, which are also accepted. */
 function tidied(time: string): string {
   return time.replace(/T(\d):/, "T0$1:").replace(",", ".");
 }

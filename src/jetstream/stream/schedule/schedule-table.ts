@@ -1,5 +1,5 @@
-// When each schedule of a stream is due (ADR-51), and what is published then: a copy of the schedule's own message, or of
-// the last one of another subject. The stream is the only record of schedules; here they are found in order of time.
+// Tracks when each schedule of a stream is due (ADR-51) and then publishes a copy of the schedule's message, or of the last
+// message on its source subject. The stream is the only persistent record of schedules; this table indexes them by time.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { DeadlineQueue } from "../../../base/deadline-queue.ts";
@@ -15,23 +15,23 @@ import type { StreamCore } from "../stream-features.ts";
 import { endsSchedule, isSpec, readSchedule } from "./schedule-rules.ts";
 import { firingText, nextFiring, type ScheduleSpec } from "./schedule-spec.ts";
 
-/** So many fire in one go, a few milliseconds; the others follow at once. */
+/** The most schedules fired at once, which takes a few milliseconds. The rest follow immediately. */
 const fireBatchSize = 100;
-/** After a purge, so many are looked at in one go. */
+/** The most schedules checked in one turn after a purge. */
 const seekBatchSize = 1000;
-/** The wall clock may be set: we look again so often. */
+/** The longest timer, because the wall clock may be adjusted in the meantime. */
 const longestSleepMillis = 30_000;
-/** What could not be stored is tried again. */
+/** The delay before retrying a firing that could not be stored. */
 const retryMicros = 5_000_000;
-/** What belongs to the schedule and not to what it publishes. */
+/** Headers that belong to the schedule and are not copied to the messages it publishes. */
 const ownHeaders = new Set(["Nats-Msg-Id", "Nats-TTL", "Nats-Rollup"]);
 const ownHeaderPrefixes = ["Nats-Schedule", "Nats-Expected-"];
 
 interface Waiting {
   readonly subject: string;
-  /** When it is due by its own rule. */
+  /** The time at which the schedule is due. */
   readonly nanos: bigint;
-  /** When we try: later than that after a failure. */
+  /** The time of the next attempt. After a failure it is later than `nanos`. */
   readonly atMicros: number;
 }
 
@@ -41,13 +41,13 @@ export class ScheduleTable {
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #draft: MessageDraft = new MessageDraft();
   readonly #waiting: Map<number, Waiting> = new Map();
-  /** Of each subject the sequence of its schedule. */
+  /** The sequence of the schedule on each subject. */
   readonly #sequences: Map<string, number> = new Map();
   readonly #queue: DeadlineQueue;
   #recovered: number[] = [];
-  /** Schedules that are still to be looked at after a purge; null: none. */
+  /** The schedules that remain to be checked after a purge, or null if no check is running. */
   #sought: MapIterator<[string, number]> | null = null;
-  /** For when the disk does not give what was recovered. */
+  /** Retries recovery after a disk read has failed. */
   readonly #retry: RetryTimer;
   #timer: Disposable | null = null;
   #wakesAtMicros = 0;
@@ -61,19 +61,19 @@ export class ScheduleTable {
     );
   }
 
-  /** Schedules that wait for their time. */
+  /** The number of pending schedules. */
   get size(): number {
     return this.#waiting.size;
   }
 
-  // --- what is stored
+  // --- stream events
 
   stored(draft: MessageDraft): void {
     const { headers, subject } = draft;
     if ((draft.tags & messageTag.schedule) !== 0) {
       this.#add(draft.sequence, subject, readSchedule(headers), this.#timeOf(draft));
     } else if (!headers.hasValue(natsHeader.scheduler)) {
-      // Any other message on the subject takes the schedule's place.
+      // Any other message on the subject replaces the schedule.
       this.#forgetSubject(subject);
     }
     const next = headers.text(natsHeader.scheduleNext);
@@ -85,7 +85,7 @@ export class ScheduleTable {
     this.#arm();
   }
 
-  /** Looked at when the stream starts: nothing else is read while the store goes over its messages. */
+  /** Only notes the sequence until `start`, because no other message may be read while the store iterates. */
   recovered(message: MessageView): void {
     this.#recovered.push(message.sequence);
   }
@@ -96,7 +96,7 @@ export class ScheduleTable {
     }
   }
 
-  /** A schedule whose message is gone is found out when it is due; here is only seen to that they stay few. */
+  /** Drops purged schedules, only to bound the size of the table. Any that remain are detected when they become due. */
   purged(): void {
     if (this.#sought === null) {
       this.#sought = this.#sequences.entries();
@@ -125,7 +125,7 @@ export class ScheduleTable {
     this.#sought = null;
   }
 
-  // --- life
+  // --- lifecycle
 
   start(): void {
     this.#isStarted = true;
@@ -163,7 +163,7 @@ export class ScheduleTable {
     const target = this.#headers.text(natsHeader.scheduleTarget);
     this.#add(sequence, subject, reading, timeNanos);
     if (isSpec(reading) && reading.kind !== "at") {
-      // What it published last says when it is due next.
+      // The last message that the schedule published gives its next firing time.
       const last = this.#core.store.subjectTotals(target)?.last ?? 0;
       if (
         last > sequence &&
@@ -175,7 +175,7 @@ export class ScheduleTable {
     }
   }
 
-  // --- time
+  // --- timers
 
   #add(
     sequence: number,
@@ -268,12 +268,12 @@ export class ScheduleTable {
       );
     }
     if (this.#waiting.get(sequence) === waiting) {
-      // Not stored, or not as it was published: it must not fire without end.
+      // Storing did not advance the schedule, so delay the next attempt to keep it from firing in a tight loop.
       this.#await(sequence, waiting.subject, waiting.nanos, microsFrom(now) + retryMicros);
     }
   }
 
-  /** What the schedule that was just read publishes now; null when it is none any more. */
+  /** Builds the message to publish for the schedule that was just read. Returns null if the schedule is no longer valid. */
   #drafted(waiting: Waiting, now: bigint): MessageDraft | null {
     const headers = this.#headers;
     const spec = readSchedule(headers);
@@ -306,7 +306,7 @@ export class ScheduleTable {
     return draft;
   }
 
-  /** Fills view and headers. */
+  /** Reads a message into #view and #headers. */
   #read(sequence: number): boolean {
     const view = this.#view;
     if (!this.#core.store.read(sequence, view)) {
@@ -328,7 +328,7 @@ export class ScheduleTable {
   }
 }
 
-/** Null: there is no next time, and the schedule was of those that repeat. */
+/** Returns the value of Nats-Schedule-Next, or null if a repeating schedule has no further firing. */
 function nextText(spec: ScheduleSpec, lastNanos: bigint, now: bigint): string | null {
   if (spec.kind === "at") {
     return endsSchedule;
@@ -341,7 +341,7 @@ function isOwnHeader(key: string): boolean {
   return ownHeaders.has(key) || ownHeaderPrefixes.some((prefix) => key.startsWith(prefix));
 }
 
-/** Rounded up: a time is due when it has passed. */
+/** Rounds up, so that a schedule never fires early. */
 function microsFrom(nanos: bigint): number {
   return Number((nanos + bigNanosPerMicro - 1n) / bigNanosPerMicro);
 }

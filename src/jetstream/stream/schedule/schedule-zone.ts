@@ -1,10 +1,9 @@
-// What a wall clock shows in a time zone, and the other way round. The rules of zones are those of the JavaScript
-// engine; no clock is read here.
+// Converts between instants and local time in a time zone, using the zone rules of the JavaScript engine. It reads no clock.
 
 import { daysSinceEpoch } from "../../../base/parse-go-time.ts";
 
 const secondsPerDay = 86_400;
-/** Making a formatter costs as much as a hundred uses of it. */
+/** The number of zones cached. Creating a formatter costs as much as a hundred uses of it. */
 const zonesKept = 64;
 const ianaName = /^[A-Za-z][A-Za-z0-9_+-]*(?:\/[A-Za-z0-9_+-]+)*$/;
 const numbers = /\d+/g;
@@ -22,14 +21,14 @@ export interface LocalTime {
 export class ScheduleZone {
   static readonly utc: ScheduleZone = new ScheduleZone(null);
   static readonly #kept: Map<string, ScheduleZone> = new Map();
-  /** Null is UTC. */
+  /** Null for UTC. */
   readonly #format: Intl.DateTimeFormat | null;
 
   private constructor(format: Intl.DateTimeFormat | null) {
     this.#format = format;
   }
 
-  /** By its IANA name as it is written there; null when there is no such zone. */
+  /** Looks up a zone by its case-sensitive IANA name. Returns null if there is no such zone. */
   static named(name: string): ScheduleZone | null {
     if (name === "UTC") {
       return ScheduleZone.utc;
@@ -50,19 +49,19 @@ export class ScheduleZone {
     return zone;
   }
 
-  /** Of an instant in seconds since 1970. */
+  /** `instant` is Unix time in seconds. */
   localTime(instant: number): LocalTime {
     return this.#format === null ? civilTime(instant) : shownBy(this.#format, instant);
   }
 
-  /** Midnight of a day, as an instant; where a clock skips midnight, an instant at most some hours off. */
+  /** Returns the instant of a day's midnight. If the clock skips midnight, the result may be off by a few hours. */
   instantOf(year: number, month: number, day: number): number {
     const wall = daysSinceEpoch(year, month, day) * secondsPerDay;
     const guess = wall - this.#offsetAt(wall);
     return wall - this.#offsetAt(guess);
   }
 
-  /** Seconds that the wall clock is ahead of UTC. */
+  /** Returns the zone's offset from UTC in seconds, positive to the east. */
   #offsetAt(instant: number): number {
     const { year, month, day, hour, minute, second } = this.localTime(instant);
     const wall = daysSinceEpoch(year, month, day) * secondsPerDay;
@@ -92,7 +91,7 @@ function formatOf(name: string): Intl.DateTimeFormat | null {
       minute: "numeric",
       second: "numeric",
     });
-    // The engine takes a name in any case; zone names are files to others, so the case counts.
+    // The engine ignores case, but other implementations look zones up as file names, so a name in the wrong case is rejected.
     const shown = format.resolvedOptions().timeZone;
     return shown !== name && shown.toLowerCase() === name.toLowerCase() ? null : format;
   } catch {
@@ -100,7 +99,7 @@ function formatOf(name: string): Intl.DateTimeFormat | null {
   }
 }
 
-/** The format writes month/day/year, hour:minute:second. */
+/** Parses the formatter's output, which is month/day/year, hour:minute:second. */
 function shownBy(format: Intl.DateTimeFormat, instant: number): LocalTime {
   const [month, day, year, hour, minute, second] = (
     format.format(instant * 1000).match(numbers) ?? []
@@ -115,7 +114,7 @@ function shownBy(format: Intl.DateTimeFormat, instant: number): LocalTime {
   };
 }
 
-/** The same for UTC, without a formatter. */
+/** Converts an instant to a UTC date and time without a formatter. */
 function civilTime(instant: number): LocalTime {
   const days = Math.floor(instant / secondsPerDay);
   const ofDay = instant - days * secondsPerDay;

@@ -1,5 +1,5 @@
-// The schedules of one stream (ADR-51): messages that wait on a subject of their own until their time comes. Whether a
-// publish may be one, or end one, is judged here; when they are due stands in schedule-table.ts.
+// Implements a stream's message schedules (ADR-51). A schedule is a message stored on its own subject that publishes at set
+// times. This file validates publishes that create or end a schedule; schedule-table.ts fires them.
 
 import { withHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
@@ -21,7 +21,7 @@ import { ScheduleTable } from "./schedule-table.ts";
 
 export class Schedules implements ScheduleFeature, FeatureLifecycle {
   readonly #core: StreamCore;
-  /** Made for the first schedule. */
+  /** Created on first use. */
   #book: ScheduleTable | null = null;
   #isStarted = false;
 
@@ -29,7 +29,7 @@ export class Schedules implements ScheduleFeature, FeatureLifecycle {
     this.#core = core;
   }
 
-  /** Schedules that wait for their time. */
+  /** The number of pending schedules. */
   get size(): number {
     return this.#book?.size ?? 0;
   }
@@ -75,7 +75,7 @@ export class Schedules implements ScheduleFeature, FeatureLifecycle {
     );
   }
 
-  /** Whether the last message of the subject is there, and no schedule. */
+  /** Whether the subject has a last message and that message is not a schedule. */
   #holdsOther(subject: string, view: StreamView): boolean {
     const sequence = view.lastSequenceOf(subject);
     const staged = isStagedView(view) ? view.stagedAt(sequence) : null;

@@ -1,5 +1,5 @@
-// An origin that says again and again that it waits for the same answer to its flow control: the answers do not reach it, mostly because
-// its account does not export `$JS.FC.>`.
+// Detects an origin whose heartbeats keep reporting the same unanswered flow control request. The responses are not reaching it,
+// usually because its account does not export `$JS.FC.>`.
 
 const maxStalledHeartbeats = 3;
 
@@ -11,7 +11,7 @@ export class FlowStall {
     return this.#heartbeats >= maxStalledHeartbeats;
   }
 
-  /** For the answer on this subject it waits; "" is none. True: it counts as stalled from now on. */
+  /** `subject` is the stalled flow control subject in the heartbeat, or "". Returns true when a stall is first detected. */
   onHeartbeat(subject: string): boolean {
     this.#heartbeats = subject === "" ? 0 : (subject === this.#subject ? this.#heartbeats : 0) + 1;
     this.#subject = subject;

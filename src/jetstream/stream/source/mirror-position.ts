@@ -1,5 +1,5 @@
-// Which stream a mirror follows, and how its own sequences relate to those of that stream: they are the same until another
-// stream, or a former state of it, takes the origin's place. Then what comes is put behind what is here.
+// Records which origin stream a mirror follows and the offset between their sequences. The offset is 0 until the origin is
+// recreated or rolled back. From then on, its messages are appended after those that the mirror already has.
 
 import type { StreamCore } from "../stream-features.ts";
 import type { OriginJournal } from "./origin-journal.ts";
@@ -10,9 +10,9 @@ interface Place {
   readonly isNear: boolean;
 }
 
-/** Of what is written down; null: nothing is known. */
+/** Reads the position from the persisted state. Returns null if there is none. */
 function placeIn(state: readonly unknown[]): Place | null {
-  // The first two are for sources, which a stream may have when it is a mirror no more.
+  // The first two elements are for sources, which a former mirror may have.
   const [, , place] = state;
   const [identity, offset, near]: unknown[] = Array.isArray(place) ? place : [];
   return typeof identity === "string" && typeof offset === "number"
@@ -20,7 +20,9 @@ function placeIn(state: readonly unknown[]): Place | null {
     : null;
 }
 
-/** Whether the other replicas of a mirror may answer in its origin's place: it was close behind once, and has the same sequences. */
+/**
+ * Whether a mirror's followers may serve direct gets for its origin: it has caught up at least once and has the same sequences.
+ */
 export function isCopyIn(state: readonly unknown[]): boolean {
   const place = placeIn(state);
   return place?.isNear === true && place.offset === 0;
@@ -44,22 +46,22 @@ export class MirrorPosition {
     }
   }
 
-  /** "" is not known. */
+  /** The identity of the origin stream, or "" if it is unknown. */
   get identity(): string {
     return this.#identity;
   }
 
-  /** By so much a sequence here is above that of the origin. */
+  /** The local sequence of a message minus its sequence in the origin. */
   get offset(): number {
     return this.#offset;
   }
 
-  /** Since it began to follow this stream it was close behind once. */
+  /** Whether the mirror has nearly caught up at least once since it began to follow this origin. */
   get isNear(): boolean {
     return this.#isNear;
   }
 
-  /** The other replicas are to know it. */
+  /** Records that the mirror has caught up, and replicates that to the followers. */
   reached(): void {
     if (!this.#isNear) {
       this.#isNear = true;
@@ -74,7 +76,10 @@ export class MirrorPosition {
     }
   }
 
-  /** Written down before onDone: a restart between would take other messages for the next ones. */
+  /**
+   * The new offset is durable before `onDone` is called. Otherwise a restart in between would resume at the wrong origin
+   * sequence.
+   */
   restart(offset: number, onDone: () => void): void {
     this.#identity = "";
     this.#offset = offset;

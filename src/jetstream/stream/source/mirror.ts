@@ -1,5 +1,5 @@
-// A stream that is the copy of another one: what the origin delivers is stored under its own sequence and time, and what
-// the origin lacks is lacking here. Nothing else is written to it.
+// Implements a mirror, which stores the messages of an origin stream with their original sequences and timestamps and reproduces
+// the origin's gaps. Nothing else is written to a mirror.
 
 import type { PassingMessage } from "../../../broker/message.ts";
 import { withoutHeaders } from "../../../protocol/headers.ts";
@@ -17,7 +17,7 @@ import { type OriginSink, SourceReader } from "./source-reader.ts";
 import type { OriginConsumer } from "./source-request.ts";
 import type { OriginStatus } from "./source-status.ts";
 
-/** Of less than so many messages behind, a mirror may answer direct gets for its origin. */
+/** A mirror may serve direct gets for its origin once it lags by fewer messages than this. */
 const closeBehind = 10;
 
 export class Mirror implements OriginSink, FeatureLifecycle {
@@ -53,7 +53,7 @@ export class Mirror implements OriginSink, FeatureLifecycle {
 
   start(): void {
     if (this.#place.isNear) {
-      // Whoever led it before did so, and all other replicas do.
+      // The previous leader already served direct gets for the origin, and the followers still do.
       this.#serveDirect(0);
     }
     this.#reader.start();
@@ -68,7 +68,7 @@ export class Mirror implements OriginSink, FeatureLifecycle {
     this.#reader.abandon();
   }
 
-  /** Promoted: a mirror that is none any more lives on as a stream of its own. */
+  /** If the mirror setting was removed, the stream is promoted to an ordinary stream. */
   configured(_former: StreamConfig, current: StreamConfig): void {
     if (current.mirror === null) {
       this.#reader.abandon();
@@ -78,7 +78,9 @@ export class Mirror implements OriginSink, FeatureLifecycle {
     }
   }
 
-  /** Sequences that were only skipped say nothing: a mirror may begin far ahead of where its origin is. */
+  /**
+   * The last origin sequence stored. It is 0 if sequences were only skipped, because a mirror may start far ahead of its origin.
+   */
   get position(): number {
     const { store, view } = this.#core;
     const isEmpty = store.state.lastTimeMicros === 0;
@@ -96,11 +98,11 @@ export class Mirror implements OriginSink, FeatureLifecycle {
       this.#core.skipTo(deliveredSequence + offset + 1);
     }
     this.#serveDirect(pending);
-    // Skipped ones, too, are not given again.
+    // Skipped sequences also count as taken, because they cannot be assigned again.
     return Math.max(0, this.#core.view.lastSequence - offset);
   }
 
-  /** What is here stays: it may be all that is left of the former stream. */
+  /** Keeps the stored messages, because they may be all that remains of the former origin. */
   restart(position: number, onReady: () => void): void {
     this.#endDirect();
     this.#place.restart(this.#core.view.lastSequence - position, onReady);
@@ -119,7 +121,7 @@ export class Mirror implements OriginSink, FeatureLifecycle {
     return refusal;
   }
 
-  /** Direct gets of the origin are answered here too, once we have nearly all of it, under its own sequences. */
+  /** Starts serving the origin's direct gets once the mirror has nearly caught up, provided that it has the same sequences. */
   #serveDirect(pending: number): void {
     const isCopy = pending < closeBehind && this.#place.offset === 0;
     if (this.#direct === null && isCopy && this.#core.config.mirrorDirect) {
@@ -134,13 +136,16 @@ export class Mirror implements OriginSink, FeatureLifecycle {
   }
 }
 
-/** What the names of followers at their origins are made from: the same after every restart. */
+/** Returns the input for naming this stream's consumers on its origins. It is stable across restarts. */
 export function readerId(core: StreamCore): string {
   const { domain } = core.settings;
   return domain === "" ? `${core.name} ${core.account}` : `${core.name} ${core.account} ${domain}`;
 }
 
-/** The message where it lies; what was a matter between publisher and origin is left out. */
+/**
+ * Points the draft at a delivered message and removes the Nats-Expected-* and Nats-Batch-* headers, which applied only to the
+ * origin.
+ */
 export function fillFromOrigin(
   draft: MessageDraft,
   message: PassingMessage,

@@ -30,11 +30,12 @@ export class OriginJournal {
     const parsed = found === null ? null : parseJson(utf8Text(found.snapshot));
     this.#state = parsed?.ok && Array.isArray(parsed.value) ? parsed.value : [];
     journal.onDurable = (): void => this.#release(journal.durable);
-    // Nothing more is written then. Those who wait go on: what a crash may cost is better than to follow no more.
+    // After a journal failure, release the waiting callers anyway. Losing a position in a crash is better than no longer
+    // following the origin.
     journal.onFailed = (): void => this.#release(Number.POSITIVE_INFINITY);
   }
 
-  /** As it was found, or replaced since. */
+  /** The latest state, as recovered or as last replaced. */
   get state(): readonly unknown[] {
     return this.#state;
   }
@@ -55,7 +56,7 @@ export class OriginJournal {
     }
   }
 
-  /** Calls onDurable once; at once when nothing can be written any more. */
+  /** Calls `onDurable` once the latest state is durable, or when it can no longer be written. */
   whenDurable(onDurable: () => void): void {
     const newest = this.#unwritten.at(-1);
     if (newest === undefined) {

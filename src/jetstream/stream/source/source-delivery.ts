@@ -1,4 +1,4 @@
-// What the reply subject of a delivered message says of the delivery, read from its bytes without making strings.
+// Parses the delivery metadata in the reply subject of a delivered message, from bytes and without creating strings.
 
 import { digitsIn } from "../publish/nats-headers.ts";
 
@@ -6,10 +6,10 @@ const dot = 0x2e;
 const prefix = [0x24, 0x4a, 0x53, 0x2e, 0x41, 0x43, 0x4b, 0x2e];
 /** $JS.ACK.<stream>.<consumer>.<deliveries>.<stream sequence>.<consumer sequence>.<time>.<pending> */
 const tokenCount = 9;
-/** With domain and account hash behind ACK, and perhaps more at the end. */
+/** The long form has the domain and account hash after ACK, and may have more tokens at the end. */
 const longTokenCount = 11;
 const maxTokens = 16;
-/** Digits of a time in nanoseconds that are finer than microseconds. */
+/** The number of digits of a nanosecond timestamp below one microsecond. */
 const restDigits = 3;
 
 export class SourceDelivery {
@@ -20,11 +20,11 @@ export class SourceDelivery {
   restNanos = 0;
   pending = 0;
   #bytes: Uint8Array = new Uint8Array(0);
-  /** Where each token starts; behind the last one, where the next would. */
+  /** The offset of each token, followed by the offset at which one more token would start. */
   readonly #starts: Int32Array = new Int32Array(maxTokens + 1);
   #consumer = 0;
 
-  /** False: it is no reply of a delivery. */
+  /** Returns false if the subject is not an acknowledgement subject. */
   read(bytes: Uint8Array, start: number, length: number): boolean {
     const count = this.#split(bytes, start, start + length);
     if (count !== tokenCount && count < longTokenCount) {
@@ -44,7 +44,7 @@ export class SourceDelivery {
     return this.streamSequence > 0 && this.consumerSequence > 0;
   }
 
-  /** `name` is byte text. */
+  /** Whether the message came from the consumer with this name, given as byte text. */
   isOf(name: string): boolean {
     const start = this.#starts[this.#consumer] ?? 0;
     const end = (this.#starts[this.#consumer + 1] ?? 0) - 1;
@@ -79,7 +79,7 @@ export class SourceDelivery {
     return digitsIn(this.#bytes, this.#starts[token] ?? 0, (this.#starts[token + 1] ?? 0) - 1);
   }
 
-  /** Nanoseconds do not fit a number: they are cut in two. */
+  /** A nanosecond timestamp exceeds the safe integer range, so it is split into microseconds and a remainder. */
   #readTime(token: number): void {
     const start = this.#starts[token] ?? 0;
     const end = (this.#starts[token + 1] ?? 0) - 1;

@@ -1,26 +1,26 @@
-// The header that says where a sourced message came from, and the name under which a source is told apart from others of
-// the same stream: the stream, and what filters and destinations it has. Older forms of the header are read too.
+// Writes and parses the Nats-Stream-Source header, including its older forms, which records where a sourced message came from. It
+// also builds the index name, which distinguishes sources of the same stream by their filters and destinations.
 
 import type { StreamSourceConfig } from "../config/source-config.ts";
 
 const everything = ">";
-/** Between several filters, or destinations, of one source. */
+/** Separates multiple filters or destinations of one source. */
 const separator = "\f";
 const ackPrefix = "$JS.ACK.";
 const ackTokens = 9;
 const longAckTokens = 11;
 const digitsOnly = /^\d+$/;
 
-/** Of a name, a few letters and digits. */
+/** Hashes a name to a few letters and digits. */
 export type HashOf = (name: string) => string;
 
 export interface SourcePosition {
-  /** With the hash of its api prefix, when it is external. */
+  /** The origin's name, followed by the hash of its API prefix if it is external. */
   readonly stream: string;
-  /** "" when the header is of a form that does not say. */
+  /** "" if the header has an older form without it. */
   readonly indexName: string;
   readonly sequence: number;
-  /** Of the stream that has this sequence; "" when the header does not say. */
+  /** The identity of the origin stream, or "" if the header has none. */
   readonly identity: string;
 }
 
@@ -42,7 +42,7 @@ export function sourceIndexName(source: StreamSourceConfig, hashOf: HashOf): str
   return `${name} ${filters} ${destinations}`;
 }
 
-/** `subject` is the one at the origin; `identity` may be "". */
+/** `subject` is the message's subject in the origin. `identity` may be "". */
 export function sourceHeader(
   indexName: string,
   sequence: number,
@@ -54,7 +54,7 @@ export function sourceHeader(
   return identity === "" ? place : `${place} ${identity}`;
 }
 
-/** Null: it is no such header. */
+/** Returns null if the header is malformed. */
 export function parseSourceHeader(text: string): SourcePosition | null {
   if (text.startsWith(ackPrefix)) {
     return placeInAck(text);
@@ -71,7 +71,7 @@ export function parseSourceHeader(text: string): SourcePosition | null {
   return { stream, indexName: `${stream} ${filters} ${destinations}`, sequence, identity };
 }
 
-/** The oldest form: the reply subject of the delivery. */
+/** Parses the oldest form of the header, which is the reply subject of the delivery. */
 function placeInAck(reply: string): SourcePosition | null {
   const tokens = reply.split(".");
   const isLong = tokens.length >= longAckTokens;

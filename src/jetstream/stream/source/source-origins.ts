@@ -1,5 +1,5 @@
-// What a stream takes from elsewhere, as its configuration says: nothing, a mirror's origin, or sources. Made when it is
-// first needed; a stream that takes nothing costs nothing.
+// Manages a stream's mirror or sources according to its configuration. They are created on first use, so a stream without origins
+// pays nothing.
 
 import { messageTag } from "../../store/message-store.ts";
 import type { StateJournal } from "../../store/state-journal.ts";
@@ -18,7 +18,7 @@ import { Sources } from "./sources.ts";
 
 export interface OriginDeps {
   readonly hashOf: HashOf;
-  /** Where the positions in origins are kept. Opened once a stream. */
+  /** Opens the journal for the stream's positions in its origins. Called once per stream. */
   openOrigins(core: StreamCore): StateJournal;
 }
 
@@ -73,7 +73,9 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     this.#forget();
   }
 
-  /** What was made when the stream was last led here knows nothing of what it followed since. */
+  /**
+   * Drops the objects from this server's last leadership, because they do not reflect the entries applied as a follower since.
+   */
   #forget(): void {
     this.#mirror = null;
     this.#sources = null;
@@ -111,7 +113,7 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     }
   }
 
-  /** A consumer that stays at an origin would keep its place there, for another stream of this name. */
+  /** Deletes the consumers on the origins. Otherwise a later stream with the same name would inherit their positions. */
   abandon(): void {
     this.#mirror?.abandon();
     this.#sources?.abandon();

@@ -1,6 +1,6 @@
-// Follows one origin stream, here or in another account or domain: has a consumer made there, takes what it delivers in
-// order, finds gaps by the consumer's own numbers, and begins again behind what it has. What becomes of the messages its
-// sink knows.
+// Reads one origin stream, which may be in another account or domain. It creates a consumer on the origin, passes the delivered
+// messages to its sink in order, and detects gaps from the consumer sequences. After a gap or a failure it recreates the consumer
+// after the last message taken.
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -30,19 +30,22 @@ import {
 import type { OriginStatus } from "./source-status.ts";
 
 const answerMillis = 30_000;
-/** Nobody answers while an origin gets another leader: it is asked again soon, and then waited for twice as long each time. */
+/**
+ * The first request timeout, which doubles with each failure. It is short because requests go unanswered while the origin elects
+ * a leader.
+ */
 const firstAnswerMillis = 2_000;
-/** A consumer that stands already answers sooner. */
+/** The timeout for resetting an existing consumer, which is quicker than creating one. */
 const resetAnswerMillis = 5_000;
-/** Nothing heard for so long, not even a heartbeat, of which there is one a second: it is begun anew. */
+/** The consumer is recreated if nothing arrives for this long. It sends a heartbeat every second. */
 const silenceMillis = 4_000;
-/** The same for a consumer that somebody else made, with other heartbeats. */
+/** The same limit for a consumer that the user created, whose heartbeat interval may differ. */
 const namedSilenceMillis = 10_000;
 const checkMillis = 1_000;
 const firstWaitMillis = 10;
-/** From the return of a link to the time when who listens beyond it is known. */
+/** The time allowed for subscription interest to propagate after a link reconnects. */
 const linkWaitMillis = 100;
-/** Between two requests at least. */
+/** The minimum interval between two requests. */
 const retryMillis = 1_000;
 const longestRetryMillis = 60_000;
 const jitterMillis = 100;
@@ -60,21 +63,21 @@ const otherStream = apiErrors.consumerStreamIdentityMismatch("").errCode;
 
 export type OriginKind = "mirror" | "source";
 
-/** Who takes what the origin has. */
+/** Stores the messages of an origin. It is implemented by the mirror and by each source. */
 export interface OriginSink {
   readonly kind: OriginKind;
   readonly source: StreamSourceConfig;
-  /** Of the consumer made at the origin, which may put something behind it. */
+  /** The name of the consumer to create on the origin. A suffix may be appended to it. */
   readonly consumerName: string;
-  /** The origin's sequence of the last message that is stored; 0 is none. */
+  /** The origin sequence of the last stored message, or 0 if there is none. */
   readonly position: number;
-  /** Of the stream that has this sequence; "" is not known. */
+  /** The identity of the origin stream that `position` refers to, or "" if it is unknown. */
   readonly identity: string;
-  /** The origin delivers what stands behind what it delivered already; gives from where messages are new. */
+  /** Called when the origin's consumer is ready. Returns the origin sequence after which messages are new. */
   opened(consumer: OriginConsumer, identity: string): number;
-  /** Another stream stands there, or what this one had is gone: it is followed from behind `position` of it. */
+  /** Called when the origin was recreated or has lost messages. Reading resumes after its sequence `position`. */
   restart(position: number, onReady: () => void): void;
-  /** `subject` is rewritten already. A refusal: it is asked for again. */
+  /** `subject` is already transformed. If an error is returned, the message is requested again. */
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null;
 }
 
@@ -88,14 +91,14 @@ export class SourceReader implements Subscriber {
   #request: Disposable | null = null;
   #retry: Disposable | null = null;
   #health: Disposable | null = null;
-  /** The origin's sequence of the last message that was taken. */
+  /** The origin sequence of the last message taken. */
   #position = 0;
-  /** The consumer's number of the last message that was delivered. */
+  /** The consumer sequence of the last delivered message. */
   #delivered = 0;
   #lag = 0;
   #error: ApiError | null = null;
   readonly #stall: FlowStall = new FlowStall();
-  /** Times in a row that no consumer could be had, or that a message could not be stored. */
+  /** The numbers of consecutive failures to create a consumer and to store a message. */
   #fails = 0;
   #refusals = 0;
   #askedAt = Number.NEGATIVE_INFINITY;
@@ -108,7 +111,7 @@ export class SourceReader implements Subscriber {
     this.#transforms = transformsOf(sink.source);
   }
 
-  /** The origin's sequence of the last message that was taken. */
+  /** The origin sequence of the last message taken. */
   get position(): number {
     return this.#position;
   }
@@ -117,14 +120,14 @@ export class SourceReader implements Subscriber {
     return this.#lag;
   }
 
-  /** Whether the origin is heard at this moment. */
+  /** Whether the reader is currently subscribed to the origin's deliveries. */
   get isFollowing(): boolean {
     return this.#subscription !== null;
   }
 
   start(): void {
     if (!mayAsk(this.#sink.source)) {
-      // It is not open, so it is not tried again.
+      // The reader is not open, so this failure is not retried.
       this.#failed(
         this.#setupError("its external API prefix is invalid or reserved by the server"),
       );
@@ -141,10 +144,10 @@ export class SourceReader implements Subscriber {
     this.#health = null;
   }
 
-  /** Stops for good: the consumer at the origin is not needed any more. Nobody waits for it to go. */
+  /** Stops permanently and requests the deletion of the origin's consumer, without waiting for the response. */
   abandon(): void {
     const { source, consumerName } = this.#sink;
-    // One that was made before a restart may stand there under the name that it was asked for.
+    // A consumer created before a restart may still exist under the requested name.
     const consumer = readableText(this.#consumer) || consumerName;
     this.stop();
     if (source.consumer === null && mayAsk(source)) {
@@ -170,7 +173,7 @@ export class SourceReader implements Subscriber {
     };
   }
 
-  // --- asking
+  // --- creating the consumer
 
   #ask(saysSourcing: boolean): void {
     const { source, kind, consumerName, position } = this.#sink;
@@ -236,7 +239,7 @@ export class SourceReader implements Subscriber {
     }
   }
 
-  /** Whether the sequences that are known say nothing of what stands there now. */
+  /** Whether the origin was recreated or rolled back, so that the known position no longer applies to it. */
   #isOther(answer: OriginAnswer, stream: OriginStream): boolean {
     const { identity, position } = this.#sink;
     if (answer.kind === "refusal") {
@@ -305,9 +308,9 @@ export class SourceReader implements Subscriber {
       : apiErrors.sourceConsumerSetupFailed(reason);
   }
 
-  // --- beginning again
+  // --- retries
 
-  /** Other servers are reached anew: an origin there is asked now, however long it could not be. */
+  /** Called when a link to another server is established. Retries almost immediately, regardless of the backoff. */
   linked(): void {
     if (this.#isOpen && !this.isFollowing) {
       this.#fails = 0;
@@ -324,7 +327,7 @@ export class SourceReader implements Subscriber {
     }
   }
 
-  /** Gives the consumer up and asks for another one, soon, or later when that failed before. */
+  /** Drops the current consumer and requests a new one, with exponential backoff after failures. */
   #again(): void {
     this.#cancel();
     const sinceAsked = this.#core.clock.monotonicMillis() - this.#askedAt;
@@ -353,7 +356,7 @@ export class SourceReader implements Subscriber {
     this.#retry = null;
   }
 
-  // --- taking
+  // --- receiving messages
 
   deliver(message: PassingMessage): void {
     if (this.#subscription === null) {
@@ -398,7 +401,7 @@ export class SourceReader implements Subscriber {
   }
 
   #refused(refusal: ApiError, sequence: number): void {
-    // That the stream is full passes, and says nothing of the origin.
+    // A store failure such as a full stream is temporary and unrelated to the origin, so it is not logged and adds no backoff.
     if (refusal.errCode !== apiErrors.streamStoreFailed("").errCode) {
       const { kind, source } = this.#sink;
       this.#refusals++;
@@ -409,7 +412,7 @@ export class SourceReader implements Subscriber {
     this.#again();
   }
 
-  /** Heartbeats and requests of flow control. */
+  /** Handles heartbeats and flow control requests. */
   #control(message: PassingMessage): void {
     if (message.hasReply) {
       this.#answerFlow(message.reply);
@@ -432,9 +435,10 @@ export class SourceReader implements Subscriber {
     }
   }
 
-  /** The origin may forget what we say we have: it must not go when the power does. */
+  /** Responds only once the messages are durable, because the origin may delete the messages that the response confirms. */
   #answerFlow(reply: string): void {
-    // Whoever may publish to the deliver subject chooses it, and the answer passes no permissions.
+    // Any publisher on the deliver subject can choose the reply subject, and the response bypasses permissions, so it is
+    // validated.
     if (!reply.startsWith(flowControlPrefix) || !isValidSubject(reply) || hasWildcard(reply)) {
       return;
     }
@@ -469,7 +473,7 @@ function isControl(message: PassingMessage): boolean {
   return controlStatus.every((byte, at) => bytes[headerStart + at] === byte);
 }
 
-/** Without a destination a transform only filters. */
+/** A transform without a destination only filters, so it is skipped here. */
 function transformsOf(source: StreamSourceConfig): readonly SubjectTransform[] {
   const transforms: SubjectTransform[] = [];
   for (const { src, dest } of source.subjectTransforms) {

@@ -1,5 +1,5 @@
-// What a mirror or source asks of its origin, by the API that clients use, perhaps that of another account or domain:
-// a consumer that delivers to it, that one again from its floor, or its end. And what the origin answers.
+// Builds the JetStream API requests with which a mirror or source creates, resets and deletes its consumer on the origin, and
+// parses the responses. The origin may be in another account or domain.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { Fields, parseJsonObject } from "../../../base/decode.ts";
@@ -14,9 +14,9 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import { identityHeader, lastSequenceHeader } from "./stream-identity.ts";
 
 const apiPrefix = "$JS.API";
-/** Hears from its origin so often, even when nothing is to be delivered. */
+/** The idle heartbeat interval of the origin's consumer. */
 const heartbeatNanos = nanosPerSecond;
-/** The origin forgets a consumer that nobody listens to for so long. */
+/** The origin deletes the consumer after it has had no subscriber for this long. */
 const inactiveNanos = 10 * nanosPerSecond;
 const ackWaitNanos = 22 * 3600 * nanosPerSecond;
 
@@ -35,9 +35,9 @@ export interface OriginConsumerSpec {
   readonly name: string;
   readonly deliverSubject: string;
   readonly from: StartingPoint;
-  /** Who asks, for those who look at the origin. */
+  /** Identifies the requesting stream to operators of the origin. */
   readonly metadata: Readonly<Record<string, string>>;
-  /** Says that it is for a stream, which servers of former years do not know. */
+  /** Whether to set the `sourcing` flag, which older servers reject. */
   readonly saysSourcing: boolean;
 }
 
@@ -45,15 +45,15 @@ export interface OriginConsumer {
   readonly name: string;
   readonly deliverSubject: string;
   readonly ackPolicy: string;
-  /** The stream's sequence up to which it delivered already. */
+  /** The last stream sequence that the consumer has delivered. */
   readonly deliveredSequence: number;
-  /** How many messages it has yet to deliver. */
+  /** The number of messages that the consumer has yet to deliver. */
   readonly pending: number;
 }
 
-/** What the headers of an answer say of the origin's stream. */
+/** The origin stream as described by the headers of a response. */
 export interface OriginStream {
-  /** "" when the origin does not say. */
+  /** "" if the origin does not report it. */
   readonly identity: string;
   readonly lastSequence: number;
 }
@@ -62,7 +62,7 @@ export type OriginAnswer =
   | { readonly kind: "consumer"; readonly consumer: OriginConsumer }
   | { readonly kind: "refusal"; readonly error: ApiError };
 
-/** Behind what is there already; as configured, as long as there is nothing. */
+/** Starts after the last stored message, or at the configured start if nothing is stored yet. */
 export function startingPoint(source: StreamSourceConfig, position: number): StartingPoint {
   const { optStartSequence, optStartTimeNanos } = source;
   if (position > 0) {
@@ -106,7 +106,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   };
 }
 
-/** Of a consumer that stands at the origin already: it delivers again what was not acknowledged. */
+/** Resets an existing consumer on the origin, so that it redelivers its unacknowledged messages. */
 export function resetRequest(source: StreamSourceConfig, consumer: string): OriginRequest {
   return { subject: apiSubject(source, `CONSUMER.RESET.${source.name}.${consumer}`), body: "" };
 }
@@ -115,13 +115,16 @@ export function deleteRequest(source: StreamSourceConfig, consumer: string): Ori
   return { subject: apiSubject(source, `CONSUMER.DELETE.${source.name}.${consumer}`), body: "" };
 }
 
-/** False: prefix and name, which a user chose, make a subject on which a request would be something else. */
+/** Returns false if the user-supplied API prefix and stream name form an invalid or reserved subject. */
 export function mayAsk(source: StreamSourceConfig): boolean {
   const subject = apiSubject(source, `CONSUMER.CREATE.${source.name}`);
   return isValidSubject(subject) && !isReservedExceptApi(subject);
 }
 
-/** Which stream is expected, "" any, and what is here of it: an origin that has neither refuses. */
+/**
+ * Builds the headers that give the expected stream identity ("" for any) and the last sequence taken. An origin that does not
+ * match rejects the request.
+ */
 export function expectation(identity: string, position: number): Uint8Array {
   return headerBlock([
     [identityHeader, identity],
@@ -137,7 +140,7 @@ export function originStream(headers: Uint8Array): OriginStream {
   };
 }
 
-/** Null: nothing that we understand. */
+/** Returns null if the response is not understood. */
 export function readAnswer(body: Uint8Array): OriginAnswer | null {
   const parsed = parseJsonObject(utf8Text(body));
   if (!parsed.ok) {

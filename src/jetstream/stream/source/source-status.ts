@@ -1,4 +1,4 @@
-// How far a mirror or a source has come, as reports want it.
+// Defines the status of a mirror or source as it is reported in stream info.
 
 import type { ApiError } from "../../api-error.ts";
 import type { StreamSourceConfig, SubjectTransformConfig } from "../config/source-config.ts";
@@ -7,9 +7,9 @@ export interface OriginStatus {
   readonly name: string;
   readonly external: StreamSourceConfig["external"];
   readonly lag: number;
-  /** The origin's, of the last message that is here; 0 of none, and of a mirror, whose own last one says it. */
+  /** The origin sequence of the last stored message. 0 if there is none, and for a mirror, whose own last sequence shows it. */
   readonly sequence: number;
-  /** Since something was heard of it; null is never. */
+  /** The time since the origin was last heard from, or null if it never was. */
   readonly activeNanos: bigint | null;
   readonly error: ApiError | null;
   readonly filterSubject: string;

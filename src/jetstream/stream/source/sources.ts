@@ -1,5 +1,5 @@
-// A stream that takes from others: every source is followed by itself, and each message says in a header where it came
-// from, so that a restart finds where to go on.
+// Implements the sources of a stream. Each source has its own reader. Every stored message gets a Nats-Stream-Source header, so
+// that the position can be recovered after a restart.
 
 import { readableText } from "../../../base/byte-text.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -55,7 +55,7 @@ export class Sources implements FeatureLifecycle {
       this.#isRecovered = this.#positions.recover([...this.#sources.keys()], nameInHeaders);
     }
     if (!this.#isRecovered) {
-      // From where they seem to stand, messages would come twice.
+      // Starting from incompletely recovered positions would store messages twice.
       this.#retry.again(() => this.start());
       return;
     }
@@ -91,7 +91,7 @@ export class Sources implements FeatureLifecycle {
     }
   }
 
-  /** Follows these and no others; gives those that are new. */
+  /** Adds and removes sources to match the configuration. Returns the added ones. */
   #take(configs: readonly StreamSourceConfig[]): readonly Source[] {
     const wanted = new Map(
       configs.map((config) => [sourceIndexName(config, this.#hashOf), config] as const),
@@ -166,7 +166,7 @@ class Source implements OriginSink {
       readableText(message.shownSubject),
       this.identity,
     );
-    // What the origin itself had from others counts no more.
+    // If the origin sourced the message itself, its header is replaced.
     const block = draft.headers.has(natsHeader.streamSource)
       ? withoutHeader(draft.headerBlock, sourceHeaderName)
       : draft.headerBlock;
@@ -179,12 +179,14 @@ class Source implements OriginSink {
   }
 }
 
-/** The first part of an index name is what every form of the header begins with. */
+/** Returns the first part of an index name, with which every form of the header begins. */
 function nameInHeaders(indexName: string): string {
   return indexName.slice(0, indexName.indexOf(" "));
 }
 
-/** Sources of the same stream need names of their own, the only one of a stream has one that stays. */
+/**
+ * Sources of the same origin stream need distinct consumer names. An only source gets a name that does not depend on its filters.
+ */
 function consumerName(
   core: StreamCore,
   config: StreamSourceConfig,

@@ -1,12 +1,12 @@
-// What tells a stream from another one that has its name later: when it was made. Mirrors and sources remember it beside the
-// sequences they have, since those say nothing of another stream.
+// Derives a stream's identity from its creation time, to distinguish it from a later stream with the same name. Mirrors and
+// sources store it with their position, because a sequence is only meaningful for one identity.
 
 import { goTime } from "../../../base/go-time.ts";
 import type { HashOf } from "./source-header.ts";
 
-/** In a request the stream that is expected, "" any; in an answer the one that is there. */
+/** In a request, the expected identity, or "" for any. In a response, the actual identity. */
 export const identityHeader = "Nats-Stream-Identity";
-/** In a request the last sequence that the asker has of the stream; in a refusal the last one that the stream has. */
+/** In a request, the last sequence that the requester has taken. In an error response, the stream's last sequence. */
 export const lastSequenceHeader = "Nats-Last-Stream";
 
 export function streamIdentity(createdNanos: bigint, hashOf: HashOf): string {
