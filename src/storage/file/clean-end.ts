@@ -16,6 +16,8 @@ export function beginAfter(
   const path = `${directory}/${name}`;
   if (disk.exists(path)) {
     disk.remove(path);
+    // If a power failure brought the marker back, the next startup would trust data that was never synced.
+    disk.syncDirectoryNow(directory);
   } else if (disk.list(directory).some((entry) => entry !== lockName)) {
     disk.syncVolumeNow(directory);
     assets.mayBeUnsynced = true;
