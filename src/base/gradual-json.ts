@@ -95,9 +95,9 @@ export function* jsonPieces(value: unknown, indent = "", margin = ""): Generator
 }
 
 function* found(value: GradualValue): Generator<string, unknown> {
-  const diagnostic = value.find();
+  const search = value.find();
   for (;;) {
-    const part = diagnostic.next();
+    const part = search.next();
     if (part.done === true) {
       return part.value;
     }

@@ -85,7 +85,7 @@ export class FairReading {
       return;
     }
     if (!this.#isPaused && !work.isSpent) {
-      this.#transferLeadership(chunk);
+      this.#deliver(chunk);
     }
     if (this.isBehind || work.isSpent) {
       this.#socket.pauseReading();
@@ -132,7 +132,7 @@ export class FairReading {
   #goOn(): boolean {
     const [chunk] = this.#waiting;
     if (chunk !== undefined && !this.#isPaused) {
-      this.#transferLeadership(chunk);
+      this.#deliver(chunk);
     }
     this.#isQueued = this.isBehind && !this.#isPaused;
     if (!this.isBehind) {
@@ -147,7 +147,7 @@ export class FairReading {
     return this.#isQueued;
   }
 
-  #transferLeadership(chunk: Uint8Array): void {
+  #deliver(chunk: Uint8Array): void {
     const isLast = chunk.length <= this.#pieceBytes;
     const isWhole = isLast && this.#split === null;
     // Copy rather than take a view: the receiver frees the memory of each piece, which requires the piece to own its buffer.

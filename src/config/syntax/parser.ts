@@ -169,8 +169,8 @@ class Parser {
 
   /** Recognizes the JSON form `"include": "file"`. Returns null where "include" is an ordinary key. */
   #included(key: Token, content: ConfigContent): Token | null {
-    const deps = this.#keys.at(-1)?.text.toLowerCase() ?? "";
-    return content.kind !== "string" || freeBlocks.has(deps)
+    const parent = this.#keys.at(-1)?.text.toLowerCase() ?? "";
+    return content.kind !== "string" || freeBlocks.has(parent)
       ? null
       : { ...key, text: content.text };
   }
