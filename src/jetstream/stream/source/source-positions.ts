@@ -1,5 +1,5 @@
-// Tracks the position of a stream in each of its sources, from which it continues after a restart or a change of leader. The
-// leader proposes the positions as an entry about once a second. Positions after the last such entry are read from the
+// The position of a stream in each of its sources, from which it continues after a restart or a change of leader. The leader
+// proposes the positions as an entry about once a second. Positions after the last such entry are read from the
 // `Nats-Stream-Source` headers of the stored messages.
 
 import { MessageView } from "../../store/message-view.ts";
@@ -9,17 +9,17 @@ import type { StreamCore } from "../stream-features.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import { parseSourceHeader, type SourcePosition } from "./source-header.ts";
 
-/** The longest delay between a change of position and its proposal. */
+/** So long after a change at most it is written. */
 const writeAfterMillis = 1_000;
-/** The most positions kept, including those of sources that were removed from the configuration. */
+/** Sources that were taken out of the configuration are remembered too, up to so many in all. */
 const maxRemembered = 10_000;
 
 type Positions = Map<string, Position>;
 
 interface Position {
-  /** The last origin sequence taken, or 0 if there is none. */
+  /** The origin's. 0 is: nothing of it was ever taken. */
   sequence: number;
-  /** The identity of the origin stream, or "" if it is unknown. */
+  /** Of the stream that has this sequence; "" is not known. */
   identity: string;
 }
 
@@ -46,14 +46,14 @@ export class SourcePositions {
     this.#isFollowed = core.store.state.lastSequence === 0;
   }
 
-  /** The positions according to the applied entries, in journal format. */
+  /** Of what is stored. */
   get state(): readonly unknown[] {
     return stateOf(this.#positions, this.#core.store.state.lastSequence);
   }
 
   /**
-   * Recovers the positions of these sources. `streamOf` maps an index name to the name that older headers use. Returns false if a
-   * disk read failed.
+   * Reads what is known of these sources; `streamOf` gives the names that older headers have for each. False: the disk does
+   * not give it now.
    */
   recover(indexNames: readonly string[], streamOf: (indexName: string) => string): boolean {
     const { store } = this.#core;
@@ -109,13 +109,13 @@ export class SourcePositions {
     }
   }
 
-  /** Resets the position after the origin was recreated or rolled back. The change is durable before `onDone` is called. */
+  /** The origin is not what it was: from here on it is followed as if it was new. Written down before onDone. */
   restart(indexName: string, sequence: number, onDone: () => void): void {
     Object.assign(this.#touch(indexName), { sequence, identity: "" });
     this.#propose(() => this.#journal.whenDurable(onDone));
   }
 
-  /** Returns a source's position and moves it to the end of the map, which is kept in order of last change. */
+  /** The one that moved last stands last. */
   #touch(indexName: string): Position {
     const positions = this.#ahead ?? this.#positions;
     const position = positions.get(indexName) ?? { sequence: 0, identity: "" };
@@ -150,7 +150,7 @@ export class SourcePositions {
     this.#isDirty = false;
   }
 
-  /** Saves the final positions. Called after the stream's store is closed, when its messages are durable or never will be. */
+  /** The stream's store is closed: its messages are durable, or never will be. */
   settle(): void {
     if (this.#isUnsaved) {
       this.#journal.replace(this.state);
@@ -174,7 +174,7 @@ export class SourcePositions {
     this.#isUnsaved = false;
   }
 
-  /** Loads the positions from a journal state. Returns the last sequence of this stream that the state accounts for. */
+  /** Gives up to which sequence of this stream the journal knows. */
   #take([upTo, positions]: readonly unknown[]): number {
     if (typeof upTo !== "number" || !Array.isArray(positions)) {
       return 0;
@@ -192,7 +192,7 @@ export class SourcePositions {
     return upTo;
   }
 
-  /** Visits the source headers from the last message back to, but excluding, sequence `behind`, until `visit` returns false. */
+  /** From the last message back to `behind`, as long as `visit` wants more. */
   #scan(behind: number, visit: (place: SourcePosition) => boolean): void {
     const { store } = this.#core;
     const view = new MessageView();
