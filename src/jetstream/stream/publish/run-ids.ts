@@ -53,8 +53,8 @@ export class RunIds {
     let place = one & mask;
     for (let number = this.#places[place] ?? 0; number !== 0; number = this.#places[place] ?? 0) {
       const at = (number - 1) * partsPerId;
-      const deps = this.#parts;
-      if (deps[at] === one && deps[at + 1] === two && deps[at + 2] === three) {
+      const parts = this.#parts;
+      if (parts[at] === one && parts[at + 1] === two && parts[at + 2] === three) {
         break;
       }
       place = (place + 1) & mask;
