@@ -46,7 +46,7 @@ const groupNameLength = 12;
 const repeatTicks = 5;
 /** It is tried for so long to become a member of a group before another one is. */
 const joinTicks = 50;
-/** With a leader for so long, and all of the log applied, it has heard what the others know. */
+/** A follower's state counts as current after it has had a leader, and has been caught up, for this many ticks. */
 const currentTicks = 2;
 
 export interface MetaGroupDeps {
@@ -245,7 +245,8 @@ export class MetaGroup {
     }
     if (group !== null && group.leader.length > 0 && isMember(group, group.id)) {
       this.#bootstrap.settled(group.name, this.isOfOthers);
-      const hasAll = group.applied === group.log.lastIndex;
+      // While changes keep arriving, a follower's log always ends with entries that are not committed yet.
+      const hasAll = group.hasCaughtUp || group.applied === group.log.lastIndex;
       this.#leaderTicks += hasAll || this.#leaderTicks >= currentTicks ? 1 : 0;
     }
     this.#bootstrap.tick(this.#bootstrap.group === "" ? this.#deps.others() : null);

@@ -324,3 +324,34 @@ scenario(
     });
   },
 );
+
+scenario(
+  "a restarted server creates an unreplicated stream while the meta group is never idle",
+  async (cluster, requests) => {
+    cluster.delayAll(7);
+    await cluster.stop(2);
+    let isBusy = true;
+    const update = async (name: string): Promise<void> => {
+      for (let round = 1; isBusy; round++) {
+        await requests.ask(`STREAM.UPDATE.${name}`, { name, max_msgs: round });
+      }
+    };
+    const updates: Promise<void>[] = [];
+    await cluster.pause(3000);
+    for (let index = 0; index < 10; index++) {
+      await requests.ask(`STREAM.CREATE.U${index}`, { name: `U${index}` });
+    }
+    for (let index = 0; index < 10; index++) {
+      updates.push(update(`U${index}`));
+      await cluster.pause(3);
+    }
+    cluster.start(2, { serverTags: ["restarted"] });
+    await cluster.pause(1500);
+    const config = { name: "N", placement: { tags: ["restarted"] } };
+    const replies = requests.send(0, "STREAM.CREATE.N", config);
+    await cluster.pause(300);
+    isBusy = false;
+    expect(codesOf([replies])).toEqual([0]);
+    await Promise.all(updates);
+  },
+);
