@@ -272,10 +272,11 @@ export class Stream implements StreamCore, PublishedStream {
     this.#isRunning = true;
     this.#limits.enforceAll();
     this.#subscribe();
-    this.#expiry.start();
     for (const life of this.features.lifecycles) {
       life.start();
     }
+    // Last, because sources read their positions from messages that may have expired while the server was down.
+    this.#expiry.start();
   }
 
   /** Stops accepting messages and keeps the stored data. The stream can be started again. */

@@ -210,3 +210,38 @@ test("what was taken and is gone does not come again when only one replica is le
     expect((await infoOf(cluster, "W")).state).toMatchObject({ messages: 1, last_seq: 6 });
   });
 }, 60_000);
+
+test.each([
+  ["were acknowledged just before a kill", { retention: "workqueue" }],
+  ["expired while the server was down", { max_age: 2e9 }],
+])(
+  "an unreplicated stream does not source again the messages that %s",
+  async (_what, config) => {
+    const cluster = new StreamCluster(1);
+    await cluster.play(async () => {
+      const api = (subject: string, body: object): Promise<true> =>
+        cluster.ask(0, `$JS.API.${subject}`, body, success);
+      await api("STREAM.CREATE.O", { name: "O", subjects: ["o"], ...replicated });
+      await api("STREAM.CREATE.W", { name: "W", sources: [{ name: "O" }], ...config });
+      const consumer = { durable_name: "C", ack_policy: "explicit" };
+      await api("CONSUMER.CREATE.W.C", { stream_name: "W", config: consumer });
+      const host = cluster.at((await infoOf(cluster, "W")).cluster.leader);
+      await cluster.pause(3000);
+      await cluster.ask(0, "o", "job", success);
+      const delivered = Promise.withResolvers<Received>();
+      cluster.client(0).subscribe("jobs", delivered.resolve);
+      cluster.client(0).publish("$JS.API.CONSUMER.MSG.NEXT.W.C", "1", "jobs");
+      await cluster.ask(0, (await delivered.promise).reply, "+ACK", success);
+      await cluster.pause(50);
+      cluster.kill(host);
+      await cluster.pause(3000);
+      cluster.start(host);
+      await cluster.pause(8000);
+      expect((await infoOf(cluster, "W")).state).toMatchObject({ messages: 0, last_seq: 1 });
+      await cluster.ask(0, "o", "next", success);
+      await cluster.pause(500);
+      expect((await infoOf(cluster, "W")).state).toMatchObject({ messages: 1, last_seq: 2 });
+    });
+  },
+  60_000,
+);

@@ -1,6 +1,6 @@
 // The position of a stream in each of its sources, from which it continues after a restart or a change of leader. The leader
 // proposes the positions as an entry about once a second. Positions after the last such entry are read from the
-// `Nats-Stream-Source` headers of the stored messages.
+// `Nats-Stream-Source` headers of the stored messages. If acknowledgements remove those messages, the entry is proposed at once.
 
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
@@ -9,8 +9,10 @@ import type { StreamCore } from "../stream-features.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import { parseSourceHeader, type SourcePosition } from "./source-header.ts";
 
-/** So long after a change at most it is written. */
+/** The longest delay between a change and its entry. */
 const writeAfterMillis = 1_000;
+/** An entry lists all positions, so a stream with many sources waits longer between entries. */
+const positionsPerMilli = 10;
 /** Sources that were taken out of the configuration are remembered too, up to so many in all. */
 const maxRemembered = 10_000;
 
@@ -68,6 +70,8 @@ export class SourcePositions {
         ) {
           this.#found(name, place);
           missing.delete(name);
+          // The message with this header may be about to expire.
+          this.#writeLater();
         }
       }
       return missing.size > 0;
@@ -124,9 +128,15 @@ export class SourcePositions {
     return position;
   }
 
+  get #delayMillis(): number {
+    return this.#core.config.retention === "limits"
+      ? writeAfterMillis
+      : Math.min(Math.floor(this.#positions.size / positionsPerMilli), writeAfterMillis);
+  }
+
   #writeLater(): void {
     this.#isDirty = true;
-    this.#timer ??= this.#core.timers.after(writeAfterMillis, () => {
+    this.#timer ??= this.#core.timers.after(this.#delayMillis, () => {
       this.#timer = null;
       if (this.#isDirty) {
         this.#propose();
