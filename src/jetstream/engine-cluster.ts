@@ -190,6 +190,7 @@ export class EngineCluster {
     return new MetaCatalog({
       ...shared,
       streams: () => this.#known.in(meta.state),
+      streamsOf: (account) => this.#known.ofAccount(meta.state, account),
       local: this.#replicas,
       placement,
       restores: new ClusterRestores({

@@ -148,8 +148,11 @@ function limitError(
   const others = (): readonly StreamConfig[] =>
     [...scope.configs()].filter((other) => other.name !== config.name && isInTier(other));
   const isCounted = limits.maxStreams > 0 && (former === null || !isInTier(former));
+  const counted = isCounted ? others() : [];
   const isOverCount =
-    isCounted && new Set(others().map(({ name }) => name)).size >= limits.maxStreams;
+    isCounted &&
+    counted.length >= limits.maxStreams &&
+    new Set(counted.map(({ name }) => name)).size >= limits.maxStreams;
   if (isOverCount && former === null) {
     return apiErrors.maximumStreamsLimit;
   }
@@ -182,7 +185,7 @@ function reservedBy(
   copiesOf: (config: StreamConfig) => number,
 ): number {
   const byName = new Map<string, number>();
-  for (const config of configs.filter((one) => one.storage === storage)) {
+  for (const config of configs.filter((one) => one.maxBytes > 0 && one.storage === storage)) {
     const bytes = config.maxBytes * copiesOf(config);
     byName.set(config.name, Math.max(byName.get(config.name) ?? 0, bytes));
   }

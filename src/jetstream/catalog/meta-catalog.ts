@@ -45,7 +45,12 @@ import { type ApiError, apiErrors } from "../api-error.ts";
 import { hiddenMetadata } from "../asset-level.ts";
 import type { ClusterAdvisories } from "../cluster/cluster-advisories.ts";
 import type { ClusterRestores } from "../cluster/cluster-restores.ts";
-import { alternatesOf, type KnownStream, knownStream } from "../cluster/cluster-streams.ts";
+import {
+  type AccountStreams,
+  alternatesOf,
+  type KnownStream,
+  knownStream,
+} from "../cluster/cluster-streams.ts";
 import type { ClusterUsage } from "../cluster/cluster-usage.ts";
 import type { LocalReplicas } from "../cluster/local-replicas.ts";
 import type { RequestRouting } from "../cluster/request-routing.ts";
@@ -69,6 +74,7 @@ export interface MetaCatalogDeps {
   readonly meta: MetaGroup;
   /** By account and name, with a space between. */
   readonly streams: () => ReadonlyMap<string, KnownStream>;
+  readonly streamsOf: (account: string) => AccountStreams;
   readonly local: LocalReplicas;
   readonly placement: StreamPlacement;
   readonly restores: ClusterRestores;
@@ -283,27 +289,26 @@ export class MetaCatalog implements StreamCatalog {
 
   /** The account's streams, including those that are proposed or being restored. Null if it has no JetStream. */
   #scopeOf(name: string): ValidationScope | null {
-    const { account, placement, restores } = this.#deps;
+    const { account, placement, restores, streamsOf } = this.#deps;
     const assets = account(name);
     if (assets === null) {
       return null;
     }
     const proposed = placement.proposed.filter(({ stream }) => stream.account === name);
-    const all = [
-      ...proposed.map((one) => one.config),
-      ...this.configs(name),
-      ...restores.configs(name),
-    ];
+    const pending = [...proposed.map((one) => one.config), ...restores.configs(name)];
+    const applied = streamsOf(name);
     return {
       ...assets.validationScope,
       isClustered: true,
-      configOf: (stream) => all.find((one) => one.name === stream) ?? null,
-      configs: () => all,
-      overlaps: ({ name: own, subjects }) =>
-        all.some(
-          (other) =>
-            other.name !== own &&
-            other.subjects.some((taken) => subjects.some((subject) => collide(subject, taken))),
+      configOf: (stream) =>
+        pending.find((one) => one.name === stream) ?? applied.configs.get(stream) ?? null,
+      configs: () => [...pending, ...applied.configs.values()],
+      overlaps: (config) =>
+        applied.overlaps(config) ||
+        pending.some(
+          ({ name: other, subjects }) =>
+            other !== config.name &&
+            subjects.some((taken) => config.subjects.some((subject) => collide(subject, taken))),
         ),
     };
   }
@@ -396,14 +401,11 @@ export class MetaCatalog implements StreamCatalog {
   }
 
   configs(name: string): readonly StreamConfig[] {
-    const { meta, account, streams } = this.#deps;
+    const { meta, account, streamsOf } = this.#deps;
     if (meta.group === null) {
       return [...(account(name)?.streams() ?? [])].map(({ access }) => access.config);
     }
-    const own = streams()
-      .values()
-      .filter(({ placed }) => placed.stream.account === name);
-    return own.map(({ config }) => config).toArray();
+    return [...streamsOf(name).configs.values()];
   }
 
   names(account: ApiAccount, subject: string): Gradual<readonly string[]> {

@@ -1,6 +1,7 @@
 // Decodes and indexes the streams in the meta group's state, wherever their replicas are.
 
 import { peerOf } from "../../replication/replica-id.ts";
+import { PatternTree } from "../../subjects/pattern-tree.ts";
 import type { StreamAlternate } from "../api/stream-catalog.ts";
 import type { MetaStream } from "../meta/meta-entry.ts";
 import type { MetaState, PlacedStream } from "../meta/meta-state.ts";
@@ -45,11 +46,38 @@ export function knownStream(placed: PlacedStream): KnownStream | null {
   return made;
 }
 
-/** All streams by account and name, with a blank between. What one change costs does not grow with their number. */
+/** The streams of one account, by name, and their subjects. */
+export class AccountStreams {
+  readonly configs: Map<string, StreamConfig> = new Map();
+  readonly #subjects: PatternTree = new PatternTree();
+
+  /** Null removes the stream. */
+  set(name: string, config: StreamConfig | null): void {
+    this.#subjects.remove(this.configs.get(name)?.subjects ?? []);
+    if (config === null) {
+      this.configs.delete(name);
+    } else {
+      this.configs.set(name, config);
+      this.#subjects.add(config.subjects);
+    }
+  }
+
+  /** Whether a stream with another name has one of these subjects. */
+  overlaps({ name, subjects }: StreamConfig): boolean {
+    const own = this.configs.get(name)?.subjects ?? [];
+    this.#subjects.remove(own);
+    const collides = this.#subjects.collides(subjects);
+    this.#subjects.add(own);
+    return collides;
+  }
+}
+
+/** All streams by account and name, with a space between. The cost of one change does not grow with their number. */
 export class StreamIndex {
   readonly #all: Map<string, KnownStream> = new Map();
   /** By group: where it stands. */
   readonly #keys: Map<string, string> = new Map();
+  readonly #byAccount: Map<string, AccountStreams> = new Map();
   readonly #stale: Set<string> = new Set();
   #state: MetaState | null = null;
   /** Of which it was said what is new. */
@@ -70,6 +98,7 @@ export class StreamIndex {
       this.#state = state;
       this.#all.clear();
       this.#keys.clear();
+      this.#byAccount.clear();
       for (const group of state?.streams.keys() ?? []) {
         this.#stale.add(group);
       }
@@ -81,16 +110,34 @@ export class StreamIndex {
     return this.#all;
   }
 
+  ofAccount(state: MetaState | null, account: string): AccountStreams {
+    this.in(state);
+    return this.#byAccount.get(account) ?? new AccountStreams();
+  }
+
+  #index({ account, name }: MetaStream, config: StreamConfig | null): void {
+    const streams = this.#byAccount.get(account) ?? new AccountStreams();
+    streams.set(name, config);
+    if (streams.configs.size === 0) {
+      this.#byAccount.delete(account);
+    } else {
+      this.#byAccount.set(account, streams);
+    }
+  }
+
   #renew(group: string, placed: PlacedStream | undefined): void {
     const known = placed === undefined ? null : knownStream(placed);
     const before = this.#keys.get(group) ?? "";
+    const former = this.#all.get(before)?.placed.stream;
     if (known !== null) {
       const { account, name } = known.placed.stream;
       this.#keys.set(group, `${account} ${name}`);
       this.#all.set(`${account} ${name}`, known);
-    } else if (this.#all.get(before)?.placed.stream.group === group) {
+      this.#index(known.placed.stream, known.config);
+    } else if (former?.group === group) {
       // Another one of this name may be there by now.
       this.#all.delete(before);
+      this.#index(former, null);
     }
     if (known === null) {
       this.#keys.delete(group);

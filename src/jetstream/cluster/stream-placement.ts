@@ -277,11 +277,8 @@ function loadsIn(
   isInMemory: boolean,
 ): ReadonlyMap<PeerId, ServerLoad> {
   const loads = new Map<PeerId, ServerLoad>();
-  const all = new Map<string, Pick<PlacedStream, "stream" | "replicas">>(streams);
-  for (const one of proposed.toReversed()) {
-    all.set(one.stream.group, one);
-  }
-  for (const { stream, replicas } of all.values()) {
+  const newest = new Map(proposed.toReversed().map((one) => [one.stream.group, one]));
+  const count = ({ stream, replicas }: Pick<PlacedStream, "stream" | "replicas">): void => {
     for (const replica of replicas) {
       const peer = peerOf(replica);
       const load = loads.get(peer) ?? { ...noLoad };
@@ -290,7 +287,13 @@ function loadsIn(
       load.replicated += replicas.length > 1 ? 1 : 0;
       load.reservedBytes += stream.isInMemory === isInMemory ? stream.maxBytes : 0;
     }
+  };
+  for (const placed of streams.values()) {
+    if (!newest.has(placed.stream.group)) {
+      count(placed);
+    }
   }
+  newest.forEach(count);
   return loads;
 }
 

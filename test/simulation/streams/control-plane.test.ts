@@ -355,3 +355,20 @@ scenario(
     await Promise.all(updates);
   },
 );
+
+scenario(
+  "a subject is free again once its stream drops it or is deleted",
+  async (_cluster, requests) => {
+    const create = async (name: string, subjects: readonly string[]): Promise<number> => {
+      const replies = await requests.together(() => [`STREAM.CREATE.${name}`, { name, subjects }]);
+      return codesOf(replies)[0] ?? -1;
+    };
+    expect(await create("A", ["a.*", "b.>"])).toBe(0);
+    await requests.ask("STREAM.UPDATE.A", { name: "A", subjects: ["a.>"] });
+    expect(await create("B", ["a.x.y"])).toBe(10_065);
+    expect(await create("B", ["b.x"])).toBe(0);
+    await requests.ask("STREAM.DELETE.A");
+    expect(await create("C", ["a.x.y"])).toBe(0);
+    expect(await create("A", ["b.*"])).toBe(10_065);
+  },
+);
