@@ -1,5 +1,5 @@
-// What happens to the consumers of one stream, as bytes. The changes of a consumer are collected, and written before the
-// stream loses messages, so that they stand in the order in which they happened.
+// Encodes the changes of a stream's consumers as log entries. Each consumer's changes are buffered, and flushed before any entry
+// that removes messages, so that the log keeps them in the order in which they happened.
 
 import { VarintWriter } from "../../base/varint-writer.ts";
 import { encodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
@@ -9,7 +9,7 @@ import { ChangeWriter, snapshotOf } from "../consumer/state/consumer-state.ts";
 import type { StreamEntry } from "../stream/stream-entry.ts";
 import { consumerChange, entryKind, entryVersion } from "./entry-layout.ts";
 
-/** Calls it when all entries that were kept by now are committed. */
+/** Calls `onDone` once all entries written so far are committed. */
 export type WhenCommitted = (onDone: () => void) => void;
 
 export class ConsumerRecorder implements ConsumerLog {
@@ -72,10 +72,10 @@ export class ConsumerRecorder implements ConsumerLog {
   }
 
   turnEnded(): void {
-    // Whoever has the recorder flushes it when all are done.
+    // The recorder's owner flushes it after every consumer has finished its turn.
   }
 
-  /** They are led elsewhere from now on. */
+  /** Drops all consumers and their buffered changes, because this server is no longer their leader. */
   forget(): void {
     this.#changes.clear();
   }
@@ -85,14 +85,14 @@ export class ConsumerRecorder implements ConsumerLog {
     this.#whenCommitted(onDone);
   }
 
-  /** The entry comes next: what was collected stands before it, if consumers may lose messages by it. */
+  /** Called before `entry` is appended. Flushes the buffered changes first if the entry may remove messages. */
   before(entry: StreamEntry): void {
     if (removes(entry)) {
       this.flush();
     }
   }
 
-  /** Writes what was collected. */
+  /** Writes the buffered changes as log entries. */
   flush(): void {
     for (const [name, changes] of this.#changes) {
       changes.settle();
@@ -114,7 +114,7 @@ export class ConsumerRecorder implements ConsumerLog {
   }
 }
 
-/** What makes the consumers of another server what they are here. */
+/** Returns the log entries that recreate these consumers, with their current state, on another server. */
 export function entriesOf(consumers: Iterable<LoggedConsumer>): readonly Uint8Array[] {
   const entries: Uint8Array[] = [];
   const recorder = new ConsumerRecorder((entry) => entries.push(entry));
@@ -126,7 +126,7 @@ export function entriesOf(consumers: Iterable<LoggedConsumer>): readonly Uint8Ar
 
 const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Whether messages may go that consumers wait for. */
+/** Whether the entry may remove messages that are pending for a consumer. */
 function removes(entry: StreamEntry): boolean {
   switch (entry.kind) {
     case "append":

@@ -1,5 +1,5 @@
-// A consumer that is led elsewhere: what it knows, and nobody whom it could deliver to. It hears of the stream's removals as
-// one that runs does.
+// Holds a consumer's state as the log describes it, without delivering messages. It is notified of removals from the stream just
+// as a running consumer is.
 
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { filtersOf } from "../consumer/config/consumer-config-check.ts";
@@ -23,14 +23,14 @@ export class ConsumerReplica implements StreamListener {
   filter: SubjectFilter = SubjectFilter.all;
   config: ConsumerConfig | null = null;
   createdNanos = 0n;
-  /** It runs on this server, which asks that one what is needed. */
+  /** The consumer is running on this server, so the running instance decides which messages are still needed. */
   isLocalLeader = false;
   ledger: ConsumerLedger = new ConsumerLedger();
-  /** The last entry that was applied. */
+  /** The index of the last applied log entry. */
   index = 0;
   readonly #stream: StreamAccess;
   readonly #clock: StateClock;
-  /** Where it goes on behind what it was delivered. */
+  /** The stream sequence at which the consumer resumes after its last delivered message. */
   resume = 0;
   #listening: Disposable | null = null;
 
@@ -39,7 +39,7 @@ export class ConsumerReplica implements StreamListener {
     this.#clock = clock;
   }
 
-  /** What a consumer that takes over here recovers from. */
+  /** Encodes the state from which the consumer recovers when this server becomes the leader. */
   snapshot(): Uint8Array {
     return snapshotOf(this.ledger, this.#clock, this.resume);
   }
@@ -51,7 +51,7 @@ export class ConsumerReplica implements StreamListener {
     return cursor.pending;
   }
 
-  /** False: the bytes make no sense. */
+  /** Applies one `consumerChange`. Returns false if the bytes are malformed. */
   apply(change: number, bytes: Uint8Array): boolean {
     switch (change) {
       case consumerChange.configured:
@@ -75,7 +75,7 @@ export class ConsumerReplica implements StreamListener {
   }
 
   onStored(): void {
-    // Nobody waits for messages here.
+    // A replica delivers nothing, so new messages need no action.
   }
 
   onRemoved(sequence: number, _subject: string, isPurged = false): void {

@@ -1,20 +1,21 @@
-// What the bytes of an entry mean. Whole numbers are varints (varint-writer.ts), texts and bytes stand behind their length.
+// Defines the binary format of a stream's log entries. Integers are varints (varint-writer.ts); strings and byte ranges are
+// prefixed with their length.
 //
-//   version, kind, then
-//   messages    how many, then of each: marks, and what they announce: sequence, time in microseconds, nanoseconds beyond;
-//               subject; expiry; tags; subject of a schedule that ends; reply; message id of one that is not kept; headers;
-//               then its body
-//   run         run-entry.ts
+// An entry is a version byte, a kind byte, and then:
+//   messages    the count, then for each message: flags; sequence, time in microseconds, remaining nanoseconds; subject;
+//               expiry; tags; subject of the schedule that it ends; reply; message ID if the message is not stored;
+//               headers; body. The flags say which fields are present.
+//   run         see run-entry.ts
 //   skip        the next sequence
-//   remove      marks, sequence
-//   purge       marks, filter, the sequence below which all went
+//   remove      flags, sequence
+//   purge       flags, filter, the sequence below which messages are removed
 //   clear       filter, from, below
 //   purged      filter
-//   configure   the stream's description, as it stands on disk
-//   origins     where it stands in mirror and sources, as it stands on disk
-//   consumer    name, what changed, and that: its description or its state as they stand on disk
+//   configure   the stream's stored configuration, in its on-disk format
+//   origins     the stream's positions in its mirror and sources, in their on-disk format
+//   consumer    name, kind of change, and the consumer's configuration or state in its on-disk format
 //
-// A version is never changed: what an older one cannot say gets another kind, or another version.
+// The format of a version never changes. Anything it cannot express needs a new kind or a new version.
 
 export const entryVersion = 1;
 
@@ -32,16 +33,16 @@ export const entryKind = {
 } as const;
 
 export const messageMark = {
-  /** Sequence and time are one more than those of the message before, and on the same subject. */
+  /** The message has the previous message's subject, and its sequence and time plus one. */
   follows: 1,
   hasHeaders: 2,
-  /** Has a number and is not kept. */
+  /** The message takes a sequence but is not stored. */
   isUnwanted: 4,
   rollsUpSubject: 8,
   rollsUpAll: 16,
   endsSchedule: 32,
   expires: 64,
-  /** Its reply tells which fast batch it is of, and who waits to hear of that. */
+  /** The reply subject follows. It identifies the message's fast batch and the publisher that awaits acknowledgements. */
   isOfFastBatch: 128,
 } as const;
 
@@ -49,11 +50,11 @@ export const removeMark = { erases: 1, isAcknowledged: 2 } as const;
 export const purgeMark = { isFew: 1, isEviction: 2 } as const;
 
 export const consumerChange = {
-  /** Its description. */
+  /** The consumer was created or updated. The payload is its stored configuration. */
   configured: 1,
-  /** It stands elsewhere: a snapshot of its state. */
+  /** The consumer's state was replaced. The payload is a snapshot of it. */
   moved: 2,
-  /** Deliveries and acknowledgements: changes to its state. */
+  /** The payload is incremental state changes: deliveries and acknowledgements. */
   ledger: 3,
   ended: 4,
 } as const;

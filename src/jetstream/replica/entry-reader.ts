@@ -1,4 +1,4 @@
-// The bytes of an entry (entry-layout.ts) as what apply.ts takes. What makes no sense is told, never thrown about.
+// Decodes log entries (entry-layout.ts) into the objects that apply.ts takes. Malformed input returns null and never throws.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { parseJson } from "../../base/decode.ts";
@@ -13,12 +13,12 @@ import { readRun } from "./run-entry.ts";
 export interface ConsumerEntry {
   readonly kind: "consumer";
   readonly name: string;
-  /** One of consumerChange, and what its layout says. */
+  /** A value of `consumerChange`, which determines the format of `bytes`. */
   readonly change: number;
   readonly bytes: Uint8Array;
 }
 
-/** Messages lie in the bytes. Null: this is no entry, or one of a later version. */
+/** Returns null for a malformed entry or one of a later version. Decoded messages point into `bytes`; they are not copied. */
 export function readEntry(bytes: Uint8Array): StreamEntry | ConsumerEntry | null {
   const reader = new VarintReader(bytes);
   if (reader.byte() !== entryVersion) {

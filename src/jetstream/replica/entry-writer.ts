@@ -1,4 +1,4 @@
-// An entry of a stream as bytes (entry-layout.ts). Made only where somebody wants them: a server alone keeps none.
+// Encodes a stream's entries as bytes (entry-layout.ts). A standalone server applies its entries without encoding them.
 
 import { unreachable } from "../../base/assert.ts";
 import { type CopyBytes, copyBytes, utf8Bytes } from "../../base/bytes.ts";
@@ -13,7 +13,7 @@ import type { StreamEntry } from "../stream/stream-entry.ts";
 import { entryKind, entryVersion, messageMark, purgeMark, removeMark } from "./entry-layout.ts";
 import { writeRun } from "./run-entry.ts";
 
-/** Where a stream stands in its mirror and sources; none when it has neither. */
+/** Encodes the stream's positions in its mirror and sources. Returns no entry if it has neither. */
 export function originEntries({ features, createdNanos }: Stream): readonly Uint8Array[] {
   const state = features.origins?.state() ?? null;
   return state === null ? [] : [new EntryWriter(createdNanos).write({ kind: "origins", state })];
@@ -28,7 +28,7 @@ export class EntryWriter {
     this.#createdNanos = createdNanos;
   }
 
-  /** Valid until the next call. */
+  /** The returned bytes are valid until the next call. */
   write(entry: StreamEntry): Uint8Array {
     const writer = this.#writer;
     writer.clear();

@@ -1,12 +1,12 @@
-// The log of a stream's consumers for as long as the stream is led here. What consumers do behind that goes nowhere, also when it is
-// led here again, and nobody hears that it is done.
+// Wraps the log of a stream's consumers for one period of leadership. After that period ends, their changes are discarded and
+// their commit callbacks never run, even if this server becomes the leader again.
 
 import { assert } from "../../base/assert.ts";
 import type { ConsumerLog, LoggedConsumer } from "../consumer/consumer-log.ts";
 import type { LedgerRecorder } from "../consumer/state/consumer-ledger.ts";
 
 export class LeadershipLog implements ConsumerLog {
-  /** Null: the leadership is over. */
+  /** Null once the leadership has ended. */
   #log: ConsumerLog | null;
   readonly #onTurnEnded: () => void;
 

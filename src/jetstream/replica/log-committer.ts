@@ -1,5 +1,5 @@
-// The committer of a replicated stream. It appends each entry to the Raft log and applies it once it is committed. Until
-// then, the stream's rules see it through `inFlight`.
+// Commits the entries of a replicated stream: appends each entry to the Raft log and applies it once it is committed. Until then,
+// the stream's rules see it through `inFlight`.
 
 import type { CopyBytes } from "../../base/bytes.ts";
 import type { CommitRefusal, CommitTarget, Committer, OnCommitted } from "../stream/committer.ts";

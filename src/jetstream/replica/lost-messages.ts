@@ -69,7 +69,7 @@ export class LostMessageRepair {
     }
   }
 
-  // --- asking
+  // --- requests
 
   #ask(peer: ReplicaId, from: number): boolean {
     const wanted = this.#wanted(from);
@@ -166,7 +166,7 @@ export class LostMessageRepair {
     }
   }
 
-  // --- answering
+  // --- replies
 
   answer(wanted: Runs): Fetched {
     const { stream, integrity } = this.#context;
@@ -195,9 +195,9 @@ export class LostMessageRepair {
     return { kind: "fetched", ...reply, next: (wanted.at(-1) ?? 0) + 1 };
   }
 
-  // --- the format of the previous release: a question lists sequences, and an answer lists log entries
+  // --- the format of the previous release: a request lists sequences, and a reply lists log entries
 
-  /** Sends messages only. The asker would give up a message on the word of a single replica that it was removed. */
+  /** Sends messages only, because the requester would give up a message if a single replica reported it as removed. */
   answerLegacy(question: Uint8Array): Uint8Array | null {
     const reader = new VarintReader(question);
     const sequences = new Set<number>();
@@ -212,7 +212,7 @@ export class LostMessageRepair {
     return answer.length === 0 ? null : answer.bytes.slice();
   }
 
-  /** Returns the next question for that peer, if there is one. */
+  /** Returns the next request for that peer, if there is one. */
   takeLegacy(peer: ReplicaId, answer: Uint8Array): Uint8Array | null {
     const messages: Uint8Array[] = [];
     const removed: number[] = [];

@@ -1,5 +1,5 @@
-// The messages that a stream will hold once its proposed entries are applied: a copy-on-write overlay on the store.
-// It stays valid while those entries are applied, because the store then only gains messages that the overlay lists as
+// Tracks the messages that a stream will hold once its proposed entries are applied, as a copy-on-write overlay on the store. The
+// overlay stays valid while those entries are applied, because the store then only gains messages that the overlay lists as
 // proposed and loses messages that it lists as removed.
 
 import { matches } from "../../subjects/overlap.ts";
@@ -196,7 +196,7 @@ export class ProjectedMessages {
     return true;
   }
 
-  /** For the message that `costOf` has just read. */
+  /** Subtracts the stored message that `costOf` has just read from the totals. */
   #uncountStored(cost: number): void {
     if (this.countsSubjects) {
       this.removedSubject = this.#message.subject;
@@ -303,7 +303,7 @@ export class ProjectedMessages {
     return 0;
   }
 
-  /** The same for one literal subject, by the index alone where that is enough. */
+  /** Like `#nextStored` for one literal subject. Reads only the index where that is enough. */
   #nextStoredOf(subject: string, from: number): number {
     const totals = this.#store.subjectTotals(subject);
     if (totals === null || totals.last < from) {

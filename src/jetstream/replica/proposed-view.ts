@@ -1,4 +1,4 @@
-// A replicated stream as it will be after its proposed entries are applied. Admission rules and the retention planner see
+// Shows a replicated stream as it will be after its proposed entries are applied. Admission rules and the retention planner see
 // this view, so they decide exactly as they would on a stream that applies entries at once.
 
 import { type CostKind, messageCost, runCost } from "../store/message-cost.ts";
@@ -201,7 +201,8 @@ export class ProposedView implements StagedView, RetentionView {
     this.#projection = projection;
     this.#projected = this.#entries.length;
     if (store.failedReads !== failedReads) {
-      // It counts messages that will be gone. The caller sees the failed read and must not rely on the result.
+      // The projection still counts messages that will be removed. The caller sees the failed read and must not rely on the
+      // result.
       this.#dropProjection();
     }
     return projection;

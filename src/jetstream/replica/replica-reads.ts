@@ -64,7 +64,7 @@ export class ReplicaReads implements ReadGate {
     this.#subscribe(this.#isServing && (this.#allowsStale || !isCutOff));
   }
 
-  /** The replica leads from now on, and the stream manages the subscriptions itself. */
+  /** Called when this replica becomes the leader. From then on the stream manages the subscriptions itself. */
   lead(group: ReplicaGroup | null): void {
     this.#group = group;
     this.#isServing = true;

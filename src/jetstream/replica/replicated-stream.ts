@@ -1,5 +1,6 @@
-// One stream as a replica of it lives on this server. Led elsewhere, it follows the log; led here, it decides, and what it decides
-// goes into the log first. What only the leader knows ends with its leadership: the log alone says how the next one goes on.
+// Runs this server's replica of one stream as a Raft state machine. A follower applies the log. The leader accepts changes and
+// appends them to the log before applying them. Leader-only state is discarded when the leadership ends, so the next leader
+// continues from the log alone.
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -28,22 +29,24 @@ import { SnapshotReceiver } from "./snapshot-receiver.ts";
 import { StreamReplica } from "./stream-replica.ts";
 import { eachEntry, isOfEnd, StreamSnapshot } from "./stream-snapshot.ts";
 
-/** Who runs the consumers of a stream that is led here. */
+/** Runs a stream's consumers while this server is the stream leader. */
 export interface ConsumerHost {
-  /** They go on where the log has them. */
+  /** Starts the consumers from the state that the log gives them. */
   lead(replica: StreamReplica, log: ConsumerLog): void;
-  /** They are led elsewhere: nothing that they did and that is not in the log counts. */
+  /** Stops the consumers. Changes that are not in the log are discarded. */
   stopLeading(): void;
 }
 
 export interface ReplicatedStreamDeps {
-  /** It does not run, and has this committer. */
+  /** Creates the stream with the given committer, without starting it. */
   readonly makeStream: (makeCommitter: (target: CommitTarget) => Committer) => Stream;
   readonly createdNanos: bigint;
   readonly clock: StateClock;
   readonly copyBytes?: CopyBytes;
   readonly consumers: ConsumerHost;
-  /** Where it is written down how far the replica is; null keeps nothing, and the replica begins anew after a restart. */
+  /**
+   * Opens the file that records the replica's progress. If null, nothing is saved and the replica starts empty after a restart.
+   */
   readonly openFile: ((content: () => Uint8Array) => ReplacedFile) | null;
   readonly onHalted: (reason: string) => void;
 }
@@ -51,7 +54,7 @@ export interface ReplicatedStreamDeps {
 export class ReplicatedStream implements ReplicatedState {
   readonly stream: Stream;
   readonly replica: StreamReplica;
-  /** Given when the replica has its place in the group. */
+  /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
   durableIndex = 0;
   readonly #deps: ReplicatedStreamDeps;
@@ -61,7 +64,7 @@ export class ReplicatedStream implements ReplicatedState {
   readonly #repair: ReplicaRepair | null;
   readonly #erased: ErasedMessages = new ErasedMessages();
   #applied = 0;
-  /** What the messages have for good, and the last sequence that was given by then. */
+  /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
   #stored = 0;
   #storedSequence = 0;
   #idsIndex = 0;
@@ -94,7 +97,7 @@ export class ReplicatedStream implements ReplicatedState {
     return this.#isLeading;
   }
 
-  /** Now and then. */
+  /** Periodic maintenance, called once a second. */
   tend(): void {
     this.#repair?.tick();
     if (!this.#isLeading) {
@@ -102,7 +105,7 @@ export class ReplicatedStream implements ReplicatedState {
     }
   }
 
-  /** At the end of each turn: what consumers did goes into the log. */
+  /** Called at the end of each turn to append the consumers' changes to the log. */
   turnEnded(): void {
     if (this.#isLeading) {
       this.#committer.flush();
@@ -130,7 +133,7 @@ export class ReplicatedStream implements ReplicatedState {
 
   apply(entries: readonly CommittedEntry[], index: number): boolean {
     for (const { index: place, bytes } of entries) {
-      // Of what was decided here the stream hears below, in one go.
+      // The leader's own stream entries are applied together below, by the committer.
       const isOurs = this.#isLeading && bytes[1] !== entryKind.consumer;
       if (!isOurs && !this.replica.apply(place, bytes)) {
         return false;
@@ -188,9 +191,9 @@ export class ReplicatedStream implements ReplicatedState {
     this.#deps.onHalted(reason);
   }
 
-  // --- what survives a restart
+  // --- persistence
 
-  /** Of one that leads and takes nothing new: all is committed, and written down but for the messages. */
+  /** Waits until all entries are committed and the replica's state is saved. For a leader that accepts no new changes. */
   async settle(): Promise<void> {
     const { consumers } = this.#committer;
     await new Promise<void>((resolve) => consumers.whenCommitted(resolve));
@@ -276,13 +279,13 @@ export class ReplicatedStream implements ReplicatedState {
     this.#repair?.receive(talk);
   }
 
-  // --- copies
+  // --- snapshots
 
   openSnapshot(): SnapshotSource {
     return this.#erased.prependTo(new StreamSnapshot(this.stream, this.replica.consumerEntries()));
   }
 
-  /** What comes is applied to what is there: as much of it as came does no harm. */
+  /** The snapshot is applied on top of the existing messages, so a partly received snapshot does no harm. */
   receiveSnapshot(index: number): SnapshotTarget {
     const { stream, replica } = this;
     this.#reads.stop();
@@ -320,19 +323,19 @@ export class ReplicatedStream implements ReplicatedState {
   }
 }
 
-/** No version of entries. */
+/** The first byte of the progress file's sequence record. No log entry has version 0. */
 const sequenceMark = 0;
 
 export interface ReplicaProgress {
-  /** Of the log, as its consumers are. */
+  /** The log index that the saved consumer state reflects. */
   readonly index: number;
-  /** As its messages are, at least. */
+  /** The message store reflects at least the entries up to this log index. */
   readonly stored: number;
-  /** That the messages had by then. */
+  /** The stream's last sequence at index `stored`. */
   readonly lastSequence: number;
   /** The index of the last synced checkpoint of message ids, if there is one. */
   readonly idsIndex?: number;
-  /** What makes a replica that has the messages what it is. */
+  /** Entries that restore the replica's state other than its messages. */
   readonly entries: readonly Uint8Array[];
 }
 
@@ -358,7 +361,7 @@ export function readProgress(
   return { index, stored, lastSequence, idsIndex, entries, erasures };
 }
 
-/** What is written down of a replica. */
+/** Encodes the contents of a replica's progress file. */
 export function progressOf(progress: ReplicaProgress): Uint8Array {
   const { index, stored, lastSequence, idsIndex = 0, entries } = progress;
   const sequence = new VarintWriter();

@@ -1,14 +1,14 @@
-// Messages without headers that came one behind the other, as bytes: what those on one subject have in common stands once, and they
-// are stored together, by the leader as by the others.
+// Encodes and decodes a run: consecutive messages without headers in one log entry. Adjacent messages on the same subject share
+// one copy of it, and both the leader and the followers store them as a batch.
 
 import type { VarintReader } from "../../base/varint-reader.ts";
 import type { VarintWriter } from "../../base/varint-writer.ts";
 import { DraftRun, type PublishRows } from "../stream/publish/draft-run.ts";
 
-/** No length says more. */
+/** A run that claims more messages than this is malformed. */
 const maxCount = 1_000_000;
 
-/** The run is at its beginning, before and after. */
+/** The run must be rewound before the call, and is rewound again afterwards. */
 export function writeRun(writer: VarintWriter, run: DraftRun): void {
   const { total, firstSequence, firstMicros } = run;
   writer.number(total);
@@ -25,10 +25,10 @@ export function writeRun(writer: VarintWriter, run: DraftRun): void {
   run.rewind();
 }
 
-/** `bytes` are those of the reader. Null: they make no sense. */
+/** `bytes` must be the buffer that `reader` reads. Returns null if the run is malformed. */
 export function readRun(reader: VarintReader, bytes: Uint8Array): DraftRun | null {
   const [total, firstSequence, firstMicros] = [reader.number(), reader.number(), reader.number()];
-  // Each has a length at least.
+  // Every message takes at least one byte, for its length.
   if (total === 0 || total > Math.min(maxCount, reader.bytesLeft)) {
     return null;
   }
@@ -44,7 +44,7 @@ export function readRun(reader: VarintReader, bytes: Uint8Array): DraftRun | nul
   return run;
 }
 
-/** Messages one behind the other, on one subject. */
+/** Consecutive messages on one subject. */
 interface SubjectRows {
   readonly subject: string;
   readonly count: number;
@@ -53,11 +53,11 @@ interface SubjectRows {
 
 class EntryRows implements PublishRows {
   readonly bytes: Uint8Array;
-  /** That were read. */
+  /** The number of messages read so far. */
   count = 0;
-  /** Of each body: where it begins, and its length. */
+  /** Two numbers for each body: its offset and its length. */
   readonly #bodies: Int32Array;
-  /** By the first row of those on one subject. */
+  /** The groups of messages on one subject, keyed by their first row. */
   readonly #subjects: Map<number, SubjectRows> = new Map();
 
   constructor(bytes: Uint8Array, total: number) {
@@ -65,7 +65,7 @@ class EntryRows implements PublishRows {
     this.#bodies = new Int32Array(total * 2);
   }
 
-  /** Those on the next subject. */
+  /** Reads the next group of messages on one subject. */
   read(reader: VarintReader): void {
     const first = this.count;
     const subject = reader.text();
@@ -103,7 +103,7 @@ class EntryRows implements PublishRows {
     return this.#bodies[row * 2 + 1] ?? 0;
   }
 
-  /** Of all messages on the subject that begins at this row. */
+  /** The subject and body bytes of all messages in the group that begins at this row. */
   contentBytes(row: number): number {
     const found = this.#subjects.get(row);
     return found === undefined ? 0 : found.subject.length * found.count + found.bodyBytes;

@@ -1,4 +1,4 @@
-// A stream that is led elsewhere, and its consumers: they change by the entries of their log, and by nothing else.
+// Applies log entries to a replica of a stream and its consumers. On a follower, the log is the only source of changes.
 
 import type { StateClock } from "../consumer/state/consumer-state.ts";
 import type { Stream } from "../stream/stream.ts";
@@ -14,16 +14,16 @@ export class StreamReplica {
   readonly clock: StateClock;
   #isLocalLeader = false;
 
-  /** The stream must not run. */
+  /** The stream must not be running. */
   constructor(stream: Stream, clock: StateClock) {
     this.stream = stream;
     this.clock = clock;
   }
 
   /**
-   * Entries come in order; `index` is their place in the log, from 1 on. From any place up to where the stream is, they may
-   * come again: a consumer knows the last one that it has, and a stream finds it done. False: the bytes are no entry, or of a
-   * later version, and the replica must not go on.
+   * Applies the entry at log index `index` (1-based). Entries arrive in order, but may be replayed from any earlier index: a
+   * consumer skips the entries that it has, and applying a stream entry twice changes nothing. Returns false for a malformed
+   * entry or one of a later version; the replica must then stop.
    */
   apply(index: number, bytes: Uint8Array): boolean {
     const entry = readEntry(bytes);
@@ -37,7 +37,7 @@ export class StreamReplica {
     return true;
   }
 
-  /** Whether the consumers run on this server, beside what the log says of them. */
+  /** Whether the consumers are running on this server, in addition to their replicas that follow the log. */
   set isLocalLeader(isLocalLeader: boolean) {
     this.#isLocalLeader = isLocalLeader;
     for (const consumer of this.consumers.values()) {
@@ -45,7 +45,7 @@ export class StreamReplica {
     }
   }
 
-  /** What makes another replica, which has the messages, what this one is: its consumers stand last. */
+  /** Entries that recreate this replica's state other than its messages. The consumers come last. */
   entries(): readonly Uint8Array[] {
     return [...originEntries(this.stream), ...this.consumerEntries()];
   }
@@ -59,7 +59,10 @@ export class StreamReplica {
     );
   }
 
-  /** The entries of another replica, or of this one before; that was at this place of the log. False: they are not whole. */
+  /**
+   * Restores the state from `entries()` of this or another replica, taken at log index `index`. Returns false if an entry is
+   * invalid.
+   */
   take(entries: readonly Uint8Array[], index: number): boolean {
     const isOfConsumer = (entry: Uint8Array): boolean => entry[1] === entryKind.consumer;
     const others = entries.filter((entry) => !isOfConsumer(entry));

@@ -16,7 +16,7 @@ import type { Stream } from "../stream/stream.ts";
 import { entryKind } from "./entry-layout.ts";
 import { EntryWriter, originEntries } from "./entry-writer.ts";
 
-/** A piece ends behind the message that makes it so long, or behind so many: publishers wait while it is made, and taken in. */
+/** A piece ends after the message that reaches this size or count. Publishers wait while a piece is built or applied. */
 const maxPieceBytes = 256 * 1024;
 const maxPieceMessages = 500;
 
@@ -27,7 +27,7 @@ export class StreamSnapshot implements SnapshotSource {
   readonly #piece: VarintWriter = new VarintWriter();
   readonly #view: MessageView = new MessageView();
   readonly #draft: MessageDraft = new MessageDraft();
-  /** What comes before the messages, then behind them. */
+  /** The entries that are sent before the messages, and those sent after them. */
   #head: readonly Uint8Array[];
   #tail: readonly Uint8Array[];
   readonly #last: number;
@@ -36,7 +36,7 @@ export class StreamSnapshot implements SnapshotSource {
     this.#stream.store.next(SubjectFilter.all, this.#next, this.#view) &&
     this.#view.sequence <= this.#last;
 
-  /** `consumers`: entries that make them what they are. */
+  /** `consumers` are the entries that recreate the stream's consumers. */
   constructor(stream: Stream, consumers: readonly Uint8Array[]) {
     this.#stream = stream;
     this.#writer = new EntryWriter(stream.createdNanos);
@@ -131,7 +131,7 @@ export class StreamSnapshot implements SnapshotSource {
   }
 }
 
-/** A message that was read, as an entry brings it. The draft is used for it. */
+/** Fills `draft` from a stored message, so that it can be encoded as a log entry. */
 export function draftedFrom(view: MessageView, draft: MessageDraft): MessageDraft {
   draft.clear();
   draft.sequence = view.sequence;
@@ -194,13 +194,13 @@ function idsOf({ ids }: Stream, from: number, below: number): readonly Uint8Arra
   return isEmpty ? [] : [record];
 }
 
-/** Whether it is of the state that counts when all messages are there. */
+/** Whether the entry holds consumer or source state, which is applied only after all of the snapshot's messages. */
 export function isOfEnd(entry: Uint8Array): boolean {
   const [mark, kind] = entry;
   return mark !== snapshotTag && (kind === entryKind.consumer || kind === entryKind.origins);
 }
 
-/** Gives each entry of a piece; false: it is not whole, or not taken. */
+/** Calls `take` with each entry of a piece. Returns false if the piece is malformed or `take` rejects an entry. */
 export function eachEntry(piece: Uint8Array, take: (entry: Uint8Array) => boolean): boolean {
   const reader = new VarintReader(piece);
   while (!reader.isAtEnd) {

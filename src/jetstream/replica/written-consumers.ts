@@ -1,4 +1,4 @@
-// Consumers of a replica, as a server alone has them: each with files of its own, from which it is found again.
+// Writes a replica's consumers to disk in the unreplicated format, in which each consumer is recovered from its own files.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { decodeConsumerDescription } from "../consumer/config/consumer-config-json.ts";
@@ -7,7 +7,7 @@ import type { Stores, StreamLocation } from "../store/stores.ts";
 import { consumerChange } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 
-/** `entries` make them. What was there of others goes. Null: all of them are durable. */
+/** Replaces the stream's stored consumers with those in `entries`. Returns null once all are durable, otherwise the failure. */
 export async function writeConsumers(
   stores: Stores,
   place: StreamLocation,
@@ -19,7 +19,7 @@ export async function writeConsumers(
       new Promise<string | null>((resolve) => stores.removeConsumer(place, name, resolve)),
   );
   const failure = firstOf(await Promise.all(work));
-  // Those that feed other streams are made again by them.
+  // Direct consumers feed mirrors and sources, which recreate them.
   const direct = new Set(entries.flatMap(directName));
   const kept = entries.filter((bytes) => {
     const entry = readEntry(bytes);
@@ -37,7 +37,7 @@ function directName(bytes: Uint8Array): readonly string[] {
   return description.ok && description.value.config.direct ? [entry.name] : [];
 }
 
-/** Descriptions and states stand in entries as they do on disk. */
+/** Entries hold configurations and states in their on-disk format, so the bytes are written unchanged. */
 async function write(
   stores: Stores,
   place: StreamLocation,
