@@ -1,5 +1,5 @@
-// The position of a stream in each of its sources, from which it continues after a restart or a change of leader. The leader
-// proposes the positions as an entry about once a second. Positions after the last such entry are read from the
+// Tracks the position of a stream in each of its sources, from which it continues after a restart or a change of leader. The
+// leader proposes the positions as an entry about once a second. Positions after the last such entry are read from the
 // `Nats-Stream-Source` headers of the stored messages. If acknowledgements remove those messages, the entry is proposed at once.
 
 import { MessageView } from "../../store/message-view.ts";
@@ -13,15 +13,15 @@ import { parseSourceHeader, type SourcePosition } from "./source-header.ts";
 const writeAfterMillis = 1_000;
 /** An entry lists all positions, so a stream with many sources waits longer between entries. */
 const positionsPerMilli = 10;
-/** Sources that were taken out of the configuration are remembered too, up to so many in all. */
+/** The most positions kept, including those of sources that were removed from the configuration. */
 const maxRemembered = 10_000;
 
 type Positions = Map<string, Position>;
 
 interface Position {
-  /** The origin's. 0 is: nothing of it was ever taken. */
+  /** The last origin sequence taken, or 0 if there is none. */
   sequence: number;
-  /** Of the stream that has this sequence; "" is not known. */
+  /** The identity of the origin stream, or "" if it is unknown. */
   identity: string;
 }
 
@@ -48,14 +48,14 @@ export class SourcePositions {
     this.#isFollowed = core.store.state.lastSequence === 0;
   }
 
-  /** Of what is stored. */
+  /** The positions according to the applied entries, in journal format. */
   get state(): readonly unknown[] {
     return stateOf(this.#positions, this.#core.store.state.lastSequence);
   }
 
   /**
-   * Reads what is known of these sources; `streamOf` gives the names that older headers have for each. False: the disk does
-   * not give it now.
+   * Recovers the positions of these sources. `streamOf` maps an index name to the name that older headers use. Returns false if a
+   * disk read failed.
    */
   recover(indexNames: readonly string[], streamOf: (indexName: string) => string): boolean {
     const { store } = this.#core;
@@ -113,13 +113,13 @@ export class SourcePositions {
     }
   }
 
-  /** The origin is not what it was: from here on it is followed as if it was new. Written down before onDone. */
+  /** Resets the position after the origin was recreated or rolled back. The change is durable before `onDone` is called. */
   restart(indexName: string, sequence: number, onDone: () => void): void {
     Object.assign(this.#touch(indexName), { sequence, identity: "" });
     this.#propose(() => this.#journal.whenDurable(onDone));
   }
 
-  /** The one that moved last stands last. */
+  /** Returns a source's position and moves it to the end of the map, which is kept in order of last change. */
   #touch(indexName: string): Position {
     const positions = this.#ahead ?? this.#positions;
     const position = positions.get(indexName) ?? { sequence: 0, identity: "" };
@@ -160,7 +160,7 @@ export class SourcePositions {
     this.#isDirty = false;
   }
 
-  /** The stream's store is closed: its messages are durable, or never will be. */
+  /** Saves the final positions. Called after the stream's store is closed, when its messages are durable or never will be. */
   settle(): void {
     if (this.#isUnsaved) {
       this.#journal.replace(this.state);
@@ -184,7 +184,7 @@ export class SourcePositions {
     this.#isUnsaved = false;
   }
 
-  /** Gives up to which sequence of this stream the journal knows. */
+  /** Loads the positions from a journal state. Returns the last sequence of this stream that the state accounts for. */
   #take([upTo, positions]: readonly unknown[]): number {
     if (typeof upTo !== "number" || !Array.isArray(positions)) {
       return 0;
@@ -202,7 +202,7 @@ export class SourcePositions {
     return upTo;
   }
 
-  /** From the last message back to `behind`, as long as `visit` wants more. */
+  /** Visits the source headers from the last message back to, but excluding, sequence `behind`, until `visit` returns false. */
   #scan(behind: number, visit: (place: SourcePosition) => boolean): void {
     const { store } = this.#core;
     const view = new MessageView();
