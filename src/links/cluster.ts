@@ -45,28 +45,28 @@ export interface ClusterDeps {
   readonly accounts: AccountRegistry;
   readonly name: ClusterName;
   readonly options: () => Options;
-  /** What clients are told of this server. */
+  /** The INFO that this server sends to clients. */
   readonly serverInfo: () => ServerInfo;
-  /** Where clients reach this server itself, by TCP and by websocket. */
+  /** This server's own client URLs, for TCP and WebSocket. */
   readonly ownUrls: () => ConnectUrls;
-  /** Where leaf nodes reach this server itself, if others may know. */
+  /** This server's own leaf node URLs, if they may be advertised. */
   readonly leafnodeUrls: () => readonly string[];
-  /** What clients are told has changed. */
+  /** Called when the content of the client INFO has changed. */
   readonly onChanged: () => void;
-  /** One that tokens define may come some time after this. */
+  /** Requests an account. One that is defined by a JWT may be loaded some time later. */
   readonly wantAccount: (name: string) => void;
-  /** Another server is there, or gone. */
+  /** Called when a server has joined or left the cluster. */
   readonly onServersChanged: () => void;
   readonly gateways: GatewayGossip;
   readonly stores: () => JetStreamInfo;
 }
 
-/** What servers of a cluster tell each other of its gateways. */
+/** The gateway information that the servers of a cluster exchange over routes. */
 export interface GatewayGossip {
-  /** Where other clusters reach this server, or "". */
+  /** This server's gateway URL, or "". */
   readonly url: string;
   hashOf(serverId: string): string;
-  /** False: there are no gateways here. */
+  /** Returns false if this server has no gateway configuration. */
   onGossip(info: LinkInfo): boolean;
   neighboursChanged(): void;
 }
@@ -84,7 +84,7 @@ export class Cluster {
   readonly #permissionSets: PermissionSets;
   #permissions: PermissionSet | null = null;
   readonly #listener: LinkListener;
-  /** Clients were told of other servers once. */
+  /** Whether the URLs of other servers have ever been advertised to clients. */
   #hasAdvertisedPeers = false;
 
   constructor(deps: ClusterDeps) {
@@ -144,7 +144,7 @@ export class Cluster {
     });
   }
 
-  /** Only asked where there is a cluster. */
+  /** May be used only if a cluster is configured. */
   get #options(): ClusterOptions {
     const { cluster } = this.#deps.options();
     if (cluster === null) {
@@ -153,12 +153,12 @@ export class Cluster {
     return cluster;
   }
 
-  /** Where routes are listened for; 0 when they are not. */
+  /** The route listener's port; 0 if there is none. */
   get port(): number {
     return this.#listener.port;
   }
 
-  /** Throws NetworkError when the address cannot be had. */
+  /** Throws NetworkError if the address cannot be bound. */
   start(): void {
     const { host, name, options, broker, accounts } = this.#deps;
     const { cluster } = options();
@@ -184,7 +184,7 @@ export class Cluster {
     this.#dials.configure(cluster.routes);
   }
 
-  /** Those that shall have connections of their own. */
+  /** Requests the accounts that are configured to have dedicated routes and are not loaded yet. */
   #wantAccounts(): void {
     const { accounts, wantAccount } = this.#deps;
     for (const name of this.#options.accounts.filter(
@@ -194,9 +194,9 @@ export class Cluster {
     }
   }
 
-  // --- what changes while it runs
+  // --- reloads
 
-  /** Anything but the listener and the routes. */
+  /** Applies all reloaded options except the listener and the route URLs. */
   applyOptions(old: ClusterOptions): void {
     const { name, options } = this.#deps;
     const { clusterName } = options();
@@ -239,7 +239,7 @@ export class Cluster {
     return port === this.port && (isLoopback(address) || own.includes(address));
   }
 
-  /** Takes no more servers in; those that are connected stay. */
+  /** Stops accepting routes. Existing ones stay open. */
   stopListening(): void {
     this.#listener.stop();
   }
@@ -271,7 +271,7 @@ export class Cluster {
     });
   }
 
-  // --- what may pass
+  // --- route permissions
 
   #applyPermissions(): void {
     const { permissions } = this.#options;
@@ -297,7 +297,7 @@ export class Cluster {
     return this.#dials.unanswered(routes).map(({ host, port }) => addressOf(host, port));
   }
 
-  // --- what others are told
+  // --- advertised information
 
   #info(): LinkInfo {
     const { broker, serverInfo, host } = this.#deps;
@@ -348,7 +348,7 @@ export class Cluster {
     }
   }
 
-  /** Of the whole cluster, as clients are told them: nothing until another server was there. */
+  /** The client URLs of the whole cluster, as advertised to clients. Empty until another server has joined. */
   connectUrls(isLeaving: boolean): ConnectUrls {
     if (this.#deps.options().cluster?.noAdvertise !== false) {
       return { clients: [], websockets: [] };
@@ -365,7 +365,7 @@ export class Cluster {
   }
 }
 
-/** What servers agree on when they connect: the number of connections, whose they are, how they are compressed. */
+/** Whether an option changed that servers negotiate when they connect: pool size, dedicated accounts or compression. */
 function needsRenegotiation(old: ClusterOptions, next: ClusterOptions): boolean {
   return (
     old.poolSize !== next.poolSize ||

@@ -1,4 +1,4 @@
-// Why another server could not be reached, in the words that logs of such servers have.
+// Formats a failure to dial another server with the wording found in nats-server logs.
 
 import type { NetworkError } from "../base/server-error.ts";
 import type { LinkUrl } from "../config/options/link-options.ts";

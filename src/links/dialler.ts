@@ -53,7 +53,7 @@ export class Dialler implements Disposable {
   /** The timer or the connection attempt in progress. */
   #pending: Disposable | null = null;
   #rounds = 0;
-  /** The exponent of the back-off. Unlike `#rounds`, `hurry` resets it. */
+  /** The exponent of the back-off. Unlike `#rounds`, it is also reset by `dialNow`. */
   #backOff = 0;
   #openedMillis: number | null = null;
 

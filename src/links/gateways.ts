@@ -44,7 +44,7 @@ export class Gateways implements GatewayGossip, Disposable {
   readonly mesh: GatewayMesh;
   readonly #server: GatewaysDeps;
   readonly #listener: LinkListener;
-  /** Servers of this cluster that were told where messages go from here. */
+  /** The servers of this cluster that have been sent the list of known clusters. */
   #neighbours: ReadonlySet<string> = new Set();
   #urls: readonly string[] = [];
 
@@ -100,7 +100,7 @@ export class Gateways implements GatewayGossip, Disposable {
     return this.#server.options.gateway !== null;
   }
 
-  /** Where other clusters come in; 0 when there are none. */
+  /** The gateway listener's port; 0 if there is none. */
   get port(): number {
     return this.#listener.port;
   }
@@ -113,7 +113,7 @@ export class Gateways implements GatewayGossip, Disposable {
     return this.#listener.dialAddress.host;
   }
 
-  /** Where others reach this server, or "". */
+  /** This server's gateway address, or "". */
   get url(): string {
     if (!this.#isOn) {
       return "";
@@ -122,7 +122,7 @@ export class Gateways implements GatewayGossip, Disposable {
     return addressOf(host, port);
   }
 
-  /** Throws StartError when the address cannot be had. */
+  /** Throws StartError if the address cannot be bound. */
   start(): void {
     const { host, broker, id, tls } = this.#server;
     const { listen, name } = this.#options;
@@ -152,7 +152,7 @@ export class Gateways implements GatewayGossip, Disposable {
     this.mesh.start();
   }
 
-  /** Nobody comes in any more, and nobody is dialled. Links that stand end with the broker. */
+  /** Stops accepting and dialling. Open connections end with the broker. */
   [Symbol.dispose](): void {
     this.#listener.stop();
     this.mesh[Symbol.dispose]();
@@ -195,9 +195,9 @@ export class Gateways implements GatewayGossip, Disposable {
     return name === own || [...cluster.mesh.servers].some(({ info }) => info.serverName === name);
   }
 
-  // --- what others are told
+  // --- advertised information
 
-  /** Of all servers of this cluster. */
+  /** The gateway addresses of all servers in this cluster. */
   #allUrls(): readonly string[] {
     const others = [...this.#server.cluster.mesh.servers].map(({ info }) => info.gatewayUrl);
     return [...new Set([this.url, ...others.filter((url) => url !== "")])];
@@ -239,7 +239,9 @@ export class Gateways implements GatewayGossip, Disposable {
     return gatewayHash(serverId, this.#server.host.crypto);
   }
 
-  /** A server of this cluster tells of another cluster. False: there are no gateways here. */
+  /**
+   * Handles gossip about another cluster from a server of this one. Returns false if this server has no gateway configuration.
+   */
   onGossip(info: LinkInfo): boolean {
     if (this.#isOn) {
       this.mesh.learn(info);
@@ -247,7 +249,7 @@ export class Gateways implements GatewayGossip, Disposable {
     return this.#isOn;
   }
 
-  /** Servers of this cluster came or went. */
+  /** Called when servers have joined or left this cluster. */
   neighboursChanged(): void {
     if (!this.#listener.isListening) {
       return;

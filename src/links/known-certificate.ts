@@ -1,11 +1,14 @@
-// Whether a server that comes in by a route or gateway is one of ours by its certificate: it is for an address that is
-// configured here, or names the user that servers log in with.
+// Authenticates an inbound route or gateway by its certificate, which must match the host of a configured URL or name the
+// configured user.
 
 import { alternativeNames, userOfCertificate } from "../auth/certificate-user.ts";
 import type { LinkUrl, MeshOptions } from "../config/options/link-options.ts";
 import type { PeerCertificate } from "../ports/tls.ts";
 
-/** Null: its certificate is not asked for that, and a password may be. `urls` are those of the servers that are dialled. */
+/**
+ * Returns null if certificate authentication is not configured, so that a password may apply. `urls` are the configured peer
+ * URLs.
+ */
 export function isKnownCertificate(
   certificate: PeerCertificate | null,
   { tls, tlsChecksKnownUrls, login }: Pick<MeshOptions, "tls" | "tlsChecksKnownUrls" | "login">,
@@ -29,7 +32,7 @@ export function isKnownCertificate(
   return mapsUsers && userOfCertificate(certificate, users) !== null;
 }
 
-/** A `*` stands for the first label, whole. */
+/** A `*` matches exactly the first label. */
 function isFor(name: string, host: string): boolean {
   const labels = name.toLowerCase().split(".");
   const wanted = host.toLowerCase().split(".");

@@ -1,4 +1,5 @@
-// The retry policy for an address that was learned from another server instead of configured. Routes and gateways share it.
+// Defines the retry policy for an address that was learned from another server instead of configured. Routes and gateways share
+// it.
 
 import { fastRounds, slowRetryMillis, steadyRetryMillis } from "./dialler.ts";
 

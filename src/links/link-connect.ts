@@ -1,4 +1,4 @@
-// CONNECT as servers say it: who dials, and with which right.
+// Encodes and decodes the CONNECT that a server sends when it dials a route, gateway or leaf node link.
 
 import type { Result } from "../base/result.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
@@ -9,9 +9,9 @@ export interface LinkConnect {
   readonly pedantic: boolean;
   readonly tlsRequired: boolean;
   readonly headers: boolean;
-  /** The id of the server on routes and gateways, its name on leaf nodes. */
+  /** The server ID on routes and gateways, and the server name on leaf node links. */
   readonly name: string;
-  /** Only clients have one. */
+  /** Only clients set this. */
   readonly lang: string;
   readonly version: string;
   readonly protocol: number;
@@ -20,9 +20,9 @@ export interface LinkConnect {
   readonly token: string;
   readonly nkey: string;
   readonly jwt: string;
-  /** Of the nonce, in base64 for addresses. */
+  /** The signature of the nonce, in base64url. */
   readonly signature: string;
-  /** Of a proxy that it came through, over the nonce too. */
+  /** The signature of the nonce by a proxy that the connection came through. */
   readonly proxySignature: string;
   readonly cluster: string;
   readonly clusterDynamic: boolean;
@@ -31,12 +31,12 @@ export interface LinkConnect {
   readonly gateway: string;
   readonly serverId: string;
   readonly domain: string;
-  /** It is the hub although it dials. */
+  /** The dialling side is the hub. */
   readonly isHub: boolean;
   readonly jetstream: boolean;
-  /** Of Midge alone: the group of the hub's servers decides about the leaf node's streams, too; "" is none. */
+  /** Midge only: the hub's meta group that the leaf node extends, or "". */
   readonly streamGroup: string;
-  /** What the hub must not send there. */
+  /** The subjects that the hub must not send to the leaf node. */
   readonly denyPublish: readonly string[];
   readonly isIsolated: boolean;
   readonly compression: string;
@@ -87,18 +87,18 @@ const routed: ReadonlySet<keyof LinkConnect> = new Set([
 ] as const);
 const nothing: ReadonlySet<keyof LinkConnect> = new Set();
 
-/** Nothing said: to be spread under what is. */
+/** All fields at their defaults, as a base for object spread. */
 export const emptyLinkConnect: LinkConnect = emptyRecord(table);
 
 const encoder: TextEncoder = new TextEncoder();
 
-/** Routes and gateways say some fields even when they are empty. */
+/** Routes and gateways send some fields even when they are empty. */
 export function linkConnectLine(connect: LinkConnect, isLeafnode: boolean): Uint8Array {
   const json = writeRecord(table, connect, isLeafnode ? nothing : routed);
   return encoder.encode(`CONNECT ${json}\r\n`);
 }
 
-/** The refusal quotes no more than the name of a field: the text may hold secrets. */
+/** An error message quotes at most a field name, because the input may contain secrets. */
 export function readLinkConnect(json: Uint8Array): Result<LinkConnect, string> {
   return readRecord(table, json);
 }

@@ -1,11 +1,11 @@
-// INFO as servers tell it each other: on routes, gateways and leaf nodes.
+// Encodes and decodes the INFO that servers exchange on routes, gateways and leaf node links.
 
 import type { JsonObject } from "../base/decode.ts";
 import type { Result } from "../base/result.ts";
 import type { SubjectLists } from "../config/options/options.ts";
 import { emptyRecord, readRecord, type WireTable, writeRecord } from "./wire-record.ts";
 
-/** What servers understand of each other: 2 is interest by accounts, 3 also traced messages. */
+/** The protocol version between servers: 2 has per-account interest, and 3 adds message tracing. */
 export const linkProtocol = 3;
 
 /** Version 1: the server exchanges peer lists, and resolves simultaneous dials by comparing server ids. */
@@ -26,12 +26,12 @@ export interface LinkInfo {
   readonly tlsVerify: boolean;
   readonly maxPayload: number;
   readonly jetstream: boolean;
-  /** Of Midge alone: its streams may have replicas on others that say the same. */
+  /** Midge only: the server can replicate streams with other servers that also set this. */
   readonly hasReplicas: boolean;
-  /** Of Midge alone, where it has replicas: how others know it, and the group of servers that has its streams, "" while that may change. */
+  /** Midge only, with `hasReplicas`: the server's peer ID, and its meta group, which is "" while that may still change. */
   readonly peer: string;
   readonly streamGroup: string;
-  /** Of a server that others are told of: "nats-route://host:port/". Of a leaf node: where it comes from. */
+  /** For a gossiped server, "nats-route://host:port/". For a leaf node, its source address. */
   readonly ip: string;
   readonly clientId: number;
   readonly nonce: string;
@@ -42,12 +42,12 @@ export interface LinkInfo {
   readonly websocketConnectUrls: readonly string[];
   readonly lameDuckMode: boolean;
   readonly compression: string;
-  /** Lists of subjects: { allow, deny }. */
+  /** Subject lists of the form { allow, deny }. */
   readonly import: JsonObject | null;
   readonly export: JsonObject | null;
-  /** Of Midge alone: so many answers, for so many milliseconds, a leaf node may give to what it is sent, whatever `export` says. */
+  /** Midge only: the response permission (count and milliseconds) that lets a leaf node reply regardless of `export`. */
   readonly responses: JsonObject | null;
-  /** LS+ is understood, LS- with the cluster, and the cluster "_". */
+  /** Whether the server understands LS+, LS- with an origin cluster, and the origin cluster "_", respectively. */
   readonly takesLeafOrigin: boolean;
   readonly takesLeafOriginBack: boolean;
   readonly takesNoLeafCluster: boolean;
@@ -55,7 +55,7 @@ export interface LinkInfo {
   readonly routePoolIndex: number;
   readonly routeAccount: string;
   readonly routeAccountRequestId: string;
-  /** 0: pass me on; 1: do not; 2: also when I was learned of that way. */
+  /** 0: gossip this server; 1: do not; 2: gossip it even if it was itself discovered by gossip. */
   readonly gossipMode: number;
   /** Midge only: the route protocol extensions that the server supports. See `meshVersion`. */
   readonly meshVersion: number;
@@ -72,7 +72,7 @@ export interface LinkInfo {
   readonly gatewayCommandPayload: string;
   readonly gatewayNewReply: boolean;
   readonly gatewayInterestOnly: boolean;
-  /** An INFO answers the CONNECT of a leaf node. */
+  /** The hub confirms a leaf node's CONNECT with an INFO. */
   readonly infoOnConnect: boolean;
   /** A Midge hub that understands `IMPORT` lines and import groups. */
   readonly negotiatesImports: boolean;
@@ -152,7 +152,7 @@ const always: ReadonlySet<keyof LinkInfo> = new Set([
   "maxPayload",
 ] as const);
 
-/** Nothing said: to be spread under what is. */
+/** All fields at their defaults, as a base for object spread. */
 export const emptyLinkInfo: LinkInfo = emptyRecord(table);
 
 const encoder: TextEncoder = new TextEncoder();
@@ -161,7 +161,7 @@ export function linkInfoLine(info: LinkInfo): Uint8Array {
   return encoder.encode(`INFO ${writeRecord(table, info, always)}\r\n`);
 }
 
-/** The refusal says what is wrong with it, and quotes no more than the name of a field. */
+/** An error message quotes at most a field name. */
 export function readLinkInfo(json: Uint8Array): Result<LinkInfo, string> {
   return readRecord(table, json);
 }
@@ -169,7 +169,7 @@ export function readLinkInfo(json: Uint8Array): Result<LinkInfo, string> {
 /** The fields of INFO that describe JetStream on the sending server. */
 export type JetStreamInfo = Pick<LinkInfo, "jetstream" | "hasReplicas" | "peer" | "streamGroup">;
 
-/** As permissions of routes are written, also to other servers. */
+/** Encodes route permissions, as also sent to other servers. */
 export function subjectListsJson({ allow, deny }: SubjectLists): JsonObject {
   return { ...(allow && { allow }), ...(deny.length > 0 && { deny }) };
 }

@@ -1,5 +1,5 @@
-// What routes, gateways and leaf nodes have in common on a server: the listening port, the address that other servers are
-// told, and the timeouts and write limits of each connection, accepted or dialled.
+// Implements what routes, gateways and leaf nodes have in common on a server: the listening port, the advertised address, and the
+// timeouts and write limits of each connection, accepted or dialled.
 
 import { isAnyAddress, isReachable } from "../base/reachable-address.ts";
 import type { Broker } from "../broker/broker.ts";

@@ -1,4 +1,4 @@
-// A message of a link that the fabric handed up, as it is published again.
+// Extracts a link message that the fabric passed to TypeScript, so that it can be published again.
 
 import { byteTextAt } from "../base/byte-text.ts";
 import type { AccountIndex, PendingOp, SlotIndex } from "../wasm/fabric.ts";
@@ -7,20 +7,20 @@ import type { LinkMessage } from "../wasm/links.ts";
 export interface NamedOrigin {
   /** "" when the link belongs to one account. */
   readonly account: string;
-  /** Whose leaf node it first came from, or "". */
+  /** The cluster of the leaf node where the message originated, or "". */
   readonly cluster: string;
 }
 
 const whitespace = /[ \t]+/;
 
-/** What stands before the subject. Byte text. */
+/** Parses the fields that precede the subject, as byte text. */
 export function originOf(op: PendingOp, namesAccount: boolean): NamedOrigin {
   const words = wordsAt(op, op.sidStart, op.sidLength);
   const account = namesAccount ? (words.pop() ?? "") : "";
   return { account, cluster: words[0] ?? "" };
 }
 
-/** It keeps nothing of the op's bytes. */
+/** Copies all fields, so the result does not refer to the bytes of `op`. */
 export function messageOf(
   op: PendingOp,
   link: SlotIndex,

@@ -1,5 +1,5 @@
-// What sessions with other servers have in common: lines are told apart, the other side is pinged and must say who it is in
-// time, and it ends with a reason. What INFO and CONNECT mean, routes, gateways and leaf nodes know.
+// LinkSession is the base of all server links: it dispatches protocol lines, enforces the authentication deadline, pings the
+// peer and closes the link. The route, gateway and leaf node sessions interpret INFO and CONNECT.
 
 import type { Account } from "../accounts/account.ts";
 import { byteTextAt, readableText } from "../base/byte-text.ts";
@@ -26,14 +26,14 @@ import { type LinkConnect, readLinkConnect } from "./link-connect.ts";
 import { type LinkInfo, readLinkInfo } from "./link-info.ts";
 import { messageOf, originOf } from "./link-message.ts";
 
-/** The first PING measures the round trip; it is put off by up to a fifth. */
+/** The first PING measures the round-trip time. It is delayed at random by up to a fifth. */
 const firstPingMillis = 1000;
 const spreadShare = 0.2;
 /** A link that has been idle this long is probed. The accepting side waits longer, so normally only one side probes. */
 const diallerProbeMillis = 1000;
 const acceptorProbeMillis = 1250;
 const maxAwaitedPongs = 1024;
-/** Who speaks this, or later, tells what became of traced messages. */
+/** Servers with this protocol version or later report message traces. */
 const tracingProtocol = 3;
 
 const pingLine: Uint8Array = new TextEncoder().encode("PING\r\n");
@@ -51,7 +51,7 @@ export interface LinkDeps {
 }
 
 export interface LinkTiming {
-  /** For the other side to say who it is. */
+  /** The time that the peer has to identify itself. */
   readonly authTimeoutMillis: number;
   readonly pingIntervalMillis: number;
   readonly pingMax: number;
@@ -65,16 +65,16 @@ export interface LinkTiming {
 
 export abstract class LinkSession implements Link {
   abstract readonly kind: Link["kind"];
-  /** Null while it belongs to none, or to all. */
+  /** Null if the link has no account yet, or carries all accounts. */
   account: Account | null = null;
-  /** The other server's, as far as it is known. */
+  /** The other server's name, or "" until it is known. */
   remoteName = "";
-  /** What it understands, as it said itself. */
+  /** The protocol version that the peer advertised. */
   protected remoteProtocol = 0;
-  /** Null: its lines are never compressed. */
+  /** Null if this link is never compressed. */
   compression: LinkCompression | null = null;
   readonly connection: Connection;
-  /** We began it. */
+  /** Whether this server opened the connection. */
   readonly isDialled: boolean;
   protected readonly deps: LinkDeps;
   readonly #timing: LinkTiming;
@@ -121,36 +121,39 @@ export abstract class LinkSession implements Link {
     return recordOf(connection, details, deps.broker.fabric.slotCounters(connection.slot));
   }
 
-  /** What is sent before anything was read. */
+  /** Sends whatever precedes the peer's first input. */
   abstract greet(): void;
   protected abstract onInfo(info: LinkInfo): void;
   protected abstract onConnect(connect: LinkConnect): void;
-  /** The text of an -ERR, without its quotes. The connection still stands. */
+  /** Receives the text of an -ERR, without its quotes. The connection is still open. */
   protected abstract onError(text: string): void;
-  /** Interest that is ours to decide, and whatever only one kind of link says, in byte text. False: it is no such line. */
+  /**
+   * Handles, as byte text, interest that the fabric left undecided and lines specific to one kind of link. Returns false for an
+   * unknown line.
+   */
   protected abstract onLine(line: string): boolean;
-  /** A message that its permissions do not let the other side send; it was dropped. */
+  /** Called for a message that was dropped because the peer may not send it. */
   protected onDenied(_subject: string): void {
-    // Routes and gateways are not told.
+    // Routes and gateways drop it silently.
   }
 
-  /** With no more of who asks than the other side is believed. */
+  /** Removes any claims about the requester that the peer is not trusted to make. */
   protected sanitized(message: LinkMessage, _account: Account): LinkMessage {
     return message;
   }
 
-  /** As it is published here; null is lost. */
+  /** Applies local mappings. Returns null if the message is dropped. */
   protected mapped(message: LinkMessage, _account: Account): LinkMessage | null {
-    // The servers of a cluster map where messages come in.
+    // In a cluster, mappings are applied by the server where the message entered.
     return message;
   }
 
-  /** Where the other side may have traces sent. */
+  /** Whether the peer may use this subject as a trace destination. */
   protected mayAskFor(_subject: string): boolean {
     return true;
   }
 
-  /** A message, or interest, of somebody who has not said yet who he is. */
+  /** Called for a message or interest from a peer that has not identified itself yet. */
   protected onEarly(): void {
     this.end(violation.unknownOperation);
   }
@@ -159,7 +162,7 @@ export abstract class LinkSession implements Link {
     this.connection.dueAfter(this.#timing.authTimeoutMillis);
   }
 
-  /** The other side has said who it is: messages and interest pass, and it is pinged from now on. */
+  /** Call this once the peer is identified. From then on messages and interest flow, and the peer is pinged. */
   protected register(account: Account | null, options: Partial<SlotOptions> = {}): void {
     const { random } = this.deps;
     this.account = account;
@@ -182,13 +185,13 @@ export abstract class LinkSession implements Link {
     return this.#isRegistered;
   }
 
-  // --- what the other side says
+  // --- input from the peer
 
   decide(op: PendingOp): OpResult {
     switch (op.kind) {
       case opKind.linkLine:
         this.#take(op.bytes.subarray(op.bodyStart, op.bodyStart + op.bodyLength));
-        // Somebody may have to be asked first.
+        // The line may have started an asynchronous check, which holds the connection.
         return this.connection.isHeld ? opResult.stop : opResult.resume;
       case opKind.publishDenied: {
         const { subjectStart, subjectLength } = op;
@@ -312,8 +315,8 @@ export abstract class LinkSession implements Link {
   }
 
   /**
-   * Asked with the first INFO. Then lines are compressed, this server's own INFO was written by `tell`, and another one comes in
-   * the place of the first; or the link has ended, since the other side says something unknown.
+   * Negotiates compression from the first INFO. True means that the caller must ignore this INFO: either compression has started,
+   * `tell` has written this server's INFO and the peer will send another, or the link was closed because of an unknown mode.
    */
   protected turnsToCompression({ compression: advertised }: LinkInfo, tell: () => void): boolean {
     const { compression } = this;
@@ -328,9 +331,9 @@ export abstract class LinkSession implements Link {
     return !agreed.ok || agreed.value;
   }
 
-  /** The round trip was measured. */
+  /** Called after the round-trip time was measured. */
   protected onRoundTrip(): void {
-    // Nobody needs it here.
+    // The base class has no use for it.
   }
 
   ping(): void {
@@ -394,19 +397,19 @@ export abstract class LinkSession implements Link {
     return nowMillis + idleMillis;
   }
 
-  /** The other side has not said in time who it is. */
+  /** Called if the peer has not identified itself in time. */
   protected onLate(): void {
     this.end(violation.authenticationTimeout);
   }
 
-  // --- the end
+  // --- closing
 
-  /** Tells why, and closes. */
+  /** Sends the error to the peer and closes. */
   end(advertised: ClosingViolation): void {
     this.connection.sendViolation(advertised);
   }
 
-  /** The same with words of its own. */
+  /** Like `end`, with a custom error text. */
   endWith(text: string, reason: ClosedReason): void {
     this.end({ text, closes: true, isSent: true, reason });
   }

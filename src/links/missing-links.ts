@@ -1,4 +1,4 @@
-// Peers that are known to be up although this server has no working link to them. Messages for them are lost, so they are
+// Tracks peers that are known to be up although this server has no working link to them. Messages for them are lost, so they are
 // reported in the log, by /healthz?details=1 and as a metric.
 
 import type { Log } from "../ports/log.ts";

@@ -7,7 +7,7 @@ import type { Timers } from "../ports/timers.ts";
 
 export interface ProxyAddress {
   readonly url: string;
-  /** "" is none. */
+  /** "" if the proxy needs no authentication. */
   readonly user: string;
   readonly password: string;
   /** For connecting to the proxy, and again for its response. 0 uses the dial timeout. */

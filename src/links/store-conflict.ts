@@ -1,10 +1,13 @@
-// Whether two servers with streams may be linked: only where both have replicas of the same kind, and gateways only join servers
-// whose streams are decided about by the same group, or will be.
+// Checks whether two servers with JetStream may be linked. Both must support Midge's replication, and a gateway also requires
+// that they do not already belong to different meta groups.
 
 import { goQuote } from "../protocol/go-quote.ts";
 import type { LinkInfo } from "./link-info.ts";
 
-/** Otherwise both would answer the same requests, and store the same messages. */
+/**
+ * Whether both have JetStream without being able to replicate. If linked, both would answer the same requests and store the same
+ * messages.
+ */
 export function haveOwnStores(one: LinkInfo, other: LinkInfo): boolean {
   return one.jetstream && other.jetstream && !(one.hasReplicas && other.hasReplicas);
 }
@@ -14,7 +17,7 @@ export function bothStore(other: string): string {
   return `${both}: disable JetStream on one of them, or connect them as leaf node and hub`;
 }
 
-/** Why a gateway to this server cannot be; null is that it can. */
+/** Returns the reason why a gateway to the other server is not possible, or null. */
 export function gatewayStoreConflict(other: LinkInfo, own: LinkInfo): string | null {
   if (haveOwnStores(other, own)) {
     return bothStore(other.serverName);

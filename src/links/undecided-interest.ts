@@ -1,5 +1,5 @@
-// Interest of other servers that the fabric leaves to be decided: what may not be asked for here, and what concerns accounts
-// that this server does not know yet. That is kept until they come.
+// Handles remote interest that the fabric does not apply itself: interest that needs a permission check, and interest in accounts
+// that this server has not loaded yet. The latter is buffered until the account is opened.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
@@ -8,13 +8,16 @@ import { readableText } from "../base/byte-text.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { type Fabric, noSlot, type SlotIndex } from "../wasm/fabric.ts";
 
-/** Of accounts not known here; texts are byte text. A server that tells of more is asked again when such an account comes. */
+/**
+ * The limit on buffered interest (byte text) for unknown accounts. A peer that exceeds it must resend its interest when an
+ * account is opened.
+ */
 const maxBufferedEntries = 1_000_000;
 
-/** A connection by which another server tells what it wants. */
+/** A connection on which another server advertises its interest. */
 export interface InterestSender {
   readonly connection: Connection;
-  /** With the account that it is for alone; else its lines name accounts. */
+  /** Has the account of a dedicated route. On other connections, every line names its account. */
   readonly poolIndex: { readonly account: Account | null } | null;
   log(level: "debug", text: string): void;
 }
@@ -22,25 +25,25 @@ export interface InterestSender {
 export interface UndecidedInterestDeps {
   readonly fabric: Fabric;
   readonly accounts: AccountRegistry;
-  /** What others may ask for; null is everything. */
+  /** The permissions that limit remote interest; null allows everything. */
   readonly permissions: () => Permissions | null;
 }
 
 interface RemoteInterest {
   readonly isWanted: boolean;
   readonly account: string;
-  /** Cluster, subject and queue group, each "" where there is none, with blanks between. */
+  /** The cluster, subject and queue group, separated by spaces. Each is "" if absent. */
   readonly key: string;
   readonly weight: number;
 }
 
-/** By key, with the weight. */
+/** Maps interest keys to weights. */
 type Kept = Map<string, number>;
 
 export class UndecidedInterest {
   readonly #deps: UndecidedInterestDeps;
   readonly #kept: Map<string, Map<InterestSender, Kept>> = new Map();
-  /** Those that told more than could be kept. */
+  /** The connections that sent more interest than could be buffered. */
   readonly #cutShort: Set<InterestSender> = new Set();
   #count = 0;
 
@@ -48,7 +51,7 @@ export class UndecidedInterest {
     this.#deps = deps;
   }
 
-  /** A line in byte text. False: it does not tell of interest. */
+  /** Handles a line in byte text. Returns false if the line is not about interest. */
   take(route: InterestSender, line: string): boolean {
     const own = route.poolIndex?.account ?? null;
     const advertised = readInterest(line, own === null);
@@ -88,7 +91,7 @@ export class UndecidedInterest {
     }
   }
 
-  // --- accounts to come
+  // --- accounts that are not open
 
   #keep(route: InterestSender, { isWanted, account, key, weight }: RemoteInterest): void {
     const ofAccount = this.#kept.get(account) ?? new Map<InterestSender, Kept>();
@@ -109,7 +112,7 @@ export class UndecidedInterest {
     this.#kept.set(account, ofAccount);
   }
 
-  /** The account is there now. Gives the routes that must tell all again. */
+  /** Applies the buffered interest of a newly opened account. Returns the connections that must resend all their interest. */
   opened(account: Account, name: string): readonly InterestSender[] {
     const ofAccount = this.#kept.get(name) ?? new Map<InterestSender, Kept>();
     this.#kept.delete(name);
@@ -122,7 +125,7 @@ export class UndecidedInterest {
     return [...this.#cutShort];
   }
 
-  /** The account is about to go: what others want there waits until it comes again. */
+  /** Buffers the remote interest of an account that is about to close, in case it is opened again. */
   closing(
     account: Account,
     name: string,
@@ -140,7 +143,7 @@ export class UndecidedInterest {
     }
   }
 
-  /** What it told counts no more. */
+  /** Discards the buffered interest of a connection. */
   forget(route: InterestSender): void {
     this.#cutShort.delete(route);
     for (const [name, ofAccount] of this.#kept) {
@@ -153,7 +156,7 @@ export class UndecidedInterest {
   }
 }
 
-/** RS+, RS-, LS+ or LS-, as the fabric reads them; their count of words it has looked at. */
+/** Parses RS+, RS-, LS+ or LS- as the fabric does. The fabric has already checked the number of fields. */
 function readInterest(line: string, namesAccount: boolean): RemoteInterest | null {
   const [verb = "", ...words] = line.split(/[ \t]+/).filter((word) => word !== "");
   const found = /^([rl])s([+-])$/i.exec(verb);

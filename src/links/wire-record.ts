@@ -1,11 +1,11 @@
-// Records that servers tell each other as JSON: one table says how each field is written, and gives what a missing one counts as.
+// Encodes and decodes the JSON records that servers exchange. One table gives each field's JSON name and its default value.
 
 import { Fields, type JsonObject, parseJsonObject } from "../base/decode.ts";
 import { accepted, type Result, refused } from "../base/result.ts";
 
 type WireValue = string | number | boolean | readonly string[] | JsonObject | null;
 
-/** Every field by its name in JSON, and the value that an absent one has. Such values are not written. */
+/** Maps every field to its JSON name and the value it has when absent. Such values are not written. */
 export type WireTable<Record_> = {
   readonly [Name in keyof Record_]: readonly [json: string, absent: Record_[Name]];
 };
@@ -37,7 +37,7 @@ function isEmpty(value: WireValue): boolean {
   return Array.isArray(value) ? value.length === 0 : !value;
 }
 
-/** A field of a wrong type refuses the whole; unknown ones are let be. */
+/** A field of the wrong type fails the whole record. Unknown fields are ignored. */
 export function readRecord<R extends object>(
   table: WireTable<R>,
   bytes: Uint8Array,

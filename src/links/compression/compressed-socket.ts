@@ -1,5 +1,5 @@
-// A connection that goes on as S2 streams in both directions, and looks like any other socket. When that begins, and what is
-// spoken, others know.
+// Wraps a socket so that both directions are S2 streams, behind the ordinary Socket interface. The caller decides when
+// compression starts.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { NetworkError } from "../../base/server-error.ts";
@@ -8,13 +8,13 @@ import type { Timers } from "../../ports/timers.ts";
 import type { S2Chunks } from "../../wasm/s2-chunks.ts";
 import { StreamReader } from "./stream-reader.ts";
 
-/** So much of what is written becomes one chunk, and may wait here until the socket takes it. */
+/** The maximum input of one S2 chunk. One chunk may be buffered here until the socket accepts it. */
 const maxChunkBytes = 128 * 1024;
-/** A few bytes may stand for megabytes: when so much has come out at once, others have their turn. */
+/** A few bytes can expand to megabytes, so decompression yields to the event loop after this much output. */
 const maxOutputBytesPerTurn = 4 * 1024 * 1024;
 
 const nothing: Uint8Array = new Uint8Array(0);
-/** Its chunk, whole. */
+/** The complete stream identifier chunk. */
 const identifier: Uint8Array = Uint8Array.of(0xff, 6, 0, 0, ...new TextEncoder().encode("S2sTwO"));
 
 export interface CompressedSocketDeps {
@@ -23,31 +23,31 @@ export interface CompressedSocketDeps {
 }
 
 export class CompressedSocket implements Socket, SocketHandlers {
-  /** Otherwise chunks hold the bytes as they are. */
+  /** If false, chunks are written uncompressed. */
   compresses = false;
   readonly #deps: CompressedSocketDeps;
   readonly #socket: Socket;
   readonly #reader: StreamReader;
   #handlers: SocketHandlers;
-  /** So much of what will be written leaves as it is. */
+  /** The number of upcoming bytes that are still written without S2 framing. */
   #plainBytes: number;
-  /** What the socket did not take yet. */
+  /** The bytes that the socket has not accepted yet. */
   #unsent: Uint8Array = nothing;
-  /** The identifier leaves with the first chunk: before that, the other side may still read plain bytes. */
+  /** The identifier is sent with the first chunk, because until then the peer may still expect unframed bytes. */
   #isIdentified = false;
   #isPaused = false;
   #isGiving = false;
-  /** The rest of what came is given in a later turn. */
+  /** The timer that delivers the remaining input in a later turn. */
   #later: Disposable | null = null;
-  /** Null: more may be written. */
+  /** Set by `shutdown`. Null while writes are allowed. */
   #endReason: string | null = null;
-  /** The socket has closed; the handlers hear of it behind the last that came. */
+  /** Set when the underlying socket has closed. The handlers are notified after the remaining input is delivered. */
   #closing: { readonly error: Error | undefined } | null = null;
   #isClosed = false;
 
   /**
-   * In the place of `socket`, whose handlers so far were `handlers`. The next `plainBytes` that are written were so before
-   * and leave as they are.
+   * Takes over `socket`, whose handlers so far were `handlers`. The next `plainBytes` bytes written were queued before
+   * compression started and are sent unchanged.
    */
   constructor(
     deps: CompressedSocketDeps,
@@ -87,7 +87,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     this.#handlers = handlers;
   }
 
-  // --- out
+  // --- output
 
   write(bytes: Uint8Array, offset: number, length: number): number {
     if (this.#isClosed || this.#closing !== null || this.#endReason !== null) {
@@ -117,12 +117,12 @@ export class CompressedSocket implements Socket, SocketHandlers {
     return taken;
   }
 
-  /** Whether nothing waits any more. */
+  /** Returns whether all buffered bytes have been written. */
   #send(): boolean {
     const { length } = this.#unsent;
     if (length > 0) {
       const taken = this.#socket.write(this.#unsent, 0, length);
-      // It lies where the next chunk will be made, by whoever. A socket that takes nothing more will say that it closed.
+      // Copy the rest, because the chunk buffer is shared with other sockets. A socket that failed will report its close.
       this.#unsent = taken === length ? nothing : this.#unsent.slice(Math.max(taken, 0));
     }
     return this.#unsent.length === 0;
@@ -139,7 +139,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     }
   }
 
-  // --- in
+  // --- input
 
   data(chunk: Uint8Array): void {
     this.#reader.push(chunk);
@@ -197,7 +197,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     }
   }
 
-  // --- the end
+  // --- closing
 
   shutdown(reason = ""): void {
     if (this.#endReason === null) {
@@ -219,7 +219,7 @@ export class CompressedSocket implements Socket, SocketHandlers {
     this.#endWaiting();
   }
 
-  /** Who ends a connection that the other side has ended already does not wait for its last bytes. */
+  /** If the peer has already closed, a local close does not wait for the remaining input to be delivered. */
   #endWaiting(): void {
     if (this.#closing !== null) {
       this.#notifyClosed(this.#closing.error);

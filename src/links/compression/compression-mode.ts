@@ -1,18 +1,18 @@
-// Which compression two servers agree on, by what each says of itself, and how much effort a round trip is worth.
+// Selects a link's compression mode from the modes that both servers advertise and, for s2_auto, from the round-trip time.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { CompressionMode, CompressionOptions } from "../../config/options/link-options.ts";
 
-/** How lines are written. Each side chooses for itself, and reads whatever comes. */
+/** The mode used for writing. Each side chooses its own and can read all of them. */
 export type WritingMode = "s2_uncompressed" | "s2_fast" | "s2_better" | "s2_best";
 
-/** What is agreed on. "not supported": the other server says nothing of it. */
+/** The negotiated mode. "not supported" means that the other server advertised none. */
 export type AgreedMode = WritingMode | "off" | "not supported";
 
-/** From the least to the most effort. */
+/** Ordered from least to most compression. */
 const levels: readonly WritingMode[] = ["s2_uncompressed", "s2_fast", "s2_better", "s2_best"];
 
-/** `told` is what the other server says; one that uses a word we do not know is refused. */
+/** `advertised` is the other server's mode. An unknown mode is rejected. */
 export function selectCompression(
   own: CompressionMode,
   advertised: string,
@@ -34,8 +34,8 @@ export function selectCompression(
 }
 
 /**
- * Each threshold is the longest round trip for its level, 0 leaves a level out. Beyond the last it is the most effort, or
- * that of the last when there are fewer than three.
+ * Each threshold is the highest round-trip time for its level; 0 skips the level. Above the last threshold the best level is
+ * used, or that threshold's own level if there are fewer than three.
  */
 export function modeByRoundTrip(
   roundTripMillis: number,

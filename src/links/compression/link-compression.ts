@@ -1,5 +1,5 @@
-// The compression of one link: agreed on by the first INFO of each side, and begun at the moment when neither says anything
-// else. What INFO says besides, the link's session knows.
+// Manages the compression of one link. It is negotiated by the first INFO of each side and starts at a point when neither side is
+// sending anything else.
 
 import { accepted, type Result } from "../../base/result.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -35,26 +35,26 @@ export class LinkCompression {
     this.#connection = connection;
   }
 
-  /** As pages show it; null before anything was agreed. */
+  /** The mode shown in monitoring; null until it is negotiated. */
   get agreed(): AgreedMode | null {
     return this.#agreed;
   }
 
-  /** Otherwise no other server can want it. */
+  /** False if compression is off here, in which case no peer can enable it. */
   get isPossible(): boolean {
     return this.#options.mode !== "off";
   }
 
-  /** What INFO says of it: before anything is agreed, what is configured here. */
+  /** The mode to send in INFO. Before negotiation, it is the configured one. */
   get advertisedMode(): string {
     const { mode } = this.#options;
     return this.#agreed === null || mode === "s2_auto" ? mode : this.#agreed;
   }
 
   /**
-   * Takes what the first INFO of the other server says. True: all goes on compressed, this server's INFO was written by
-   * `tell`, and another one comes that counts in the place of the first; nothing else may be written before that. A refusal
-   * is for the other server to read.
+   * Negotiates with the mode from the peer's first INFO. True means that compression has started and `sendInfo` has written this
+   * server's INFO. The peer then sends another INFO that replaces its first, and nothing else may be written before that arrives.
+   * On failure, returns an error to send to the peer.
    */
   agree(remote: string, isDialled: boolean, sendInfo: () => void): Result<boolean, string> {
     const selected = selectCompression(this.#options.mode, remote);
@@ -66,7 +66,7 @@ export class LinkCompression {
     if (this.#agreed === "off" || this.#agreed === "not supported") {
       return accepted(false);
     }
-    // Who dialled tells in clear what he chose.
+    // The dialling side announces its choice uncompressed.
     if (isDialled) {
       sendInfo();
     }
@@ -97,21 +97,21 @@ export class LinkCompression {
     }
   }
 
-  /** Before the first PONG, it is what the greeting took. */
+  /** Before the first PONG, the time since the connection opened stands in for the round-trip time. */
   #byRoundTrip(): WritingMode {
     const { roundTripMillis, startMillis } = this.#connection;
     const sinceStart = this.#host.clock.monotonicMillis() - startMillis;
     return modeByRoundTrip(roundTripMillis || sinceStart, this.#options);
   }
 
-  /** The round trip was measured again. */
+  /** Call this after each new measurement of the round-trip time. */
   measured(): void {
     if (this.#socket !== null && this.#options.mode === "s2_auto") {
       this.#write(this.#byRoundTrip());
     }
   }
 
-  /** Takes over another configuration. False: the two servers have to agree anew, by another connection. */
+  /** Applies reloaded options. Returns false if the link must reconnect to negotiate again. */
   apply(options: CompressionOptions): boolean {
     const { mode } = options;
     // A reload that only changes TLS settings must not close an uncompressed link.

@@ -1,11 +1,11 @@
-// Reads an S2 stream piece by piece: identifiers wherever they stand, chunks as they become whole, and past what may be
-// skipped. A damaged stream gives nothing more.
+// Decodes an S2 stream incrementally: it accepts stream identifiers at any position, returns chunks as they become complete, and
+// ignores skippable chunks. A corrupt stream yields no further output.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { chunkKind, headBytes, type S2Chunks } from "../../wasm/s2-chunks.ts";
 
 const identifierKind = 0xff;
-/** Who does not know a kind from here on skips it. */
+/** Unknown chunk types from this value up are skipped. */
 const firstSkippable = 0x80;
 const identifiers: ReadonlySet<string> = new Set(["S2sTwO", "sNaPpY"]);
 const identifierBytes = 6;
@@ -15,11 +15,11 @@ const decoder: TextDecoder = new TextDecoder();
 
 export class StreamReader {
   readonly #chunks: S2Chunks;
-  /** What came and was not read yet. */
+  /** Input that has not been parsed yet. */
   #rest: Uint8Array = nothing;
-  /** Bytes to come that mean nothing. */
+  /** The remaining bytes of a chunk that is being skipped. */
   #skips = 0;
-  /** The body of a chunk of which only a part has come, and how much that is. */
+  /** The body of a partly received chunk, of which `#filled` bytes have arrived. */
   #body: Uint8Array | null = null;
   #filled = 0;
   #kind = 0;
@@ -34,12 +34,12 @@ export class StreamReader {
     return this.#isDamaged;
   }
 
-  /** Keeps the bytes until they are read. */
+  /** Retains `bytes` until they have been parsed. */
   push(bytes: Uint8Array): void {
     this.#rest = this.#rest.length === 0 ? bytes : concatBytes([this.#rest, bytes]);
   }
 
-  /** What the next chunk holds, in memory of its own. Null: more has to come first, or it is damaged. */
+  /** Returns the next chunk's data in a buffer of its own. Null if more input is needed or the stream is corrupt. */
   next(): Uint8Array | null {
     while (!this.#isDamaged) {
       const body = this.#nextBody();
@@ -69,7 +69,7 @@ export class StreamReader {
     return taken;
   }
 
-  /** Of a chunk that cannot be skipped. */
+  /** Returns the body of the next chunk that is not skippable. */
   #nextBody(): Uint8Array | null {
     while (this.#body === null) {
       this.#skips -= this.#take(this.#skips).length;
@@ -106,7 +106,7 @@ export class StreamReader {
     return body;
   }
 
-  /** A stream begins with an identifier, and each kind has its length. */
+  /** A stream must start with an identifier, and each chunk type has a length limit. */
   #isKnown(kind: number, length: number): boolean {
     if (kind === identifierKind) {
       return length === identifierBytes;
@@ -117,7 +117,7 @@ export class StreamReader {
     );
   }
 
-  /** Null: it is damaged. */
+  /** Returns null if the chunk is corrupt. */
   #read(body: Uint8Array): Uint8Array | null {
     if (this.#kind === identifierKind) {
       this.#isIdentified = identifiers.has(decoder.decode(body));

@@ -1,4 +1,5 @@
-// By what answers across gateways find clusters and servers: six letters for a name, the same on every server.
+// Computes the six-character hash of a cluster name or server ID that routes replies across gateways. It is the same on every
+// server.
 
 import type { Crypto } from "../../ports/crypto.ts";
 

@@ -1,5 +1,5 @@
-// The gateways of this server: one connection to each other cluster, by which messages go there, and those by which they
-// come. Clusters that are not configured are learned of from those that are, and from servers of this one.
+// Manages this server's gateways: one outbound connection to each other cluster, and the inbound connections from them. Clusters
+// that are not configured are discovered through gossip from other clusters and from the servers of this one.
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
@@ -21,13 +21,13 @@ import { gatewayHash } from "./gateway-hash.ts";
 import type { GatewayDialTarget, GatewayManager, GatewaySession } from "./gateway-session.ts";
 import { type ClusterDialDeps, type ClusterOwner, RemoteCluster } from "./remote-cluster.ts";
 
-/** More are not learned of. */
+/** Further discovered clusters are ignored. */
 const maxClusters = 1024;
 
 export const gatewayCommand = {
-  /** There is another cluster. */
+  /** Announces another cluster. */
   gossip: 1,
-  /** All interest of an account follows. */
+  /** The complete interest of an account follows. */
   interestBegins: 2,
   interestComplete: 3,
 } as const;
@@ -35,18 +35,18 @@ export const gatewayCommand = {
 export interface GatewayMeshDeps {
   readonly dials: ClusterDialDeps;
   readonly crypto: Pick<Crypto, "sha256">;
-  /** As configured now. */
+  /** Returns the current options. */
   readonly options: () => GatewayOptions;
-  /** What this server tells others of itself. */
+  /** The INFO that this server sends. */
   readonly ownInfo: () => LinkInfo;
-  /** Whether somebody who dialled may come in. */
+  /** Authenticates an inbound connection. */
   readonly isWelcome: (gateway: GatewaySession, connect: LinkConnect) => boolean | Promise<boolean>;
-  /** Names of servers are unique, in all clusters. */
+  /** Whether a server of this cluster has the name. Server names must be unique across all clusters. */
   readonly isOwnName: (serverName: string) => boolean;
   readonly interest: UndecidedInterest;
-  /** By round trip. */
+  /** Receives the other clusters, ordered by round-trip time. */
   readonly onNearest: (clusters: readonly string[]) => void;
-  /** Tells the other servers of this cluster. */
+  /** Sends an INFO to the other servers of this cluster. */
   readonly gossipToCluster: (info: LinkInfo) => void;
 }
 
@@ -63,14 +63,14 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     this.#missingLog = new MissingLinkLog(deps.dials, () => this.missing);
   }
 
-  /** Connections by which messages go to other clusters. */
+  /** The connections that carry messages to other clusters. */
   get outbound(): readonly GatewaySession[] {
     return [...this.#clusters.values()].flatMap(({ session }) =>
       session?.isRegistered ? [session] : [],
     );
   }
 
-  /** Connections by which they come. */
+  /** The connections that carry messages from other clusters. */
   get inbound(): readonly GatewaySession[] {
     return [...this.#inbound];
   }
@@ -115,7 +115,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     return cluster;
   }
 
-  // --- who one is
+  // --- authentication
 
   greeting(): LinkInfo {
     return this.#deps.ownInfo();
@@ -175,7 +175,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     return this.#deps.options().rejectsUnknown && !this.#clusters.has(name);
   }
 
-  // --- a connection is taken, or ends
+  // --- registering connections
 
   join(gateway: GatewaySession, info: LinkInfo): void {
     const { dialTarget } = gateway;
@@ -204,7 +204,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     this.#missingLog.update();
   }
 
-  /** Whether the other side is the cluster that was dialled. */
+  /** Checks that the peer belongs to the cluster that was dialled, and rejects it otherwise. */
   #isMeant(gateway: GatewaySession, info: LinkInfo): boolean {
     const wanted = gateway.cluster;
     if (info.gateway === "") {
@@ -243,7 +243,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  // --- what is told later
+  // --- later INFO messages
 
   onInfo(gateway: GatewaySession, info: LinkInfo): void {
     const { gatewayCommand: command } = info;
@@ -267,7 +267,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  /** Which servers the cluster has now. The others here must reach it, too. */
+  /** Updates the remote cluster's server URLs and passes them on, because the other servers of this cluster must reach it too. */
   #learnServers(cluster: RemoteCluster, info: LinkInfo): void {
     if (info.gatewayUrls.length > 0) {
       cluster.learn(info.gatewayUrls, true);
@@ -298,14 +298,14 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  /** For a server that came into this cluster: where messages go from here. */
+  /** The gossip for a server that has joined this cluster: one INFO per outbound gateway. */
   knownClusters(): readonly LinkInfo[] {
     return this.outbound
       .flatMap(({ cluster }) => this.#clusters.get(cluster) ?? [])
       .map((cluster) => this.#gossipForCluster(cluster));
   }
 
-  /** Old servers take an INFO with the id of a server for one of a new route. */
+  /** The ID gets a prefix, because older servers would take an INFO with a real server ID for a new route. */
   #gossipForCluster(cluster: RemoteCluster): LinkInfo {
     const { serverId, serverName } = this.#deps.ownInfo();
     return { ...this.#gossipOf(cluster, `GW${serverId}`), serverName };
@@ -321,7 +321,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     };
   }
 
-  /** Servers of this cluster came or went. */
+  /** Resends INFO on inbound gateways, after servers joined or left this cluster. */
   renewGreeting(): void {
     for (const gateway of this.#inbound) {
       gateway.sendInfo(this.#deps.ownInfo());
@@ -332,11 +332,11 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     return this.#deps.interest.take(gateway, line);
   }
 
-  // --- accounts come and go
+  // --- accounts being opened and closed
 
   onAccountOpened(account: Account): void {
     for (const { connection } of this.#deps.interest.opened(account, byteTextOf(account.name))) {
-      // It told more than could be kept, and must tell it again.
+      // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.protocolViolation);
     }
   }
@@ -357,13 +357,15 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  /** Whether streams of that cluster and those of this one are decided about together. */
+  /** Whether that cluster shares a JetStream meta group with this one. */
   sharesStreams(cluster: string): boolean {
     const all = [...this.outbound, ...this.#inbound];
     return all.some((gateway) => gateway.cluster === cluster && gateway.info.hasReplicas);
   }
 
-  /** JetStream may have been switched on here: whose streams do not go with those must come again, and is refused. */
+  /**
+   * JetStream may have been enabled here. Closes the gateways whose peers now conflict; they are rejected when they reconnect.
+   */
   checkStoreConflicts(): void {
     const own = this.#deps.ownInfo();
     for (const { info, connection } of [...this.outbound, ...this.#inbound]) {
@@ -373,7 +375,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     }
   }
 
-  /** Configured clusters that no message can be sent to now, by an address of each: all of them before the first is dialled. */
+  /** One address for each configured cluster without an outbound gateway. Before dialling starts, that is all of them. */
   get unreached(): readonly string[] {
     const { name: own, gateways } = this.#deps.options();
     const isReached = (name: string): boolean =>
@@ -383,7 +385,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
       .flatMap(({ urls }) => urls.slice(0, 1).map(hostAndPort));
   }
 
-  // --- the end
+  // --- closing
 
   hasInbound({ name }: RemoteCluster): boolean {
     return this.inbound.some(({ cluster }) => cluster === name);
@@ -411,7 +413,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
     this.#missingLog.update();
   }
 
-  /** Connections end, and no others are made. */
+  /** Stops dialling. Open connections end with the broker. */
   [Symbol.dispose](): void {
     this.#isStopped = true;
     this.#missingLog[Symbol.dispose]();
@@ -421,7 +423,7 @@ export class GatewayMesh implements GatewayManager, ClusterOwner, AccountListene
   }
 }
 
-/** Null: that cluster is dialled without. */
+/** Returns null if that cluster is dialled without TLS. */
 export function dialTlsOf(
   { gateways, tls }: GatewayOptions,
   cluster: string,

@@ -1,5 +1,5 @@
-// One connection between two clusters, from its first INFO to its end. Messages go one way on it: from who dialled, who is
-// told in turn what is wanted. Which connections there are, its keeper knows.
+// Implements the protocol of one gateway connection. Messages flow from the dialling side, and subscription interest flows back
+// to it. The GatewayManager decides which connections exist.
 
 import type { Connection } from "../../broker/connection/connection.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
@@ -11,40 +11,40 @@ import { type LinkConnect, linkConnectLine } from "../link-connect.ts";
 import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 
-/** Who keeps the gateways of this server. */
+/** Manages the gateways of this server. */
 export interface GatewayManager {
-  /** What this server says of itself. */
+  /** The INFO that this server sends. */
   greeting(): LinkInfo;
-  /** Somebody dialled and says who it is. It may end the connection. */
+  /** Handles the CONNECT of an inbound connection. May close the connection. */
   introduced(gateway: GatewaySession, connect: LinkConnect): void;
-  /** The first INFO: the connection is taken, or ends. */
+  /** Handles the first INFO by registering or closing the connection. */
   join(gateway: GatewaySession, info: LinkInfo): void;
-  /** Any later one. */
+  /** Handles every later INFO. */
   onInfo(gateway: GatewaySession, info: LinkInfo): void;
-  /** Interest that the fabric leaves to us. False: it is no such line. */
+  /** Handles an interest line that the fabric did not. Returns false if the line is not about interest. */
   interest(gateway: GatewaySession, line: string): boolean;
   left(gateway: GatewaySession): void;
-  /** It is known how far the other cluster is. */
+  /** Called when the round-trip time to the other cluster has been measured. */
   measured(): void;
 }
 
 /** The cluster that was dialled. */
 export interface GatewayDialTarget {
   readonly name: string;
-  /** By which answers find it. */
+  /** The cluster's hash in reply subjects. */
   readonly hash: string;
   readonly url: LinkUrl;
 }
 
 export class GatewaySession extends LinkSession {
   readonly kind = "gateway" as const;
-  /** Lines name their accounts. */
+  /** Always null: gateways are not pooled, and every line names its account. */
   readonly poolIndex: null = null;
-  /** Null: somebody dialled here. */
+  /** Null for an inbound connection. */
   readonly dialTarget: GatewayDialTarget | null;
-  /** What the other server said first of itself. */
+  /** The other server's first INFO. */
   info: LinkInfo = emptyLinkInfo;
-  /** There is no sense in coming back soon. */
+  /** The two sides cannot be linked as configured, so redialling soon is pointless. */
   isIncompatible = false;
   #isIntroduced: boolean;
   readonly #manager: GatewayManager;
@@ -96,7 +96,7 @@ export class GatewaySession extends LinkSession {
     this.connection.write(linkInfoLine(info));
   }
 
-  /** To a server that was dialled and has said who it is: messages may leave from now on. */
+  /** Registers an outbound connection after the peer's INFO. Messages may be sent from now on. */
   enter(info: LinkInfo, connect: LinkConnect): void {
     this.connection.write(linkConnectLine(connect, false));
     this.log("debug", `Gateway connect protocol sent to ${goQuote(this.cluster)}`);
@@ -108,7 +108,7 @@ export class GatewaySession extends LinkSession {
     );
   }
 
-  /** Who dialled may send from now on, and is told what is wanted here. */
+  /** Registers an inbound connection and starts advertising this server's interest on it. */
   receive(info: LinkInfo): void {
     this.#admit(info);
     this.deps.broker.interests.advertiseToLink(this.connection.slot);
@@ -123,7 +123,7 @@ export class GatewaySession extends LinkSession {
     this.remoteName = info.serverName;
     this.remoteProtocol = info.protocol;
     this.#open();
-    // Only who was dialled has a say in what is wanted.
+    // Only the accepting side may send interest, so interest on an inbound connection goes to `onLine` to be rejected.
     this.register(null, { headers: info.headers, decidesSubscriptions: !this.isDialled });
   }
 
@@ -146,13 +146,13 @@ export class GatewaySession extends LinkSession {
     }
   }
 
-  /** Who it says it is, it is not. */
+  /** Closes the connection with an authentication error. */
   refuse(): void {
     this.log("error", "authentication error");
     this.end(violation.authorization);
   }
 
-  /** `told` is for the other server, `text` for the log. */
+  /** Logs `text`, sends `advertised` to the other server, and closes. */
   reject(text: string, advertised: string, reason: ClosedReason): void {
     this.log("error", text);
     this.endWith(advertised, reason);
@@ -160,7 +160,8 @@ export class GatewaySession extends LinkSession {
 
   protected onLine(line: string): boolean {
     const verb = line.slice(0, 2).toUpperCase();
-    // Servers before 2.9 tell that an account wants nothing, or something again: they are sent no more than they ask for.
+    // Servers before 2.9 send A- and A+ for the interest of a whole account. These are ignored, because peers are only sent what
+    // they subscribe to.
     if (!this.isRegistered || /^A[+-]$/.test(verb)) {
       return this.isRegistered && this.isDialled;
     }
@@ -191,7 +192,7 @@ export class GatewaySession extends LinkSession {
     this.#manager.left(this);
   }
 
-  /** Public for its keeper. */
+  /** Public so that the manager can use it. */
   override log(level: "error" | "warn" | "notice" | "debug", text: string): void {
     super.log(level, text);
   }

@@ -1,5 +1,5 @@
-// Another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
-// is redialled whenever it ends.
+// Represents another cluster of the supercluster: its configured and learned addresses, and the one outbound gateway to it, which
+// is redialled whenever it closes.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { hostAndPort, parseLinkUrl } from "../../config/options/link-url.ts";
@@ -13,7 +13,7 @@ import { forgetAfterMillis, maxLearnedWaitMillis } from "../learned-address.ts";
 import type { GatewaySession } from "./gateway-session.ts";
 
 const dialTimeoutMillis = 1000;
-/** Other addresses that servers tell of a cluster are left out. */
+/** Further advertised addresses of a cluster are ignored. */
 const maxUrls = 256;
 
 export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
@@ -24,20 +24,20 @@ export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
   open(cluster: RemoteCluster, socket: Socket, to: LinkUrl): SocketHandlers;
 }
 
-/** Who knows all of them. */
+/** The owner of all remote clusters. */
 export interface ClusterOwner {
-  /** Somebody of that cluster is connected with this server. */
+  /** Whether a server of that cluster has an inbound gateway to this server. */
   hasInbound(cluster: RemoteCluster): boolean;
-  /** It was learned of, and is gone. */
+  /** Removes a discovered cluster that has been unreachable for too long. */
   forget(cluster: RemoteCluster): void;
 }
 
 export class RemoteCluster implements Disposable {
   readonly name: string;
   readonly hash: string;
-  /** As configured; none: it was learned of. */
+  /** The configured URLs. Empty for a discovered cluster. */
   readonly configured: readonly LinkUrl[];
-  /** The connection by which messages go there, or that may become it. */
+  /** The outbound connection, which may still be in its handshake. */
   session: GatewaySession | null = null;
   readonly #deps: ClusterDialDeps;
   readonly #owner: ClusterOwner;
@@ -79,7 +79,7 @@ export class RemoteCluster implements Disposable {
     return this.configured.length > 0;
   }
 
-  /** As other servers are told. */
+  /** The addresses in the form that is gossiped to other servers. */
   get urls(): readonly string[] {
     return this.#urls.map(hostAndPort);
   }
@@ -106,7 +106,7 @@ export class RemoteCluster implements Disposable {
     this.#wasConnected = true;
   }
 
-  /** `isAll`: others that were told before are gone. */
+  /** Adds advertised addresses. With `isAll`, they replace those learned earlier. */
   learn(advertised: readonly string[], isAll: boolean): void {
     const known = isAll ? this.configured : this.#urls;
     const names = new Set(known.map(hostAndPort));

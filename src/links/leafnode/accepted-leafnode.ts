@@ -1,5 +1,5 @@
-// A leaf node that connected to this server: it is greeted with INFO, admitted by its CONNECT, and then sent its permissions. It
-// is the spoke and this server is its hub, unless its CONNECT says otherwise.
+// Implements the session of a leaf node that connected to this server: it is sent INFO, authenticated by its CONNECT, and then
+// sent its permissions. It is the spoke and this server is the hub, unless its CONNECT says otherwise.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Identity } from "../../auth/identity.ts";
@@ -20,10 +20,10 @@ import type { Extension } from "./stream-extension.ts";
 import { isOlder } from "./version-order.ts";
 
 export interface AcceptedDeps extends LeafnodeDeps {
-  /** "" is any. */
+  /** "" accepts any version. */
   readonly minVersion: string;
   readonly isolatesInterest: boolean;
-  /** Its login was not taken. */
+  /** Called when authentication fails. */
   refused(record: ConnectionRecord, reason: ClosedReason): void;
 }
 
@@ -53,12 +53,12 @@ export class AcceptedLeafnode extends LeafnodeSession {
     return { ...super.record(), proxy: this.admission.proxy };
   }
 
-  /** What this server says of itself has changed. */
+  /** Call this after the content of this server's INFO has changed. */
   resendInfo(): void {
     this.#sendInfo({ remoteAccount: this.account?.name ?? "" });
   }
 
-  /** One may come before CONNECT, and begin compression; those behind it mean nothing. */
+  /** One INFO may precede CONNECT, to negotiate compression. INFO after registration is ignored. */
   protected onInfo(info: LinkInfo): void {
     if (this.isRegistered) {
       return;
@@ -130,7 +130,7 @@ export class AcceptedLeafnode extends LeafnodeSession {
     return null;
   }
 
-  /** So it knows that its CONNECT was read, and what it may do. */
+  /** Confirms the leaf node's CONNECT and sends it its permissions. */
   #sendAcceptedInfo(account: Account, { permissions }: Identity): void {
     this.#advertised = permissions;
     const { incoming, outgoing, responses } = permissionsOfUser(permissions);
@@ -163,7 +163,8 @@ export class AcceptedLeafnode extends LeafnodeSession {
     this.remoteName = connect.name;
     this.remoteCluster = connect.cluster;
     this.remoteDomain = connect.domain;
-    // Of another account it only tells what the configuration allows. Servers of the reference never say it of the system's.
+    // For other accounts, `jetstream` only reflects what the configuration allows. nats-server never sets it for the system
+    // account.
     this.hasStreamsBeyond = (this.#deps.isSystemAccount(account) && connect.jetstream) || null;
     this.extension = this.#extensionBy(connect);
     this.remoteAccount = connect.remoteAccount;

@@ -1,5 +1,5 @@
-// What the other side of a leaf node's link says of who asks: it speaks for the account of the link, and for no other. Whether a
-// link is believed, it does not know.
+// Rewrites the Nats-Request-Info header received over a leaf node link, so that the peer can claim only the link's own account.
+// The caller decides which links need this.
 
 import { concatBytes } from "../../base/bytes.ts";
 import { type JsonObject, parseJsonObject } from "../../base/decode.ts";
@@ -10,10 +10,13 @@ const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 const key: Uint8Array = encoder.encode(`${requestInfoHeader}:`);
 const lineFeed = 0x0a;
-/** Of a longer one nothing is kept: written anew it might be several times as long. */
+/** The fields of a longer header are discarded, because re-encoding could make it several times as long. */
 const maxClaimBytes = 32 * 1024;
 
-/** The block with one such line at most, which names this account. A line feed alone ends a line too, as for some clients. */
+/**
+ * Returns the block with at most one Nats-Request-Info line, which names this account. A bare line feed also ends a line, as it
+ * does for some clients.
+ */
 export function withAccountOfLink(block: Uint8Array, account: string): Uint8Array {
   const kept: Uint8Array[] = [];
   let from = 0;
@@ -37,7 +40,10 @@ function hasBytes({ length }: Uint8Array): boolean {
   return length > 0;
 }
 
-/** Some readers take `ACC` for `acc`. Nothing that servers tell is nested, and nesting may be too deep to be written. */
+/**
+ * Drops other spellings of `acc`, because some parsers ignore case. Also drops nested values: servers send none, and they could
+ * be too deep to encode.
+ */
 function claimed(value: Uint8Array): JsonObject {
   const parsed = value.length > maxClaimBytes ? null : parseJsonObject(decoder.decode(value));
   const fields = Object.entries(parsed?.ok ? parsed.value : {});

@@ -1,4 +1,5 @@
-// A hub of the configuration: keeps a link to it, whichever of its addresses answers, and comes back when it ends.
+// Maintains the leaf node link to one configured remote: it dials the hub's addresses until one connects, and reconnects when the
+// link closes.
 
 import type { Account } from "../../accounts/account.ts";
 import type { NetworkError } from "../../base/server-error.ts";
@@ -24,7 +25,7 @@ import type { Extension } from "./stream-extension.ts";
 
 const defaultDialMillis = 1000;
 const defaultInfoMillis = 1000;
-/** Tries in vain are errors in the log at first, and then now and then. */
+/** Failed attempts are logged as errors at first, and then only occasionally. */
 const errorsAtFirst = 1;
 const errorsEvery = 3600;
 const firstProtocol = 0;
@@ -32,15 +33,15 @@ const firstProtocol = 0;
 export interface HubDeps extends DiallerDeps, CredentialDeps {
   readonly sessions: LeafnodeDeps;
   readonly reconnectMillis: number;
-  /** 0 is the default. */
+  /** 0 selects the default. */
   readonly dialTimeoutMillis: number;
   readonly timing: () => LinkTiming;
   /** `remote` returns the current configuration, which a reload may replace. */
   securityOf(remote: () => LeafnodeRemote): DialSecurity;
-  /** What `network` dials turns to websockets. */
+  /** Wraps `network` so that its connections are upgraded to WebSocket. */
   byWebsocket(network: Pick<Network, "dial">, remote: LeafnodeRemote): Pick<Network, "dial">;
   compressionOf(connection: Connection, options: CompressionOptions): LinkCompression;
-  /** Null while there is no such account; it may come by being asked for. */
+  /** Null if the account is not loaded. The call may trigger loading it. */
   accountNamed(name: string | null): Account | null;
   hasJetStream(account: Account): boolean;
   extensionOf(remote: LeafnodeRemote, hub: LinkInfo | null, isBarred: boolean): Extension;
@@ -51,14 +52,16 @@ export class ConfiguredHub implements Disposable {
   readonly #deps: HubDeps;
   readonly #security: DialSecurity;
   readonly #dialler: Dialler;
-  /** Configured, and told by the hub. The one in use, or tried last, is the first. */
+  /** The configured URLs and those advertised by the hub. The one in use, or tried last, is first. */
   #urls: readonly LinkUrl[];
   #session: DialledLeafnode | null = null;
-  /** What the hub said last. */
+  /** The hub's latest INFO. */
   #lastInfo: LinkInfo | null = null;
-  /** Our system account is linked to another one there, or by a user who may not do what it takes. */
+  /**
+   * JetStream cannot be extended: the system account is linked to an ordinary account on the hub, or its user lacks permissions.
+   */
   #isBarred = false;
-  /** Of the monotonic clock: when it was linked last, or first dialled. */
+  /** The monotonic time at which the link was last up, or first dialled. */
   #lostMillis: number;
   #isDisposed = false;
 
@@ -98,7 +101,10 @@ export class ConfiguredHub implements Disposable {
     return this.#session?.isRegistered === true;
   }
 
-  /** For so long that streams are to be led by other servers, if that is wanted: one try to come back is waited for. */
+  /**
+   * Whether the link has been down long enough to move stream leaders away, if that is configured. It allows for one reconnect
+   * attempt.
+   */
   get isMissedByStreams(): boolean {
     const { migratesLeaders, migrateDelayMillis } = this.#remote;
     const { sessions, reconnectMillis } = this.#deps;
@@ -106,12 +112,12 @@ export class ConfiguredHub implements Disposable {
     return migratesLeaders && !this.isJoined && millis > 2 * reconnectMillis + migrateDelayMillis;
   }
 
-  /** As far as the hub has told, also when it is not linked just now. */
+  /** Based on the hub's latest INFO, even while the link is down. */
   get extension(): Extension {
     return this.#deps.extensionOf(this.#remote, this.#lastInfo, this.#isBarred);
   }
 
-  /** Who decides about streams here may be known now. */
+  /** Call this when the local JetStream meta group may have become known. */
   checkExtension(): void {
     this.#session?.endIfOutdated();
   }
@@ -120,23 +126,23 @@ export class ConfiguredHub implements Disposable {
     this.#dialler.dial();
   }
 
-  /** TLS or compression are others now. */
+  /** Applies reloaded TLS or compression options. */
   apply(remote: LeafnodeRemote): void {
     this.#remote = remote;
     const session = this.#session;
     if (session?.compression?.apply(compressionOf(remote)) === false) {
-      // They agree anew when it comes back.
+      // Compression is negotiated again on reconnect.
       session.connection.closeFor(closedReason.clientClosed);
     }
   }
 
-  /** Nobody is dialled any more; a link that stands stays. */
+  /** Stops dialling. An open link stays open. */
   [Symbol.dispose](): void {
     this.#isDisposed = true;
     this.#dialler[Symbol.dispose]();
   }
 
-  /** The same, and the link ends. */
+  /** Stops dialling and closes the link. */
   leave(): void {
     this[Symbol.dispose]();
     this.#session?.connection.closeFor(closedReason.clientClosed);
@@ -231,7 +237,7 @@ export class ConfiguredHub implements Disposable {
       serverId: own.serverId,
       name: own.serverName,
       domain: own.domain,
-      // A server outside any cluster is one by itself.
+      // A standalone server uses its own name as the cluster name.
       cluster: own.cluster === "" ? own.serverName : own.cluster,
       isHub: this.#remote.isHub,
       headers: own.headers && hub.headers,
@@ -243,7 +249,7 @@ export class ConfiguredHub implements Disposable {
     };
   }
 
-  /** The configured ones stay; the one in use stays the first. */
+  /** Merges the URLs that the hub advertises. Configured URLs are kept, and the one in use stays first. */
   #learn({ leafnodeUrls, websocketConnectUrls }: LinkInfo): void {
     const urls = isByWebsocket(this.#remote) ? websocketConnectUrls : leafnodeUrls;
     if (this.#remote.ignoresDiscovered || urls.length === 0) {
@@ -262,12 +268,12 @@ export class ConfiguredHub implements Disposable {
   }
 }
 
-/** All addresses are of websockets, or none. */
+/** Either all URLs of a remote are WebSocket URLs, or none is. */
 function isByWebsocket({ urls }: LeafnodeRemote): boolean {
   return urls.some(({ scheme }) => scheme === "ws" || scheme === "wss");
 }
 
-/** Websockets are encrypted before anything else, or not at all. */
+/** Whether TLS starts before anything else is sent. For WebSocket, that is the only way to use TLS. */
 function beginsSecured(remote: LeafnodeRemote): boolean {
   const { tls, urls } = remote;
   return isByWebsocket(remote)
@@ -286,7 +292,7 @@ function encryptionOf(remote: LeafnodeRemote): DialledContext["encryption"] {
 
 export const uncompressed: CompressionOptions = { mode: "off", thresholdsMillis: [] };
 
-/** Servers of the reference compress the frames of websockets, not what is in them: nothing is compressed there but by frames. */
+/** nats-server compresses WebSocket frames, not their content, so link compression is off over WebSocket. */
 function compressionOf(remote: LeafnodeRemote): CompressionOptions {
   return isByWebsocket(remote) ? uncompressed : remote.compression;
 }

@@ -1,5 +1,5 @@
-// Our end of a leaf node's link to a hub that we dialled: it waits for the hub's INFO, says who we are, and obeys what the hub
-// then tells of permissions.
+// Implements the session of a leaf node link that this server dialled: it waits for the hub's INFO, sends CONNECT, and applies
+// the permissions that the hub then sends.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -23,39 +23,39 @@ import {
 import { isClusterName, type LeafnodeDeps, LeafnodeSession } from "./leafnode-session.ts";
 import type { Extension } from "./stream-extension.ts";
 
-/** From CONNECT to the INFO that answers it. */
+/** The time allowed from CONNECT to the INFO that confirms it. */
 const answerMillis = 2000;
-/** Before we come back to a hub that finds us too old. */
+/** The extra delay before reconnecting to a hub that rejected this server's version. */
 const versionPauseMillis = 5000;
 const clusterPauseMillis = 30_000;
-/** One of each kind that servers with one JetStream tell each other, or ask. */
+/** One sample of each kind of subject that servers sharing a JetStream must exchange. */
 const ofServers: readonly string[] = ["$MIDGE.META.a", "$MIDGE.REPLICA.a", "$JS.API.INFO"];
 
 export interface DialledContext {
   readonly remote: LeafnodeRemote;
   readonly account: Account;
   readonly security: DialSecurity;
-  /** What to expect: TLS if the hub asks for it, behind its INFO in any case, or it has come first already. */
+  /** When TLS starts: after INFO if the hub requires it, always after INFO, or not at this stage ("done"). */
   readonly encryption: "as-told" | "always" | "done";
-  /** As it was dialled. */
+  /** The host name that was dialled. */
   readonly host: string;
-  /** What CONNECT says; null, with the reason logged, when the credentials cannot be had. */
+  /** Builds the CONNECT. Logs the reason and returns null if the credentials cannot be read. */
   introduce(hub: LinkInfo): LinkConnect | null;
-  /** Every INFO, the first among them. */
+  /** Called for every INFO, including the first. */
   onHubInfo(hub: LinkInfo): void;
-  /** As of the last INFO. */
+  /** The extension state as of the latest INFO. */
   extension(): Extension;
-  /** The hub's side of the link cannot carry what servers with one JetStream tell each other. */
+  /** Called if the hub's side of the link cannot carry the traffic of a shared JetStream. */
   barred(): void;
   joined(): void;
-  /** How long to stay away at least; 0 is as usual. */
+  /** `pauseMillis` is the minimum delay before reconnecting; with 0, the usual delay applies. */
   ended(pauseMillis: number): void;
 }
 
 export class DialledLeafnode extends LeafnodeSession implements GatedSession {
   readonly #context: DialledContext;
   #hub: LinkInfo | null = null;
-  /** The group that decides about the hub's streams, as it said last; and the one that CONNECT said to extend. "" is none. */
+  /** The hub's meta group according to its latest INFO, and the group that CONNECT asked to extend. "" means none. */
   #hubGroup = "";
   #extendedGroup = "";
   #isSecured: boolean;
@@ -88,7 +88,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     this.connection.closeFor(closedReason.tlsHandshakeError);
   }
 
-  /** The hub speaks first. */
+  /** Sends nothing, because the hub sends its INFO first. */
   greet(): void {
     const { account } = this.#context;
     this.log("notice", `Leafnode connection created for account: ${account.name}`);
@@ -152,7 +152,7 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     );
   }
 
-  /** Only for compression: who we are, CONNECT says. */
+  /** This INFO only negotiates compression. CONNECT identifies the server. */
   #answer(clientId: number): void {
     const compression = this.compression?.advertisedMode ?? "off";
     this.connection.write(linkInfoLine({ ...this.own.info(), clientId, compression }));
@@ -249,7 +249,9 @@ export class DialledLeafnode extends LeafnodeSession implements GatedSession {
     // This end does not authenticate the hub by credentials.
   }
 
-  /** What may cross was agreed on by CONNECT: when it is to be otherwise, the link is made anew. Gives whether it ended. */
+  /**
+   * Closes the link if the JetStream extension agreed in CONNECT is out of date, so that it reconnects. Returns whether it did.
+   */
   endIfOutdated(): boolean {
     const wanted = this.#wantedGroup;
     const isOutdated = this.#hub !== null && wanted !== this.#extendedGroup;

@@ -1,4 +1,5 @@
-// How we prove to a hub who we are: a credentials file or a key signs the hub's nonce; a name and a password may come along.
+// Builds the credentials for connecting to a hub: a signature of its nonce from a credentials file or an nkey, and any user name
+// and password from the URL.
 
 import { decodeNkeySeed, encodePublicNkey } from "../../auth/nkey.ts";
 import { decoratedValues } from "../../base/decorated-text.ts";
@@ -22,7 +23,7 @@ export type HubCredentials = Pick<
 
 const encoder: TextEncoder = new TextEncoder();
 
-/** The refusal holds no secret. */
+/** The error message contains no secrets. */
 export function hubCredentials(
   remote: LeafnodeRemote,
   to: LinkUrl,
@@ -42,7 +43,7 @@ export function hubCredentials(
     : accepted({ ...login, nkey: signed.key, signature: signed.signature });
 }
 
-/** Addresses that a hub tells have no login: they take that of the configured ones. */
+/** URLs advertised by the hub have no credentials, so they use those of a configured URL. */
 function loginOf({ urls }: LeafnodeRemote, to: LinkUrl): HubCredentials {
   const named = to.user === "" ? urls.find((url) => url.user !== "") : to;
   const { user = "", password = "" } = named ?? {};

@@ -1,5 +1,5 @@
-// What the configuration of a leaf node says about extending the JetStream of its hub, and whom it waits for before it decides about
-// streams by itself. How a link is judged, src/links/leafnode/stream-extension.ts knows.
+// Reads from a leaf node's configuration whether it may extend the JetStream of its hub, and which hubs it waits for before
+// bootstrapping its own meta group. stream-extension.ts evaluates individual links.
 
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
@@ -8,18 +8,18 @@ import type { Options } from "../../config/options/options.ts";
 import { isSubset } from "../../subjects/overlap.ts";
 import type { Extension } from "./stream-extension.ts";
 
-/** Without `will_extend` a hub that has never answered is waited for so long: its domain may be another one anyway. */
+/** Without `will_extend`, a hub that has never responded is waited for only this long, because its domain may differ anyway. */
 const hubTimeoutMillis = 10_000;
 
 type Accounts = Pick<AccountRegistry, "system">;
 
-/** Whether it may be one JetStream with a leaf node or a hub, as far as keys of its own have a say. */
+/** Whether this server's own configuration allows it to share a JetStream with a leaf node or hub. */
 export function allowsExtension({ jetStream, defaultJetStreamDomains }: Options): boolean {
   const isDefaultElsewhere = Object.values(defaultJetStreamDomains).includes("");
   return jetStream.extensionHint !== "no_extend" && !isDefaultElsewhere;
 }
 
-/** Those that link the system account. Who does not want to hear what servers of the reference agree by wants no extension. */
+/** The remotes that link the system account. Denying imports of `$NRG.>`, nats-server's Raft traffic, opts out of extension. */
 export function systemRemotes(options: Options, { system }: Accounts): readonly LeafnodeRemote[] {
   const remotes = allowsExtension(options) ? (options.leafnodes?.remotes ?? []) : [];
   return remotes.filter(
@@ -28,7 +28,7 @@ export function systemRemotes(options: Options, { system }: Accounts): readonly 
   );
 }
 
-/** A server that is in no cluster takes part in that of its hub only when it is told to. */
+/** A standalone server joins its hub's JetStream cluster only if it is configured with `will_extend`. */
 export function requiresHub(options: Options, accounts: Accounts): boolean {
   const isWanted = options.jetStream.extensionHint === "will_extend";
   return isWanted && systemRemotes(options, accounts).length > 0;
@@ -39,7 +39,7 @@ export function haveSameHub(one: LeafnodeRemote, other: LeafnodeRemote): boolean
   return other.urls.some((url) => addresses.has(hostAndPort(url)));
 }
 
-/** Whether no group may be founded here because of this hub. */
+/** Whether this hub prevents bootstrapping a local meta group for now. */
 export function isWaitedFor(extension: Extension, options: Options, sinceMillis: number): boolean {
   const keepsWaiting =
     options.jetStream.extensionHint === "will_extend" || sinceMillis < hubTimeoutMillis;

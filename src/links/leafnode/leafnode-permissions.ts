@@ -1,5 +1,5 @@
-// What may go over a leaf node's link, each way: lists of subjects out of users' permissions, of what a hub tells, and of what
-// is denied there in any case. It decides nothing by itself; the fabric does, by these lists.
+// Builds the subject lists that control what may cross a leaf node link in each direction, from user permissions, the hub's INFO
+// and fixed denials. The fabric enforces them for messages.
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { Fields, type JsonObject } from "../../base/decode.ts";
@@ -15,11 +15,11 @@ export interface SubjectLists {
 }
 
 export interface LeafnodePermissions {
-  /** What may come from the other side, and what it may be asked for. */
+  /** The subjects that the peer may send, and on which interest may be advertised to it. */
   readonly incoming: SubjectLists;
-  /** What may be sent there. */
+  /** The subjects that may be sent to the peer. */
   readonly outgoing: SubjectLists;
-  /** The leaf node may answer what the hub sent it, whatever the lists say. */
+  /** Lets the leaf node reply to requests from the hub regardless of the lists. */
   readonly responses: PermissionOptions["responses"];
 }
 
@@ -31,7 +31,7 @@ export const unrestricted: LeafnodePermissions = {
   responses: null,
 };
 
-/** The user's view is that of the other side: what it publishes comes in here. */
+/** The user is the peer, so its publish permissions govern incoming messages. */
 export function permissionsOfUser(options: PermissionOptions | null): LeafnodePermissions {
   return options === null
     ? unrestricted
@@ -42,7 +42,7 @@ export function permissionsOfUser(options: PermissionOptions | null): LeafnodePe
       };
 }
 
-/** As INFO tells a leaf node what it may do. */
+/** Encodes the lists for the INFO sent to a leaf node. */
 export function subjectListsForInfo({ allow, deny }: SubjectLists): JsonObject | null {
   return allow === null && deny.length === 0
     ? null
@@ -67,7 +67,7 @@ export function denying(lists: SubjectLists, more: readonly string[]): SubjectLi
   return more.length === 0 ? lists : { ...lists, deny: [...lists.deny, ...more] };
 }
 
-/** Whether the other side may be asked for a pattern, be it that only a part of it may come. */
+/** Whether interest in a pattern may be advertised to the peer, even if only some of its subjects are allowed. */
 export function mayCome({ incoming }: LeafnodePermissions, pattern: string): boolean {
   const { allow, deny } = incoming;
   return (
@@ -108,7 +108,7 @@ export function fabricPermissions({
   };
 }
 
-/** A queue behind a subject has no meaning between servers; what is no subject at all is left out. */
+/** Drops queue groups, which have no meaning between servers, and skips invalid subjects. */
 function subjectsOf(entries: readonly string[]): readonly string[] {
   return entries.flatMap((entry) => {
     const parsed = parseQueuePattern(entry);

@@ -1,5 +1,5 @@
-// What both ends of a leaf node's link do: they join it to one account, tell who listens there, hold it to its permissions and
-// end it when it is part of a loop. How each proves who it is, the two kinds beside this know.
+// Implements what both ends of a leaf node link share: binding it to one account, advertising interest, enforcing permissions and
+// detecting loops. The subclasses AcceptedLeafnode and DialledLeafnode implement the handshake.
 
 import type { Account } from "../../accounts/account.ts";
 import { isLimitReached } from "../../accounts/limits.ts";
@@ -44,41 +44,41 @@ import {
   type StreamsLinked,
 } from "./streams-at-home.ts";
 
-/** Who dialled waits so long before he comes again. */
+/** The dialling side waits this long before reconnecting after a loop or a permissions violation. */
 const loopPauseMillis = 30_000;
 
-/** Answers that find back by a gateway. */
+/** Replies that are routed back through a gateway. */
 const acrossGateways = "_GR_.>";
 
-/** Servers ask for these whatever their lists say: loops are found, and answers find back, by them. */
+/** Servers subscribe to these regardless of permissions, for loop detection and gateway replies. */
 const askedByAll = /^(?:\$LDS|_GR_|\$GR)\./;
 
-/** The reference up to 2.15.1 takes these to be allowed by any list: they are dropped, and its link stays. */
+/** nats-server up to 2.15.1 treats these subjects as always allowed, so a violation is dropped without closing the link. */
 const mqttPrefix = "$MQTT.";
 
 const encoder: TextEncoder = new TextEncoder();
 
 export interface LeafnodeDeps extends LinkDeps {
   readonly leafnodes: Leafnodes;
-  /** What this server says of itself to leaf nodes and hubs; what concerns one link is filled in. */
+  /** The INFO that this server sends to leaf nodes and hubs. The session adds the per-link fields. */
   info(): LinkInfo;
   isSystemAccount(account: Account): boolean;
   streamsOf(account: Account): StreamsLinked;
-  /** Answers go to other clusters from here. */
+  /** Whether this server has gateways, and so may route replies to other clusters. */
   readonly hasGateways: boolean;
   /** The server may have routes, so it may be one of several that are linked to the same hub. */
   readonly isClustered: boolean;
-  /** A link of the account stands. */
+  /** Called when a link has joined its account. */
   joined(session: LeafnodeSession): void;
   left(session: LeafnodeSession): void;
 }
 
-/** It stands as one word in lines to routes. */
+/** A cluster name must be a single word, because it appears in route protocol lines. */
 export function isClusterName(name: string): boolean {
   return !/[ \t\r\n]/.test(name);
 }
 
-/** What is known when a link is joined to its account. */
+/** The negotiated properties of a link when it joins its account. */
 export interface JoiningDetails {
   readonly permissions: LeafnodePermissions;
   readonly headers: boolean;
@@ -91,14 +91,14 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   readonly countsAgainst = "maxLeafnodes";
   readonly isOpenToAll = false;
   protected readonly admission: Admission;
-  /** The other server's, "" as long as it is not known. */
+  /** The peer's cluster name, or "" until it is known. */
   remoteCluster = "";
   remoteDomain = "";
   remoteAccount = "";
-  /** Null: it does not say. */
+  /** Whether the peer has JetStream. Null if it does not say. */
   protected hasStreamsBeyond: boolean | null = null;
   protected extension: Extension = "apart";
-  /** The other side is our hub. */
+  /** The peer is this server's hub. */
   isSpoke = false;
   isIsolated = false;
   permissions: LeafnodePermissions = unrestricted;
@@ -109,11 +109,11 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   #imports: LinkImports | null = null;
   /** See `LinkOptions.importGroup`. Empty for none. */
   #importGroup = "";
-  /** With what is denied in any case. */
+  /** `permissions` plus the denials that always apply. */
   #inForce: LeafnodePermissions = unrestricted;
   protected readonly own: LeafnodeDeps;
   #permissionsRef: PermissionsRef = noPermissions;
-  /** As who dialled introduced itself. */
+  /** The details from the dialling side's CONNECT. */
   protected introduction: Partial<Requester> = {};
   #requester: Requester | null = null;
   #requesterRoundTrip = 0;
@@ -173,10 +173,10 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return { ...super.record(), kind: "Leafnode" };
   }
 
-  /** The slot speaks the link grammar from the beginning. */
+  /** The slot parses the link protocol from the start. */
   #openLink(): void {
     const { fabric } = this.deps.broker;
-    // It stands as one word in lines to routes.
+    // The name must be a single word in route protocol lines.
     const name = this.remoteName.replace(/[ \t\r\n]/g, "_");
     fabric.links.open(this.connection.slot, {
       kind: this.isSpoke ? linkKind.hub : linkKind.leaf,
@@ -189,7 +189,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     });
   }
 
-  /** Messages pass from now on, and the other side is told who listens here. */
+  /** Binds the link to its account. From now on messages flow and local interest is advertised to the peer. */
   protected join(
     account: Account,
     { permissions, headers, protocol, isIsolated }: JoiningDetails,
@@ -250,7 +250,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return this.peerNegotiatesImports && link !== undefined ? link.remoteAccount : null;
   }
 
-  /** This link may carry the exporting account of their imports. */
+  /** This link may carry the exporting account of an import on one of the sibling links. */
   #renegotiateOthers(): void {
     for (const other of this.isDialled ? this.#siblings : []) {
       other.#imports?.negotiate();
@@ -262,7 +262,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     return { domain: this.remoteDomain, areThere: this.hasStreamsBeyond, extension };
   }
 
-  /** What the other side must not send of streams, be it that it takes both for one. */
+  /** The JetStream subjects that the peer must not send, even if it assumes that both sides share a JetStream. */
   protected keptBeyond(account: Account): readonly string[] {
     const streams = this.own.streamsOf(account);
     return streams.isSystem ? deniedBothWays(streams, this.#streamsBeyond) : [];
@@ -273,7 +273,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     const streams = this.own.streamsOf(account);
     const beyond = this.#streamsBeyond;
     const both = deniedBothWays(streams, beyond);
-    // One's own loop subject is handed up by being denied.
+    // Denying the server's own loop subject makes the fabric pass interest in it to `onLine`.
     const loop = this.own.leafnodes.loopSubjectOf(account);
     this.#inForce = {
       responses,
@@ -316,7 +316,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     }
   }
 
-  /** What the other side says of itself who asks is not believed: it is the link that asks. */
+  /** The link itself is reported as the requester, because the peer's claims about the requester are not trusted. */
   override get requester(): Requester | null {
     const { account, connection } = this;
     const { roundTripMillis } = connection;
@@ -348,7 +348,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.connection.write(encoder.encode(`${line}\r\n`));
   }
 
-  // --- what the other side wants
+  // --- the peer's interest
 
   protected onLine(line: string): boolean {
     if (this.#imports !== null && isImportLine(line)) {
@@ -370,7 +370,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     } else if (this.#isForbiddenInterest(subject)) {
       this.#violate("Subscription", subject);
     } else if (!this.keptBeyond(this.account).some((kept) => isSubset(subject, kept))) {
-      // Otherwise servers that decide about other streams would look as if they could be reached.
+      // Interest in denied JetStream subjects is ignored, or the servers of another meta group would appear reachable.
       const { index } = this.account;
       const link = this.connection.slot;
       const interest = { link, account: index, subject, queue, cluster: "" };
@@ -393,7 +393,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     this.end(violation.authorization);
   }
 
-  /** The system account asks for all others: their requests to streams go that way. */
+  /** The system account is exempt, because it relays the JetStream requests of all other accounts. */
   protected override sanitized(message: LinkMessage, account: Account): LinkMessage {
     return message.reply === "" || this.own.isSystemAccount(account)
       ? message
@@ -433,7 +433,7 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
   }
 
   protected override onDenied(subject: string): void {
-    // A hub has told what it may be sent; a spoke only drops the rest.
+    // A hub has advertised what it may be sent, so it treats this as a violation. A spoke only drops the message.
     if (!this.isSpoke) {
       this.#violate("Publish", subject);
     }
@@ -462,9 +462,9 @@ export abstract class LeafnodeSession extends LinkSession implements AdmittedSes
     }
   }
 
-  /** There is no sense in coming back sooner. */
+  /** Sets the minimum delay before reconnecting. */
   protected onRefusing(_pauseMillis: number): void {
-    // Who came in by himself decides that himself.
+    // On an accepted link, the peer decides when to reconnect.
   }
 
   protected onError(text: string): void {

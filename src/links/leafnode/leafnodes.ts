@@ -1,5 +1,4 @@
-// The leaf nodes' links that stand, in both directions: who is joined to which account, and by which subject each account finds
-// out that its links form a loop.
+// Tracks the established leaf node links, accepted and dialled, and each account's loop detection subject.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Random } from "../../ports/random.ts";
@@ -46,7 +45,7 @@ export class Leafnodes {
     return count;
   }
 
-  /** An earlier link that came in from the same server for the same accounts: that one is dead, or configured twice. */
+  /** Finds an earlier accepted link from the same server for the same accounts. Such a link is dead or configured twice. */
   twinOf(session: LeafnodeSession): LeafnodeSession | null {
     for (const other of this.#joined) {
       const isTwin =
@@ -63,7 +62,7 @@ export class Leafnodes {
     return null;
   }
 
-  /** Whether the server, or its cluster, that a link of this account was dialled to is below us already. */
+  /** Whether the dialled server, or its cluster, is already connected to this account as a spoke, which would form a loop. */
   isBelow({ remoteCluster, remoteName }: LeafnodeSession, account: Account): boolean {
     return [...this.#joined].some(
       (other) =>
@@ -74,7 +73,7 @@ export class Leafnodes {
     );
   }
 
-  /** Told to all leaf nodes and hubs of the account: who hears his own has a loop. */
+  /** The subject advertised on all leaf node links of the account. A server that receives its own has found a loop. */
   loopSubjectOf(account: Account): string {
     let subject = this.#loopSubjects.get(account);
     if (subject === undefined) {

@@ -1,22 +1,22 @@
-// Whether a leaf node's streams belong to the JetStream of its hub: then the hub's servers decide about them, and clients of both
-// sides see all. The leaf node judges that, since it knows both sides, and says it in CONNECT.
+// Decides whether a leaf node extends the JetStream of its hub. If it does, the hub's meta group manages its streams, and clients
+// on both sides see all streams. The leaf node decides, because it knows both sides, and announces the result in CONNECT.
 
 import type { LinkInfo } from "../link-info.ts";
 
-/** "unknown": the hub has not spoken yet. "coming": it has yet to find out who decides there. */
+/** "unknown": no INFO from the hub yet. "coming": the hub does not know its meta group yet. */
 export type Extension = "unknown" | "coming" | "extended" | "apart";
 
 export interface OwnStreams {
-  /** Its configuration links the system account, and has nothing against it. */
+  /** The configuration links the system account and does not forbid extension. */
   readonly mayExtend: boolean;
   readonly domain: string;
-  /** The group of servers that decides about them; "" is none yet. */
+  /** The ID of the local meta group; "" if there is none yet. */
   readonly group: string;
 }
 
 /**
- * Two groups are never merged: who has one extends only that. `leadsToSystem`: the link is that of the system account, or goes to
- * the same hub.
+ * Two meta groups are never merged, so a server that already has one extends only that group. `leadsToSystem` is true for the
+ * system account's link and for other links to the same hub.
  */
 export function extensionOf(
   own: OwnStreams,

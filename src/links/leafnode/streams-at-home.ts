@@ -1,30 +1,30 @@
-// Streams have one home: what concerns them crosses a leaf node's link only by the name of their domain. Where one side has
-// none and says that it is of the other's domain, or the leaf node extends the JetStream of its hub, clients use those of the other:
-// they ask by way of the system account.
+// Determines which JetStream subjects may cross a leaf node link. Normally only requests that name a domain do. If one side has
+// no JetStream but names the other's domain, or the leaf node extends its hub's JetStream, clients use the other side's streams
+// through requests relayed in the system account.
 
 import type { Extension } from "./stream-extension.ts";
 
-/** Requests to streams, and what key-value and object stores keep. */
+/** JetStream API requests, and the subjects of key-value and object stores. */
 const ofAccounts: readonly string[] = ["$JS.API.>", "$KV.>", "$OBJ.>"];
-/** Servers of one cluster agree on their streams by these. */
+/** The subjects on which the servers of a JetStream cluster coordinate. */
 const ofClusters: readonly string[] = ["$JSC.>", "$NRG.>", "$MIDGE.>"];
 
 export interface StreamsLinked {
   readonly isSystem: boolean;
-  /** The account has its streams on the other side, which knows no domain. */
+  /** The account uses the peer's JetStream, which has no domain. */
   readonly areThere: boolean;
-  /** Of this server, which may be without streams; "" is none. */
+  /** This server's domain, which may be set without JetStream; "" if there is none. */
   readonly domain: string;
   readonly areHere: boolean;
-  /** The configuration lets those of one domain be used on both sides. */
+  /** The configuration allows both sides to share the streams of one domain. */
   readonly maybeShared: boolean;
-  /** Requests that go by way of the system account. */
+  /** The requests that are relayed through the system account. */
   readonly relayed: readonly string[];
 }
 
 export interface RemoteStreams {
   readonly domain: string;
-  /** Null: it does not say. */
+  /** Whether the peer has JetStream. Null if it does not say. */
   readonly areThere: boolean | null;
   readonly extension: Extension;
 }
@@ -38,12 +38,12 @@ export function areShared(own: StreamsLinked, beyond: RemoteStreams): boolean {
   );
 }
 
-/** Of shared streams: the other side has none. */
+/** For shared streams: whether they are all on this side, because the peer has no JetStream. */
 function keepsAll({ areHere }: StreamsLinked, { extension }: RemoteStreams): boolean {
   return areHere && extension !== "extended";
 }
 
-/** What neither side may send to the other. */
+/** The subjects that neither side may send to the other. */
 export function deniedBothWays(own: StreamsLinked, beyond: RemoteStreams): readonly string[] {
   const isShared = areShared(own, beyond);
   if (own.isSystem) {
@@ -53,7 +53,7 @@ export function deniedBothWays(own: StreamsLinked, beyond: RemoteStreams): reado
   return own.areThere ? [] : isShared ? own.relayed : ofAccounts;
 }
 
-/** What only this side may not send: our own domain is nowhere else. */
+/** The subjects that only this side may not send, because its own domain is served nowhere else. */
 export function deniedOutgoing(own: StreamsLinked, beyond: RemoteStreams): readonly string[] {
   const { domain, areHere, areThere } = own;
   if (areShared(own, beyond)) {

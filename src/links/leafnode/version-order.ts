@@ -1,8 +1,8 @@
-// Versions of servers, as far as one asks whether another is new enough.
+// Compares server versions, for the minimum version check of leaf nodes.
 
 const form = /^v?(\d+)\.(\d+)\.(\d+)/;
 
-/** What is no version is older than any. */
+/** A malformed version is older than any valid one. */
 export function isOlder(version: string, than: string): boolean {
   const [one, other] = [version, than].map((text) => form.exec(text)?.slice(1).map(Number) ?? []);
   for (let part = 0; part < 3; part++) {

@@ -1,5 +1,5 @@
-// What the cluster is called. A server that was not told makes a name up, and gives it up for that of another: a configured
-// one, or of two made up the one that sorts later. So all agree, whoever meets whom first.
+// Holds the cluster name. A server without a configured name generates one, and gives it up for a peer's configured name or for a
+// generated one that sorts later. All servers therefore agree, in whatever order they connect.
 
 import type { Options } from "../../config/options/options.ts";
 import type { Random } from "../../ports/random.ts";
@@ -10,7 +10,7 @@ const madeUpLength = 22;
 export class ClusterName {
   /** "" without a cluster. */
   text: string;
-  /** Made up, or taken over from somebody. */
+  /** The name was generated, or adopted from another server. */
   isDynamic: boolean;
 
   constructor(configured: string | null, hasCluster: boolean, random: Random) {
@@ -18,13 +18,13 @@ export class ClusterName {
     this.text = configured ?? (hasCluster ? madeUp(random) : "");
   }
 
-  /** Whether this server goes by their name from now on; else they must go by ours, or stay away. */
+  /** Whether this server adopts the peer's name. Otherwise the peer must adopt this one or be rejected. */
   yieldsTo(text: string, isDynamic: boolean): boolean {
     return this.isDynamic && (!isDynamic || this.text < text);
   }
 }
 
-/** A leaf node outside any cluster is one by itself, with its own name. Null: it has another, or none. */
+/** A standalone leaf node uses its server name as its cluster name. Returns null for any other server. */
 export function clusterOfLeafnode(
   { cluster, clusterName, leafnodes }: Options,
   serverName: string,

@@ -1,4 +1,4 @@
-// One URL of `cluster.routes` and the addresses that it resolves to. A host name may stand for many servers, as a
+// Represents one URL of `cluster.routes` and the addresses that it resolves to. A host name may stand for many servers, as a
 // Kubernetes headless service does, and its addresses change, so the name is resolved repeatedly.
 
 import type { NetworkError } from "../../base/server-error.ts";

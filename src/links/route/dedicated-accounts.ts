@@ -1,5 +1,5 @@
-// Which accounts have connections of their own to the other servers: the system account, those of the configuration, and
-// those to which another server gave some while it ran.
+// Tracks the accounts that have dedicated routes: the system account, the configured ones, and those that another server gave
+// dedicated routes at run time.
 
 import type { Account } from "../../accounts/account.ts";
 import type { AccountRegistry } from "../../accounts/account-registry.ts";
@@ -22,7 +22,7 @@ export class DedicatedAccounts {
     this.#deps = deps;
   }
 
-  /** None without a pool. */
+  /** Empty if route pooling is disabled. */
   get names(): readonly string[] {
     const { accounts, options } = this.#deps;
     const { poolSize, accounts: configured } = options();
@@ -35,7 +35,7 @@ export class DedicatedAccounts {
     return this.names.includes(name);
   }
 
-  /** As configured now. */
+  /** Resets the set to the current configuration. */
   apply(): void {
     this.#moved.clear();
     for (const account of this.#deps.accounts.all) {
@@ -45,7 +45,7 @@ export class DedicatedAccounts {
     }
   }
 
-  /** From now on it has some; what others told of it over the shared ones counts no more. */
+  /** Gives an account dedicated routes, and removes the interest received for it over the shared ones. */
   move(name: string, shared: readonly RouteSession[]): void {
     const { accounts, fabric } = this.#deps;
     this.#moved.add(name);
@@ -64,7 +64,7 @@ export class DedicatedAccounts {
   }
 }
 
-/** Has another server do the same. */
+/** Builds the INFO that asks another server to give the account a dedicated route too. */
 export function requestToMove(account: string, own: LinkInfo, id: string): LinkInfo {
   const { host, port, version, go, maxPayload, routePoolSize } = own;
   const said = { host, port, version, go, maxPayload, routePoolSize };

@@ -1,4 +1,5 @@
-// How servers tell each other of a new one: whom it is told, with which word on telling others, and where it can be dialled.
+// Implements route gossip: whether a new server is announced to the others, with which gossip mode, and at which address it can
+// be dialled.
 
 import { isAnyAddress } from "../../base/reachable-address.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";
@@ -8,15 +9,15 @@ import type { RouteSession } from "./route-session.ts";
 
 /** `gossipMode` of an INFO. */
 export const gossipMode = {
-  /** Who is told dials, and tells nobody. */
+  /** The recipient dials the server and does not announce it further. */
   normal: 0,
-  /** Nobody else must be told. */
+  /** The server must not be announced to any other. */
   silent: 1,
-  /** Whoever dials tells others, although it learned of the server this way. */
+  /** The recipient announces the server further, although it learned of it by gossip. */
   passedOn: 2,
 } as const;
 
-/** Whether others are told of a server whose connection was just made. */
+/** Whether a server that has just connected is announced to the others. */
 export function isGossiped({ dialTarget }: RouteSession, info: LinkInfo): boolean {
   const isLearned = dialTarget !== null && !dialTarget.isConfigured;
   return (
@@ -25,7 +26,7 @@ export function isGossiped({ dialTarget }: RouteSession, info: LinkInfo): boolea
   );
 }
 
-/** The announcement of the server behind `newcomer`. `isReportedConfigured`: the recipient is at a configured route. */
+/** The announcement of the server behind `added`. `isReportedConfigured` is true if the recipient is at a configured route. */
 export function gossipOf(
   added: RouteSession,
   info: LinkInfo,
@@ -67,7 +68,7 @@ export function directAddress(
   return advertised ?? { host: isUsable ? host : connection.host, port };
 }
 
-/** Whether the configuration names this server already, by what it calls itself or where others see it. */
+/** Whether a configured route already names this server, by its own host name or by the address at which others see it. */
 export function isAmong(
   routes: readonly LinkUrl[],
   { host, port }: LinkInfo,

@@ -1,5 +1,5 @@
-// The addresses that this server dials routes at: those of the configuration, and those learned from other servers.
-// After every change of the mesh, `update` makes each target dial the connections that are missing.
+// Manages the addresses at which this server dials routes: the configured ones and those learned from other servers. After every
+// change of the mesh, `update` makes each target dial the connections that are missing.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import { hostAndPort } from "../../config/options/link-url.ts";

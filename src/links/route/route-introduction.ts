@@ -1,4 +1,5 @@
-// Who dials says who it is, and which cluster it belongs to; who is dialled judges it. The rest is the mesh's.
+// Builds the CONNECT of a dialled route, and checks the credentials and cluster name of an accepted one. RouteMesh handles
+// everything after that.
 
 import type { PeerCertificate } from "../../ports/tls.ts";
 import { closedReason } from "../../protocol/closed-reason.ts";
@@ -10,14 +11,14 @@ import type { ClusterName } from "./cluster-name.ts";
 import type { RouteSession } from "./route-session.ts";
 import type { RouteDialTarget } from "./route-target.ts";
 
-/** In no name that is configured either. */
+/** Whitespace is not allowed in configured cluster names either. */
 const hasWhitespace = /\s/;
 
 export interface IntroductionDeps {
   readonly name: ClusterName;
-  /** What this server tells others of itself. */
+  /** The INFO that this server sends. */
   readonly ownInfo: () => LinkInfo;
-  /** Whether somebody who dialled may come in. */
+  /** Authenticates an inbound route. */
   readonly isWelcome: (
     connect: LinkConnect,
     certificate: PeerCertificate | null,
@@ -27,7 +28,7 @@ export interface IntroductionDeps {
 
 export class RouteIntroduction {
   readonly #deps: IntroductionDeps;
-  /** Ends connections to all servers but one. */
+  /** Closes the routes to all servers except the given one. */
   readonly #closeOthers: (serverId: string) => void;
 
   constructor(deps: IntroductionDeps, closeOthers: (serverId: string) => void) {
@@ -35,7 +36,7 @@ export class RouteIntroduction {
     this.#closeOthers = closeOthers;
   }
 
-  /** What is said first to a server that is dialled. */
+  /** The CONNECT to send to a dialled server. */
   connectTo({ url }: RouteDialTarget): LinkConnect {
     const { name, ownInfo } = this.#deps;
     const { serverId, headers, tlsRequired } = ownInfo();
@@ -86,7 +87,7 @@ export class RouteIntroduction {
     }
   }
 
-  /** Where this server goes by another name from now on, those that do not know it yet must come again. */
+  /** If this server adopts the peer's cluster name, its other routes are closed so that they reconnect and learn it. */
   agreesOnName(theirs: string, isDynamic: boolean, serverId: string): boolean {
     const { name, onNameChanged } = this.#deps;
     if (theirs === name.text) {

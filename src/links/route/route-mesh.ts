@@ -1,5 +1,5 @@
-// The routes of this server: which servers of the cluster it is connected to, and over which connections. It admits
-// connections, resolves duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
+// Tracks which servers of the cluster this server has routes to, and over which connections. It admits connections, resolves
+// duplicates, and tells RouteDials what is missing. The sessions own the wire protocol.
 
 import type { Account } from "../../accounts/account.ts";
 import { byteTextOf } from "../../base/byte-text.ts";
@@ -37,7 +37,7 @@ const listedServerDelayMillis = 200;
 /** A server that dialled this one gets this long to dial the rest of its connections. */
 const stalledPoolMillis = 1000;
 const requestIdBytes = 11;
-/** Connections to one server, whatever it asks for. */
+/** The maximum pool size for one server, regardless of what it requests. */
 const maxPoolSize = 256;
 
 export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
@@ -47,15 +47,15 @@ export interface MeshDeps extends IntroductionDeps, DedicatedAccountsDeps {
   /** True if the address is this server's route listener itself, not a proxy in front of it. */
   readonly isOwnListener: (host: string, port: number) => boolean;
   readonly interest: UndecidedInterest;
-  /** What may come and go over a route. */
+  /** The slot options that enforce the route permissions. */
   readonly slotOptions: () => Partial<SlotOptions>;
-  /** One that tokens define may come some time after this. */
+  /** Requests an account. One that is defined by a JWT may be loaded some time later. */
   readonly wantAccount: (name: string) => void;
-  /** Other servers came or went, or clients shall not go there any more. */
+  /** Called when a server has joined, left or entered lame duck mode. */
   readonly onServersChanged: () => void;
-  /** By which answers across gateways find a server of this cluster. */
+  /** The hash that routes gateway replies to a server of this cluster. */
   readonly hashOf: (serverId: string) => string;
-  /** A server tells of another cluster. False: there are no gateways here. */
+  /** Handles gossip about another cluster. Returns false if this server has no gateway configuration. */
   readonly onGateway: (info: LinkInfo) => boolean;
 }
 
@@ -87,12 +87,12 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     return [...this.#servers.values()].flatMap(({ routes }) => routes);
   }
 
-  /** 0: one connection for everything. */
+  /** 0 means no pooling: one connection carries all accounts. */
   get #poolSize(): number {
     return Math.max(0, this.#deps.options().poolSize);
   }
 
-  // --- what is missing
+  // --- missing connections
 
   get routedIds(): readonly string[] {
     return [...this.#servers.keys()];
@@ -208,7 +208,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#deps.dials.learn({ ...server, url: { ...server.url, user, password } }, mode);
   }
 
-  // --- introductions
+  // --- handshake
 
   greetingFor({ dialTarget, compression }: RouteSession): LinkInfo {
     const { account = "", gossipMode: mode = gossipMode.normal } = dialTarget ?? {};
@@ -225,14 +225,14 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#introduction.authenticate(route, connect);
   }
 
-  /** The dialling side sends its INFO when it has chosen the connection's place. */
+  /** The dialling side sends its INFO after it has chosen the connection's pool index. */
   #greetLate(route: RouteSession, routePoolIndex: number): void {
     if (route.isDialled) {
       route.sendInfo({ ...this.greetingFor(route), routePoolIndex });
     }
   }
 
-  // --- a place for each
+  // --- assigning connections to the pool
 
   join(route: RouteSession, info: LinkInfo): void {
     route.info = info;
@@ -311,7 +311,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     return supersedes(route, other, this.#deps.ownInfo());
   }
 
-  /** Names are unique: who had this one before has most likely ended, perhaps without a word. */
+  /** Server names are unique, so an earlier server with this name has probably stopped, perhaps without closing its routes. */
   #checkPreviousServer({ serverId, serverName }: LinkInfo): void {
     for (const { info, routes } of this.#servers.values()) {
       if (info.serverName === serverName && info.serverId !== serverId) {
@@ -368,7 +368,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#update();
   }
 
-  /** `kept` is the connection that has the place. If the other server dialled again, it may have lost that one. */
+  /** `kept` is the connection that holds the pool index. If the other server dialled again, it may have lost that one. */
   #closeSurplus(route: RouteSession, kept: RouteSession | undefined): void {
     route.log("debug", `Detected duplicate remote route ${goQuote(route.info.serverId)}`);
     if (route.isDialled) {
@@ -430,7 +430,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
         this.#deps.onServersChanged();
       }
     } else {
-      // What it lets others ask for may be more than it was.
+      // The peer's permissions may have widened, so advertise all interest again.
       route.info = { ...route.info, import: info.import, export: info.export };
       route.sendInterest();
     }
@@ -454,7 +454,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     }
   }
 
-  /** Of the server behind a new connection. */
+  /** Announces the server of a new connection to the other servers. */
   #gossipToOthers(added: RouteSession, info: LinkInfo): void {
     if (!isGossiped(added, info)) {
       return;
@@ -476,21 +476,21 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     }
   }
 
-  /** Connections that accounts share where others have their own. */
+  /** The shared pool connections, which do not carry accounts that have dedicated routes. */
   get #pooled(): readonly RouteSession[] {
     return this.routes.filter(({ poolIndex }) => poolIndex?.account === null && !poolIndex.isOnly);
   }
 
-  // --- what changes while it runs
+  // --- lame duck mode and reloads
 
-  /** Clients shall go elsewhere, also those of the other servers. */
+  /** Announces lame duck mode, so that the other servers stop advertising this one to clients. */
   leave(): void {
     for (const { shared } of this.#servers.values()) {
       shared[0]?.sendInfo({ ...this.#deps.ownInfo(), lameDuckMode: true });
     }
   }
 
-  /** Accounts have connections of their own now; the other servers are asked to do the same. */
+  /** Gives these accounts dedicated routes, and asks the other servers to do the same. */
   giveOwn(accounts: readonly string[]): void {
     const id = this.#deps.random.bytes(requestIdBytes).toHex();
     for (const account of accounts) {
@@ -504,13 +504,13 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#update();
   }
 
-  /** What was agreed on when they were made holds no more: all connections are made anew. */
+  /** Closes all routes so that they reconnect, because the options negotiated for them have changed. */
   renew(): void {
     this.#dedicated.apply();
     this.#closeAll(closedReason.routeRemoved, () => true);
   }
 
-  /** JetStream may have been switched on here: who has it too must come again, and is refused. */
+  /** JetStream may have been enabled here. Closes the routes whose peers now conflict; they are rejected when they reconnect. */
   checkStoreConflicts(): void {
     if (this.#servers.size > 0) {
       const own = this.#deps.ownInfo();
@@ -532,14 +532,14 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     }
   }
 
-  // --- accounts come and go
+  // --- accounts being opened and closed
 
   onAccountOpened(account: Account): void {
     const { fabric, interest } = this.#deps;
     const isApart = this.#dedicated.has(account);
     fabric.links.setApart(account.index, isApart);
     for (const { connection } of interest.opened(account, byteTextOf(account.name))) {
-      // It told more than could be kept, and must tell it again.
+      // The peer sent more interest than could be buffered, so it must reconnect and send it again.
       connection.closeFor(closedReason.routeRemoved);
     }
     if (isApart) {
@@ -553,7 +553,7 @@ export class RouteMesh implements RouteManager, MeshView, AccountListener, Dispo
     this.#deps.interest.closing(account, byteTextOf(account.name), routeAt);
   }
 
-  // --- the end
+  // --- closing
 
   left(route: RouteSession): void {
     this.#deps.interest.forget(route);
@@ -599,7 +599,7 @@ function isIndirect(route: RouteSession, info: LinkInfo): boolean {
   return direct.port !== port || (isAddress(direct.host) && direct.host !== (ip ?? host));
 }
 
-/** Who dialled says which place a connection has. */
+/** Validates the pool index, which only the dialling side may choose. */
 function poolIndexError(route: RouteSession, server: RoutedServer, info: LinkInfo): string | null {
   const { routePoolIndex: index } = info;
   if (!server.hasPool) {

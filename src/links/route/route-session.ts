@@ -1,5 +1,5 @@
-// One connection to another server of the cluster, from CONNECT and INFO to its end. Which connections there are, and
-// whether one more may be, its keeper knows.
+// Implements the protocol of one route connection, from CONNECT and INFO to its close. The RouteManager decides which connections
+// exist and whether another is accepted.
 
 import type { Account } from "../../accounts/account.ts";
 import type { Connection } from "../../broker/connection/connection.ts";
@@ -12,40 +12,40 @@ import { emptyLinkInfo, type LinkInfo, linkInfoLine } from "../link-info.ts";
 import { type LinkDeps, LinkSession, type LinkTiming } from "../link-session.ts";
 import type { RouteDialTarget } from "./route-target.ts";
 
-/** For an answer of a server that may have lost the connection without a word. */
+/** The time allowed for a PONG from a server that may have lost the connection without closing it. */
 const livenessTimeoutMillis = 2000;
 
-/** Who keeps the routes of this server. */
+/** Manages the routes of this server. */
 export interface RouteManager {
-  /** What is said first to a server that is dialled. */
+  /** The CONNECT to send to a dialled server. */
   connectTo(dialTarget: RouteDialTarget): LinkConnect;
-  /** What this server says of itself. */
+  /** The INFO that this server sends. */
   greetingFor(route: RouteSession): LinkInfo;
-  /** Somebody dialled and says who it is. It may end the connection. */
+  /** Handles the CONNECT of an inbound connection. May close the connection. */
   introduced(route: RouteSession, connect: LinkConnect): void;
-  /** The first INFO: the connection gets its place, or ends. */
+  /** Handles the first INFO by assigning the connection to the pool or closing it. */
   join(route: RouteSession, info: LinkInfo): void;
-  /** Any later one. */
+  /** Handles every later INFO. */
   onInfo(route: RouteSession, info: LinkInfo): void;
-  /** The other side answered since it has its place: it takes us for who we are. */
+  /** Called on the first PONG after admission, which shows that the peer has accepted the connection too. */
   proven(route: RouteSession): void;
-  /** Interest that the fabric leaves to us. False: it is no such line. */
+  /** Handles an interest line that the fabric did not. Returns false if the line is not about interest. */
   interest(route: RouteSession, line: string): boolean;
   left(route: RouteSession): void;
 }
 
-/** Where a connection stands among those to the same server. */
+/** The position of a connection among those to the same server. */
 export interface RoutePoolSlot {
-  /** Among those that all accounts share; -1 is one for an account alone. */
+  /** The index in the shared pool; -1 for a dedicated route. */
   readonly index: number;
-  /** The accounts that it is told of. Null: none fall to it. */
+  /** The share of accounts whose interest is advertised on this connection. Null if none is assigned to it. */
   readonly share: AccountShare | null;
-  /** Whose it is alone. */
+  /** The account of a dedicated route. */
   readonly account: Account | null;
-  /** The other server has no other connection with this one, for whatever account. */
+  /** This is the only connection to the other server, and carries all accounts. */
   readonly isOnly: boolean;
   readonly slotOptions: Partial<SlotOptions>;
-  /** By which answers across gateways find the other server. */
+  /** The hash that routes gateway replies to the other server. */
   readonly hash: string;
 }
 
@@ -55,9 +55,9 @@ export class RouteSession extends LinkSession {
   readonly dialTarget: RouteDialTarget | null;
   /** It was closed because another connection serves the same purpose, or because it led back to this server. */
   isSurplus = false;
-  /** As they are configured the two cannot be in one cluster. */
+  /** The two servers cannot be in one cluster as they are configured. */
   isIncompatible = false;
-  /** What the other server said first of itself, and of its permissions last. */
+  /** The other server's first INFO, with its latest permissions. */
   info: LinkInfo = emptyLinkInfo;
   poolIndex: RoutePoolSlot | null = null;
   /** When the other server first answered a PING, which shows that it has admitted the connection too. */
@@ -118,7 +118,7 @@ export class RouteSession extends LinkSession {
     this.deps.broker.fabric.links.open(this.connection.slot, options);
   }
 
-  /** From now on messages pass, and the other server is told who listens here. */
+  /** From now on messages flow and local interest is advertised to the other server. */
   admit(info: LinkInfo, poolIndex: RoutePoolSlot): void {
     this.info = info;
     this.poolIndex = poolIndex;
@@ -135,7 +135,7 @@ export class RouteSession extends LinkSession {
     this.ping();
   }
 
-  /** All that stands here, and every change from now on. */
+  /** Advertises all current interest, and every change from now on. */
   sendInterest(): void {
     const share = this.poolIndex?.share ?? null;
     if (share !== null) {
@@ -164,13 +164,13 @@ export class RouteSession extends LinkSession {
     }
   }
 
-  /** Who it says it is, it is not. */
+  /** Closes the connection with an authentication error. */
   refuse(): void {
     this.log("error", "authentication error");
     this.end(violation.authorization);
   }
 
-  /** For the log and the other server. */
+  /** Logs `text`, sends it to the other server, and closes. */
   reject(text: string, reason: ClosedReason = closedReason.protocolViolation): void {
     this.log("error", text);
     this.endWith(text, reason);
@@ -185,7 +185,7 @@ export class RouteSession extends LinkSession {
     this.connection.closeFor(closedReason.parseError);
   }
 
-  /** The other side acts as if this connection were gone: it ends unless an answer comes soon. */
+  /** Used when the peer acts as if this connection were gone. Closes it unless a PONG arrives soon. */
   checkLiveness(): void {
     if (!this.#isCheckingLiveness && !this.connection.isHeld) {
       this.#isCheckingLiveness = true;
@@ -214,7 +214,7 @@ export class RouteSession extends LinkSession {
     this.#manager.left(this);
   }
 
-  /** Public for its keeper. */
+  /** Public so that the manager can use it. */
   override log(level: "error" | "warn" | "notice" | "debug", text: string): void {
     super.log(level, text);
   }

@@ -1,5 +1,5 @@
-// One address that routes are dialled at. It remembers which server answered there, detects load balancers, and runs one
-// dialler for each connection that is missing. RouteDials decides which targets exist.
+// Represents one address at which routes are dialled. It remembers which server answered there, detects load balancers, and runs
+// one dialler for each connection that is missing. RouteDials decides which targets exist.
 
 import type { NetworkError } from "../../base/server-error.ts";
 import type { LinkUrl } from "../../config/options/link-options.ts";

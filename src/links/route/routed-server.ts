@@ -1,5 +1,5 @@
-// Another server of the cluster with the connections that lead to it: some that all accounts share, each in its place, and
-// one for each account that has its own.
+// Represents another server of the cluster and the routes to it: the shared pool, by index, and one dedicated route for each
+// account that has its own.
 
 import type { LinkUrl } from "../../config/options/link-options.ts";
 import type { LinkInfo } from "../link-info.ts";
@@ -8,11 +8,11 @@ import type { RouteSession } from "./route-session.ts";
 
 export class RoutedServer {
   readonly id: string;
-  /** As it said of itself when it came. */
+  /** The INFO that the server sent when it first connected. */
   readonly info: LinkInfo;
-  /** Without a pool there is one connection for everything. */
+  /** Without a pool, one connection carries all accounts. */
   readonly hasPool: boolean;
-  /** It is leaving: clients shall not go there. */
+  /** The server is in lame duck mode, so it is not advertised to clients. */
   isLeaving = false;
   /** Where other servers can dial it. */
   readonly address: Pick<LinkUrl, "host" | "port">;
@@ -22,7 +22,7 @@ export class RoutedServer {
   sentPeers = "";
   readonly #shared: (RouteSession | undefined)[] = [];
   readonly #ofAccounts: Map<string, RouteSession> = new Map();
-  /** How many they should be. */
+  /** The intended size of the shared pool. */
   #places: number;
 
   constructor(info: LinkInfo, address: RoutedServer["address"], hasPool: boolean, places: number) {
@@ -37,7 +37,7 @@ export class RoutedServer {
     return [...this.shared, ...this.#ofAccounts.values()];
   }
 
-  /** Those that all accounts share. */
+  /** The connections of the shared pool. */
   get shared(): readonly RouteSession[] {
     return this.#shared.filter((route) => route !== undefined);
   }
@@ -50,12 +50,12 @@ export class RoutedServer {
     return this.shared.length >= this.#places;
   }
 
-  /** Each side may want more of them than the other. */
+  /** The two sides may be configured with different pool sizes. The larger one applies. */
   needPlaces(places: number): void {
     this.#places = Math.max(this.#places, places);
   }
 
-  /** -1: there is none. */
+  /** Returns -1 if the pool is full. */
   freePoolIndex(): number {
     for (let poolIndex = 0; poolIndex < this.#places; poolIndex++) {
       if (this.#shared[poolIndex] === undefined) {
@@ -81,7 +81,7 @@ export class RoutedServer {
     }
   }
 
-  /** False: it did not stand here. */
+  /** Returns false if the route was not registered here. */
   remove(route: RouteSession): boolean {
     const poolIndex = this.#shared.indexOf(route);
     if (poolIndex >= 0) {

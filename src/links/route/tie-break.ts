@@ -4,7 +4,7 @@
 import type { LinkInfo } from "../link-info.ts";
 import type { RouteSession } from "./route-session.ts";
 
-/** True if `newcomer` replaces `holder`, which has the place that the newcomer asks for. */
+/** True if `added` replaces `holder`, which has the place in the pool that `added` asks for. */
 export function supersedes(added: RouteSession, holder: RouteSession, own: LinkInfo): boolean {
   if (added.isDialled) {
     // The other server has not been sent an INFO on it, so it can be closed without any effect there.
