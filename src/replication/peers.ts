@@ -18,6 +18,8 @@ const maxBusyBytes = 16 * 1024 * 1024;
 export const heartbeatTicks = 4;
 /** A peer is considered down after this long without a frame. */
 const silentMillis = 1500;
+/** Below `silentMillis` by more than a heartbeat interval, because two peers hear each other last at different times. */
+const leaseMillis = 1000;
 /** Ticks are 100 ms apart. A gap this long means that this process was paused, so the silence is not held against its peers. */
 const sleptMillis = 700;
 
@@ -26,6 +28,8 @@ interface Peer {
   incarnation: number;
   level: number | null;
   lastSeenMillis: number;
+  /** Like `lastSeenMillis`, but a pause of this process does not move it. */
+  lastFrameMillis: number;
   isSilent: boolean;
 }
 
@@ -62,7 +66,14 @@ export class Peers {
     if (!this.#peers.has(id)) {
       const lastSeenMillis = this.#tickMillis;
       const frame = new FrameWriter();
-      this.#peers.set(id, { frame, incarnation: 0, level: null, lastSeenMillis, isSilent: false });
+      this.#peers.set(id, {
+        frame,
+        incarnation: 0,
+        level: null,
+        lastSeenMillis,
+        lastFrameMillis: lastSeenMillis,
+        isSilent: false,
+      });
     }
   }
 
@@ -83,6 +94,11 @@ export class Peers {
       isSilent: false,
     };
     return { millis: this.#tickMillis - lastSeenMillis, isSilent };
+  }
+
+  /** Until this time the peer has no reason to consider this server down. */
+  leaseOf(id: PeerId): number {
+    return (this.#peers.get(id)?.lastFrameMillis ?? Number.NEGATIVE_INFINITY) + leaseMillis;
   }
 
   post(to: PeerId, item: FrameItem): void {
@@ -148,6 +164,7 @@ export class Peers {
     const peer = this.#peers.get(id);
     if (peer !== undefined) {
       peer.lastSeenMillis = this.#tickMillis;
+      peer.lastFrameMillis = this.#tickMillis;
       if (peer.isSilent) {
         peer.isSilent = false;
         this.#owner.onPeerActive(id);

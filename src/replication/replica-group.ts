@@ -40,6 +40,8 @@ export interface GroupOwner {
   post(to: MemberId, item: FrameItem): void;
   /** The protocol level of this member's server, or null before its first heartbeat. */
   levelOf(id: MemberId): number | null;
+  /** Until this time the member's server has no reason to consider this one down. */
+  leaseOf(id: MemberId): number;
 }
 
 interface Held {
@@ -68,6 +70,7 @@ export class ReplicaGroup {
   #peers: readonly MemberId[] = [];
   readonly #readers: Map<number, (isGood: boolean) => void> = new Map();
   #leaderlessTicks = 0;
+  #leaseEndMillis = Number.NEGATIVE_INFINITY;
   /** The ticks until this replica campaigns, unless there is a leader by then. */
   #turnTicks = 0;
   /** The most recent serving leader since this process started; initially `noMember`. */
@@ -226,6 +229,22 @@ export class ReplicaGroup {
       this.#readers.set(ticket, onReady);
       this.#owner.touch(this);
     }
+  }
+
+  /**
+   * Whether a quorum was in contact so recently that it has not elected another leader. A leader that was paused or cut off loses
+   * its lease before it notices that it has been replaced. This depends on timing, so no commit relies on it.
+   */
+  hasLease(nowMillis: number): boolean {
+    if (nowMillis >= this.#leaseEndMillis) {
+      const ends = this.members.voters
+        .map((id) => (id === this.id ? Number.MAX_VALUE : this.#owner.leaseOf(id)))
+        .sort((one, other) => other - one);
+      const end = ends[this.quorum - 1] ?? Number.NEGATIVE_INFINITY;
+      // A group of one needs no lease, but may gain members at any time.
+      this.#leaseEndMillis = end === Number.MAX_VALUE ? nowMillis + 1 : end;
+    }
+    return nowMillis < this.#leaseEndMillis;
   }
 
   canHandOver(to: MemberId = noMember): boolean {

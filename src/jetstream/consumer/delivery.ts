@@ -70,6 +70,11 @@ export class Delivery {
     if (this.#retry.isWaiting) {
       return;
     }
+    if (this.#core.deps.stream.committer?.hasLease(this.#core.now) === false) {
+      // A new leader may have delivered these messages, and confirmed their acknowledgements.
+      this.#retry.again(() => this.pump());
+      return;
+    }
     this.#isPumping = true;
     this.#stopWaiting();
     const ended = this.#run();

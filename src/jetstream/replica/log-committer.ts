@@ -16,6 +16,8 @@ export interface ReplicatedLog {
   append(entry: Uint8Array): number;
   /** This leader commits the entries from `first` to `last`, appended in this turn, in one step. */
   commitTogether(first: number, last: number): void;
+  /** See `Committer.hasLease`. */
+  hasLease(nowMillis: number): boolean;
   readonly refusal: CommitRefusal | null;
 }
 
@@ -81,6 +83,10 @@ export class LogCommitter implements Committer {
     this.#proposals.push({ index: this.proposed, entry: kept, onCommitted });
     this.#openView().add(kept);
     return 0;
+  }
+
+  hasLease(nowMillis: number): boolean {
+    return this.#log.hasLease(nowMillis);
   }
 
   evict(sequence: number): boolean {

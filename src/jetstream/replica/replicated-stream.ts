@@ -122,6 +122,7 @@ export class ReplicatedStream implements ReplicatedState {
         assert(this.group !== null, "the leader has no Raft group");
         return this.group.append(entry);
       },
+      hasLease: (nowMillis) => this.group?.hasLease(nowMillis) ?? false,
       commitTogether: (first, last) => this.group?.commitTogether(first, last),
       get refusal() {
         return refusalNow();

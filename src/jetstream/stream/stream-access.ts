@@ -26,6 +26,8 @@ export interface StreamAccess {
   /** For reading only. All writes go through stream/apply.ts. */
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
+  /** Absent if the stream is offline. */
+  readonly committer?: { hasLease(nowMillis: number): boolean };
   /** Lets consumers delay the removal of expired messages. If absent, removal cannot be delayed. */
   readonly held?: HeldMessages;
   /** Messages up to this sequence are durable and may be delivered. */

@@ -45,6 +45,7 @@ class StreamState implements ReplicatedState {
       makeCommitter: (target) => {
         const log = {
           append: (entry: Uint8Array): number => this.group?.append(entry) ?? 0,
+          hasLease: (): boolean => true,
           commitTogether: (first: number, last: number) => this.group?.commitTogether(first, last),
           refusal: null,
         };

@@ -168,3 +168,22 @@ test("a new leader that has lost the first messages does not let its consumer sk
     expect(sequences).toEqual(Array.from({ length: count }, (_, at) => `m${at + 1}`));
   });
 });
+
+test("a leader that is cut off stops delivering before the others can replace it", async () => {
+  const cluster = new StreamCluster(9);
+  await cluster.play(async () => {
+    const [leader = 0] = await createQueue(cluster);
+    await publishAll(cluster, leader);
+    const bodies: string[] = [];
+    const client = cluster.client(leader);
+    client.subscribe("pulled", ({ body }) => bodies.push(body));
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.Q.W", "1", "pulled");
+    await cluster.pause(5);
+    expect(bodies).toHaveLength(1);
+    cluster.cutOff(leader);
+    await cluster.pause(1010);
+    client.publish("$JS.API.CONSUMER.MSG.NEXT.Q.W", "1", "pulled");
+    await cluster.pause(3000);
+    expect(bodies.filter((body) => body !== "")).toHaveLength(1);
+  });
+});

@@ -23,6 +23,7 @@ export class HeldRig extends StreamRig {
     });
     const log = {
       refusal: null,
+      hasLease: (): boolean => true,
       commitTogether: (): void => {},
       append: (entry: Uint8Array): number => {
         follow(entry);
