@@ -1,5 +1,6 @@
-// What administrators ask of the cluster, carried out by whoever decides for all: it says what is wanted, and the groups see to it. Beside
-// that it brings streams back to all their replicas when there are servers for them, and lets servers go that are to leave.
+// Carries out operators' cluster requests: step-downs, stream moves and peer removals. The meta leader changes the assignments,
+// and the Raft groups follow them. It also restores missing replicas when servers become available, and completes the removal of
+// leaving servers.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Random } from "../../ports/random.ts";
@@ -19,9 +20,11 @@ import type { KnownStream } from "./cluster-streams.ts";
 import type { StreamPlacement } from "./stream-placement.ts";
 
 const lookMillis = 1000;
-/** Looks without anything new, until all streams are looked through again: servers may have come or gone. */
+/**
+ * While nothing changes, all streams are checked once in this many passes, because servers may have connected or disconnected.
+ */
 const idleLooks = 10;
-/** Streams that get what they lack, in one look. */
+/** The most streams whose missing replicas are assigned in one pass. */
 const maxRepairsPerPass = 100;
 
 export interface ClusterAdministrationDeps {
@@ -30,10 +33,10 @@ export interface ClusterAdministrationDeps {
   readonly meta: MetaGroup;
   readonly replicator: Replicator;
   readonly placement: StreamPlacement;
-  /** By account and name. */
+  /** Keyed by account and stream name. */
   readonly streams: () => ReadonlyMap<string, KnownStream>;
   readonly hashOf: (name: string) => string;
-  /** Somebody else leads the stream's group soon. False: nobody can. */
+  /** Starts transferring the leadership of the stream's group. Returns false if no other member can lead. */
   readonly transferLeadership: (replica: ReplicaId, to?: ReplicaId) => boolean;
   readonly onRescued: (quorum: RescuedQuorum) => void;
 }
@@ -47,7 +50,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   readonly #deps: ClusterAdministrationDeps;
   readonly #ticker: Disposable;
   #removals: Removal[] = [];
-  /** Since something was new. */
+  /** The number of passes since the meta state last changed. */
   #looks = 0;
 
   constructor(deps: ClusterAdministrationDeps) {
@@ -59,7 +62,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     this.#ticker[Symbol.dispose]();
   }
 
-  /** The meta group knows something new, or this server decides no longer. */
+  /** Called when the meta state has changed, or this server has lost the meta leadership. */
   changed(): void {
     this.#looks = 0;
     const { state, isLeading } = this.#deps.meta;
@@ -72,7 +75,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     }
   }
 
-  // --- who leads
+  // --- leadership
 
   stepDown(placement: Placement | null): ApiError | null {
     const { group } = this.#deps.meta;
@@ -107,7 +110,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     return isDone ? null : noReplacement;
   }
 
-  /** Null: whoever is best. */
+  /** Chooses the transferee. A null value leaves the choice to the group. */
   #transfereeOf(
     group: ReplicaGroup,
     placement: Placement | null,
@@ -147,7 +150,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     return accepted(rescued);
   }
 
-  // --- where streams are
+  // --- stream placement
 
   removePeer(account: string, stream: string, server: string): ApiError | null {
     const known = this.#find(account, stream);
@@ -230,10 +233,12 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     return null;
   }
 
-  /** Streams go on with fewer replicas where there is nobody else. The last replica stays until there is. */
+  /**
+   * Moves all replicas off these servers. Without a replacement a stream continues with fewer replicas, but its last one stays.
+   */
   #empty(isLeft: (peer: PeerId) => boolean): void {
     const { state } = this.#deps.meta;
-    // One that leaves the cluster may come back, and have streams again.
+    // Only evacuated servers are excluded. A server that leaves the cluster may rejoin and get replicas again.
     const isEvacuated = (peer: PeerId): boolean =>
       isLeft(peer) && state?.servers.has(peer) === true && !state.leaving.has(peer);
     for (const known of this.#deps.streams().values()) {
@@ -265,7 +270,10 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     this.#heal();
   }
 
-  /** A server that is alive goes when nothing is needed there any more. From one that is not nothing can be had. */
+  /**
+   * A running server is removed once it holds no replica. A server that is down is removed at once, as nothing can be copied from
+   * it.
+   */
   #letGo(peer: PeerId): void {
     const { meta, replicator, streams } = this.#deps;
     const isThere = (replica: ReplicaId): boolean => peerOf(replica) === peer;
@@ -292,7 +300,7 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
     }
   }
 
-  // --- who is who
+  // --- lookups
 
   #find(account: string, stream: string): KnownStream | null {
     return this.#deps.streams().get(`${account} ${stream}`) ?? null;

@@ -1,5 +1,5 @@
-// What servers of a cluster announce, each thing once: who leads from now on, which streams stand still for want of a majority, and who
-// was taken out. Leaders speak for their group, and without one the first of those that are left.
+// Publishes the cluster's advisories, each from one server only: leader elections, lost quorums and server removals. A group's
+// leader publishes for it. Without a leader, the reachable voter with the lowest ID does.
 
 import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
@@ -15,7 +15,7 @@ import type { ClusterView } from "./cluster-view.ts";
 const prefix = "$JS.EVENT.ADVISORY";
 const typePrefix = "io.nats.jetstream.advisory.v1";
 const lookMillis = 1000;
-/** Ticks without a leader until the quorum counts as lost, and looks until that is said again. */
+/** The ticks without a leader after which the quorum counts as lost, and the number of checks before the advisory is repeated. */
 const lostTicks = 100;
 const againLooks = 13;
 
@@ -29,10 +29,10 @@ export interface ClusterAdvisoriesDeps {
   readonly meta: MetaGroup;
   readonly replicator: Replicator;
   readonly view: ClusterView;
-  /** In the system account. */
+  /** Publishes advisories in the system account. */
   readonly system: Advisories;
   readonly ofAccount: (name: string) => Advisories | null;
-  /** Streams with a log here. */
+  /** This server's replicas that have a Raft group. */
   readonly replicas: () => Iterable<AnnouncedReplica>;
 }
 
@@ -44,9 +44,9 @@ export interface AnnouncedReplica {
 export class ClusterAdvisories implements Disposable {
   readonly #deps: ClusterAdvisoriesDeps;
   readonly #ticker: Disposable;
-  /** In which term each group was led here when that was announced. */
+  /** The last term for which this server announced its leadership of each group. */
   readonly #announcedTerms: WeakMap<ReplicaGroup, number> = new WeakMap();
-  /** Looks since it was said that the quorum is lost. */
+  /** The number of checks since the last quorum-lost advisory of each group. */
   readonly #lost: Map<ReplicaGroup, number> = new Map();
   #metaLeader = "";
 
@@ -59,7 +59,7 @@ export class ClusterAdvisories implements Disposable {
     this.#ticker[Symbol.dispose]();
   }
 
-  /** These may lead since a moment, or somebody else all servers. */
+  /** Announces a new meta leader, and any of these replicas that has just become its group's leader. */
   look(replicas: Iterable<AnnouncedReplica>): void {
     this.#lookAtMeta();
     for (const { local, replicated } of replicas) {
@@ -71,7 +71,7 @@ export class ClusterAdvisories implements Disposable {
     }
   }
 
-  /** Of this server, by an administrator. */
+  /** Announces that an operator has removed this server. */
   removed(): void {
     const { serverName: server, serverId, clusterName, system } = this.#deps;
     const event = { server, server_id: serverId, cluster: clusterName(), domain: this.#domain };
@@ -136,7 +136,7 @@ export class ClusterAdvisories implements Disposable {
     if (log.marker.index === 0 && log.termAt(1) === term) {
       ofAccount(account)?.stream(stream, "create");
     } else if (log.marker.index === 1 && log.termAt(2) === term) {
-      // Until now it had one replica, and no log.
+      // The stream was scaled up from one replica, which had no log.
       ofAccount(account)?.stream(stream, "modify");
     }
   }
@@ -168,14 +168,14 @@ export class ClusterAdvisories implements Disposable {
     this.#send(account, subject, "consumer_leader_elected", { stream, consumer, ...members });
   }
 
-  /** In the account, and in that of the system, which is told whose it is. */
+  /** Publishes the advisory in the stream's account, and in the system account with the account's name added. */
   #send(account: string, subject: string, type: string, event: object): void {
     const { system, ofAccount } = this.#deps;
     ofAccount(account)?.send(`${prefix}.${subject}`, `${typePrefix}.${type}`, { ...event });
     system.send(`${prefix}.${subject}`, `${typePrefix}.${type}`, { account, ...event });
   }
 
-  // --- without a leader
+  // --- lost quorums
 
   #lookForLost(): void {
     this.#lookAtMeta();

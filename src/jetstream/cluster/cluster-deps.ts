@@ -1,4 +1,5 @@
-// What a server in a cluster gives to its engine: ways to the others, a place for what is decided, and what it knows of its links.
+// Declares what a clustered server gives its JetStream engine: transports to its peers, storage for Raft state, and the status of
+// its links.
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
@@ -8,25 +9,25 @@ import type { PlacementRules } from "./stream-placement.ts";
 
 export interface ClusteredEngineDeps {
   readonly clusterName: () => string;
-  /** Of the cluster's own files. */
+  /** Storage for the cluster's own files. */
   readonly storage: LogDeps;
   readonly directory: string;
-  /** Null: streams are not encrypted, and what is replicated is not either. */
+  /** Null if streams are not encrypted; replicated data is then not encrypted either. */
   readonly sealer: Sealer | null;
   readonly frames: PeerTransport & Disposable;
   readonly messages: PeerTransport & Disposable;
   readonly others: () => readonly PeerId[] | null;
-  /** Other servers with streams that are linked just now. */
+  /** The other JetStream servers that are connected now. */
   readonly linked: () => readonly PeerId[];
-  /** Addresses where some of them should be, and nobody was reached. */
+  /** Addresses at which peers are expected but no server has been reached. */
   readonly unanswered: () => readonly string[];
-  /** Of this name another server of the cluster has streams, too. */
+  /** Whether another server of the cluster with this name has JetStream enabled. */
   readonly hasStreams: (serverName: string) => boolean;
-  /** Servers of this cluster have a vote in the meta group. */
+  /** Whether servers of the named cluster may be voters of the meta group. */
   readonly mayDecide: (cluster: string) => boolean;
   readonly tags: () => readonly string[];
   readonly placementRules: () => PlacementRules;
   readonly systemAccount: string;
-  /** An administrator took this server out of the cluster. */
+  /** Called when an operator has removed this server from the cluster. */
   readonly onDismissed: () => void;
 }

@@ -18,7 +18,7 @@ import type { NearClusters } from "./stream-placement.ts";
 
 const answerMillis = 5000;
 const againMillis = 100;
-/** For the others to know it, and to give it its replicas. */
+/** How often a restore retries while it waits for the name to be free, or for the meta group to learn of the stream. */
 const maxAttempts = 50;
 
 export interface ClusterRestoresDeps {
@@ -26,17 +26,17 @@ export interface ClusterRestoresDeps {
   readonly systemClient: AccountClient;
   readonly serverName: string;
   readonly account: (name: string) => AccountAssets | null;
-  /** The cluster that would have such a stream, for who asks from near these. */
+  /** Chooses the cluster for a stream with this configuration, preferring the `near` clusters. */
   readonly clusterFor: (config: StreamConfig, near: NearClusters) => Result<string, ApiError>;
-  /** Nothing is left here of a stream that was called so. */
+  /** Whether this server has no stream of this name and no files left of one. */
   readonly isFree: (account: string, stream: string) => boolean;
-  /** It is among those of this server from now on, and the others will hear of it. */
+  /** Adds the restored stream to this server's replicas, from where it is reported to the meta leader. */
   readonly adopt: (account: AccountAssets, local: AccountStream) => void;
 }
 
 export class ClusterRestores {
   readonly #deps: ClusterRestoresDeps;
-  /** By account and name, with a space between. */
+  /** The streams being restored, keyed by account and name separated by a space. */
   readonly #names: Map<string, StreamConfig> = new Map();
 
   constructor(deps: ClusterRestoresDeps) {

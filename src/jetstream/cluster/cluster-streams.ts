@@ -19,7 +19,7 @@ export interface KnownStream {
 
 const decoded: WeakMap<Uint8Array, StreamDescription> = new WeakMap();
 
-/** Each is read once. Null: it is of a later version. */
+/** Decodes the stored configuration and caches it. Returns null if it is of a later version. */
 export function descriptionOf({ description }: MetaStream): StreamDescription | null {
   const known = decoded.get(description);
   if (known !== undefined) {
@@ -34,7 +34,7 @@ export function descriptionOf({ description }: MetaStream): StreamDescription | 
 
 const readBefore: WeakMap<PlacedStream, KnownStream> = new WeakMap();
 
-/** Null: it is of a later version. */
+/** Returns null if the stored configuration is of a later version. */
 export function knownStream(placed: PlacedStream): KnownStream | null {
   const before = readBefore.get(placed);
   const description = before === undefined ? descriptionOf(placed.stream) : null;
@@ -72,18 +72,20 @@ export class AccountStreams {
   }
 }
 
-/** All streams by account and name, with a space between. The cost of one change does not grow with their number. */
+/**
+ * Indexes all streams by account and name, separated by a space. The cost of one change does not grow with the number of streams.
+ */
 export class StreamIndex {
   readonly #all: Map<string, KnownStream> = new Map();
-  /** By group: where it stands. */
+  /** Maps each group name to its stream's key in `#all`. */
   readonly #keys: Map<string, string> = new Map();
   readonly #byAccount: Map<string, AccountStreams> = new Map();
   readonly #stale: Set<string> = new Set();
   #state: MetaState | null = null;
-  /** Of which it was said what is new. */
+  /** The state object that `changed` was last called with. */
   #reportedState: MetaState | null = null;
 
-  /** Gives the groups of which something is new; null: of all. */
+  /** Returns the groups that have changed, or null if the whole state was replaced. */
   changed(state: MetaState | null): Iterable<string> | null {
     const isOther = state !== this.#reportedState;
     this.#reportedState = state;
@@ -135,7 +137,7 @@ export class StreamIndex {
       this.#all.set(`${account} ${name}`, known);
       this.#index(known.placed.stream, known.config);
     } else if (former?.group === group) {
-      // Another one of this name may be there by now.
+      // The check above matters because another stream may have taken the name by now.
       this.#all.delete(before);
       this.#index(former, null);
     }

@@ -1,5 +1,6 @@
-// What accounts use in the whole cluster. Each server tells the others what is on it, now and then and when it changed, and counts theirs
-// to its own: limits are kept as far as that is known, so that an account may exceed them by what it writes in a moment.
+// Tracks each account's usage across the cluster. Every server periodically publishes the changes in its local usage, and adds
+// the other servers' usage to its own. Limits are enforced on these totals, so an account can exceed them by what it writes
+// between updates.
 
 import { Fields, isJsonObject, parseJsonObject } from "../../base/decode.ts";
 import { goJson } from "../../base/go-json.ts";
@@ -15,21 +16,21 @@ import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 
 const subject = "$MIDGE.USAGE";
 const publishMillis = 1500;
-/** Tellings until all accounts are told of again, for who came meanwhile. */
+/** Every this many updates include unchanged accounts too, for servers that have joined since. */
 const wholeEvery = 10;
 const decoder: TextDecoder = new TextDecoder();
 
-/** Of streams with so many replicas, all of them counted. */
+/** The usage of the streams with one replica count, summed over all their replicas. */
 export interface TierUsage {
   readonly memory: number;
   readonly storage: number;
-  /** Of streams that are led there. */
+  /** Consumers are counted only on their stream's leader. */
   readonly consumers: number;
 }
 
 const noUsage: TierUsage = { memory: 0, storage: 0, consumers: 0 };
 
-/** By number of replicas. */
+/** Usage keyed by replica count. */
 type Usage = Readonly<Record<string, TierUsage>>;
 
 export interface ClusterUsageDeps {
@@ -44,9 +45,9 @@ export interface ClusterUsageDeps {
 export class ClusterUsage implements Disposable {
   readonly #deps: ClusterUsageDeps;
   readonly #resources: DisposableStack = new DisposableStack();
-  /** By server, then by account. */
+  /** The usage on other servers, keyed by server and then by account. */
   readonly #elsewhere: Map<string, Map<string, Usage>> = new Map();
-  /** As the others know it. */
+  /** The usage last published for each account, as JSON. */
   readonly #published: Map<string, string> = new Map();
   #publishCount = 0;
 
@@ -61,7 +62,7 @@ export class ClusterUsage implements Disposable {
     this.#resources.dispose();
   }
 
-  /** As it is told to the account; `streams` are all that it has. */
+  /** The usage that the account information API reports. `streams` are all of the account's streams. */
   of(account: AccountAssets, streams: readonly StreamConfig[]): AccountUsage {
     const usage = this.#of(account);
     const { granted } = account.resources;
@@ -83,7 +84,7 @@ export class ClusterUsage implements Disposable {
     return { ...shown(totalOf(usage), streams), limits: granted, byTier };
   }
 
-  /** Told at once: whoever made a consumer may ask next how many there are. */
+  /** Publishes the change at once, because a client that created a consumer may ask for the count next. */
   consumersChanged(account: string, replicas: number, consumers: number): void {
     const { self, systemClient } = this.#deps;
     const change = { account, replicas, consumers };
@@ -140,7 +141,7 @@ export class ClusterUsage implements Disposable {
     }
   }
 
-  /** What the account uses elsewhere bounds what it may store here. */
+  /** Updates the account's usage on other servers, which limits what it may store here. */
   #count(account: AccountAssets): void {
     const { resources } = account;
     const { memory, storage: file } = totalOf(sumOf(this.#others(account.name)));
@@ -188,7 +189,7 @@ function reservedOf(streams: readonly StreamConfig[], storage: Storage): number 
     .reduce((sum, { maxBytes }) => sum + Math.max(maxBytes, 0), 0);
 }
 
-/** By number of replicas: limits of a tier are for one replica of each stream. */
+/** The remaining space for each replica count. A tier's limits apply to one replica of each stream, so they are multiplied. */
 function roomIn(
   tiers: Readonly<Record<string, AccountUsageLimits>>,
   usage: Usage,

@@ -1,5 +1,5 @@
-// A cluster as this server sees it: who leads which group, and how far the others are. Only a leader knows how far; of others a server
-// knows whether they are there.
+// Reports the cluster as this server sees it, for API replies and monitoring: each group's leader and the lag of its replicas.
+// Only a leader knows the lag; a follower knows only which peers are reachable.
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime } from "../../base/go-time.ts";
@@ -14,9 +14,9 @@ import type { PlacedStream } from "../meta/meta-state.ts";
 import { decodeStreamDescription, placementJson } from "../stream/config/stream-config-json.ts";
 import type { KnownStream } from "./cluster-streams.ts";
 
-/** How tools call the group of all servers. */
+/** The name by which NATS tools know the meta group. */
 const metaName = "_meta_";
-/** How Go shows a time that is not set. */
+/** The JSON form of Go's zero time. */
 const zeroTime = "0001-01-01T00:00:00Z";
 
 export interface ClusterViewDeps {
@@ -24,13 +24,13 @@ export interface ClusterViewDeps {
   readonly replicator: Replicator;
   readonly serverName: string;
   readonly clusterName: () => string;
-  /** Groups talk in it. */
+  /** The account that carries Raft traffic. */
   readonly systemAccount: string;
   readonly hashOf: (name: string) => string;
   readonly streams: () => ReadonlyMap<string, KnownStream>;
-  /** A stream that runs here without a log. */
+  /** Whether the stream runs on this server without a Raft group. */
   readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
-  /** Requests that wait. */
+  /** The numbers of queued API requests. */
   readonly waiting: () => { readonly requests: number; readonly infos: number };
 }
 
@@ -99,7 +99,7 @@ export class ClusterView implements ClusterStatus {
     return known && this.#deps.replicator.group(known.placed.stream.group);
   }
 
-  /** Where the replicas are to be, while they are not. */
+  /** The desired placement while a move or scaling is in progress; otherwise undefined. */
   #desired(group: ReplicaGroup, { replicas, origin }: PlacedStream): object | undefined {
     if (origin === null) {
       return undefined;
@@ -119,7 +119,7 @@ export class ClusterView implements ClusterStatus {
     };
   }
 
-  /** Why the replicas are not yet where they are to be, in the words that tools look for. */
+  /** Why the desired placement has not been reached yet, in the wording that tools expect. */
   #waitingFor({ members }: ReplicaGroup, wanted: readonly ReplicaId[]): object {
     const missing = wanted.filter((id) => !members.voters.includes(id));
     if (missing.some((id) => this.#deps.replicator.silenceOf(peerOf(id)).isSilent)) {
@@ -228,14 +228,14 @@ export class ClusterView implements ClusterStatus {
     };
   }
 
-  /** Without a leader this server, too, is one of them. */
+  /** The members other than this server. Without a leader, this server is listed too. */
   #othersOf(group: ReplicaGroup): readonly object[] {
     return group.leader === ""
       ? this.membersOf(group)
       : group.peers.map((id) => this.#memberOf(group, id));
   }
 
-  /** All of them, this server first. */
+  /** All members, this server first. */
   membersOf(group: ReplicaGroup): readonly object[] {
     return [group.id, ...group.peers].map((id) => this.#memberOf(group, id));
   }
@@ -243,14 +243,14 @@ export class ClusterView implements ClusterStatus {
   #memberOf(group: ReplicaGroup, id: ReplicaId): object {
     const { millis, isSilent } = this.#deps.replicator.silenceOf(peerOf(id));
     const isHere = id === group.id;
-    // Who does not count for the majority yet cannot go on alone.
+    // A learner does not count towards the quorum yet, so it is not reported as current.
     const isPending = group.members.learners.includes(id) && !this.#isObserver(group, id);
     const lag = group.isLeading && !isHere ? Math.max(0, group.committed - group.matchOf(id)) : 0;
     return {
       name: this.nameOf(id),
       current: isHere || (lag === 0 && !isSilent && !isPending),
       offline: omitEmpty(isSilent && !isHere),
-      // 0 would be never.
+      // At least 1 ms, because 0 would mean that the peer was never seen.
       active: isHere ? 0 : Math.round(Math.max(millis, 1) * nanosPerMilli),
       lag: omitEmpty(lag),
       peer: this.shortOf(id),
@@ -258,7 +258,7 @@ export class ClusterView implements ClusterStatus {
     };
   }
 
-  /** Of a leaf node: nobody of its cluster has a vote in the meta group, or waits for one. */
+  /** Whether this meta group member is a leaf node: no server of its cluster is a voter, so it is not waiting to become one. */
   #isObserver(group: ReplicaGroup, id: ReplicaId): boolean {
     const { meta } = this.#deps;
     const cluster = this.clusterOf(id);

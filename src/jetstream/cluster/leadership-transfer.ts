@@ -6,12 +6,12 @@ import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
 import type { LocalReplica } from "../account/local-replica.ts";
 
-/** For publishes that other servers forwarded before they learned that this server is no longer interested. */
+/** The time allowed for publishes that other servers forwarded before they learned that this server is no longer interested. */
 const drainMillis = 60;
-/** By then another member leads, or none will. */
+/** A transfer that has not completed after this long has failed. */
 const transferMillis = 1500;
 const pollMillis = 20;
-/** A leadership that comes back stays this long, because the other servers may be no better placed. */
+/** If the leadership returns to this server, it is kept this long, because the other servers may be no better placed. */
 const keepMillis = 30_000;
 
 export class LeadershipTransfer {
@@ -43,7 +43,7 @@ export class LeadershipTransfer {
     return true;
   }
 
-  /** For a caller that asks repeatedly while this server is a poor leader. */
+  /** Like `begin`, but at most once per `keepMillis`, for a caller that asks repeatedly while this server is a poor leader. */
   beginUnlessRecent(replica: LocalReplica): void {
     const { replicated } = replica;
     const now = this.#clock.monotonicMillis();

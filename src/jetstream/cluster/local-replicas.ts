@@ -1,5 +1,6 @@
-// The stream replicas on a clustered server. The meta group's assignments move each one between the states of replica-state.ts, and
-// the account's StreamHost does the work. A stream with one replica runs without a Raft group, as on a standalone server.
+// Manages the stream replicas on a clustered server. The meta group's assignments move each one between the states of
+// replica-state.ts, and the account's StreamHost does the work. A stream with one replica runs without a Raft group, as on a
+// standalone server.
 
 import { equalBytes } from "../../base/bytes.ts";
 import { failureOf } from "../../base/server-error.ts";
@@ -42,15 +43,15 @@ import {
 } from "./replica-state.ts";
 
 const replicasDirectory = "replicas";
-/** The time that the other founders get to open their replicas before the first one campaigns. */
+/** The time that the other initial members get to open their replicas before the first one campaigns. */
 const campaignDelayMillis = 40;
 /** The log index of the state with which a promoted stream starts its group. */
 const firstIndex = 1;
 /** Without a meta leader to confirm that it still exists, a recovered stream starts after this long. */
 const confirmationWaitMillis = 5000;
-/** Unassigned streams that are reported to the meta leader in one pass. */
+/** The most unassigned streams that are reported to the meta leader in one pass. */
 const maxReportsPerPass = 1000;
-/** Passes in which another stream must have a stream's name before the stream is set aside. */
+/** A local stream is set aside after this many passes in which the cluster has a different stream of its name. */
 const maxNameClashes = 3;
 const groupSuffixLength = 8;
 

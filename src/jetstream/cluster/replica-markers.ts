@@ -1,5 +1,6 @@
-// Which replica the files of a stream on this server are, as it stands beside them: so an old order to erase one never meets a newer
-// stream of the same name, and nothing is opened that is only right with a log.
+// Tracks the marker files that record which replica each stream directory holds. They ensure that a late instruction to erase a
+// replica never hits a newer stream of the same name, and that files which are valid only with a Raft log are not opened without
+// it.
 
 import { equalBytes } from "../../base/bytes.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
@@ -20,17 +21,17 @@ interface Marked {
 
 export class ReplicaMarkers {
   readonly #stores: Stores;
-  /** By account and name. */
+  /** Keyed by account and stream name. */
   readonly #all: Map<string, Marked> = new Map();
   readonly #places: Map<string, StreamLocation> = new Map();
-  /** As they were described when the server started. */
+  /** The stored configurations of replicated streams, as found at startup. */
   readonly #described: Map<string, Uint8Array> = new Map();
 
   constructor(stores: Stores) {
     this.#stores = stores;
   }
 
-  /** Gives those that are right without a log. */
+  /** Records the markers of the streams found on disk. Returns the streams that can be opened without a Raft log. */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
     return found.filter(({ place, replica, description }) => {
       const isElsewhere = place.account === replicaFiles;
@@ -49,7 +50,7 @@ export class ReplicaMarkers {
     return this.#all.get(keyOf(place))?.mark ?? null;
   }
 
-  /** It counts when `onDone` is called with null. */
+  /** Writes a marker. It takes effect when `onDone` is called with null. */
   write(place: StreamLocation, marker: ReplicaMarker, onDone: OnDone): void {
     this.#stores.markReplica(place, marker, (failure) => {
       if (failure === null) {
@@ -59,13 +60,13 @@ export class ReplicaMarkers {
     });
   }
 
-  /** The same for a new one, whose description is written next: it counts at once. */
+  /** Writes the marker of a new replica, whose configuration is written next. It takes effect at once. */
   begin(place: StreamLocation, marker: ReplicaMarker): void {
     this.#set(place, marker);
     this.#stores.markReplica(place, marker, () => undefined);
   }
 
-  /** Nothing of it is left there. */
+  /** Forgets a directory whose files have been removed. */
   gone(place: StreamLocation): void {
     const key = keyOf(place);
     this.#places.delete(this.#all.get(key)?.mark.id ?? "");
@@ -80,7 +81,7 @@ export class ReplicaMarkers {
     this.#places.set(marker.id, place);
   }
 
-  /** Whether that is what stands there since the server started. It is asked once. */
+  /** Whether this configuration was found in the directory at startup. Only the first call for a directory can return true. */
   isDescribed(place: StreamLocation, description: Uint8Array): boolean {
     const key = keyOf(place);
     const known = this.#described.get(key);
@@ -88,12 +89,15 @@ export class ReplicaMarkers {
     return known !== undefined && equalBytes(known, description);
   }
 
-  /** Where the files of a replica are. */
+  /** The directory that holds the replica's files. */
   placeOf(id: ReplicaId): StreamLocation | null {
     return this.#places.get(id) ?? null;
   }
 
-  /** Where the files of one with a log are, or are to be, if the stream's own folder is free. */
+  /**
+   * Returns a replicated stream's directory, claiming the one named after the stream if necessary. Null if another replica has
+   * that one.
+   */
   claim(id: ReplicaId, { account, name }: MetaStream): StreamLocation | null {
     const place = { account, stream: name };
     const known = this.placeOf(id);
@@ -104,7 +108,7 @@ export class ReplicaMarkers {
     return place;
   }
 
-  /** Whether one with a log could do without: it is where a server alone would look for it. */
+  /** Whether the replica could run without its log, which requires its files to be where a standalone server looks for them. */
   canBeUnreplicated(id: ReplicaId): boolean {
     const place = this.placeOf(id);
     return place !== null && place.account !== replicaFiles;

@@ -1,4 +1,4 @@
-// Streams are made, changed and moved by whoever decides for the cluster: it chooses the servers, and the meta group has the rest.
+// Creates, updates and moves streams on the meta leader: it chooses the servers and proposes the assignments to the meta group.
 
 import { newToken } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
@@ -17,11 +17,11 @@ import type { KnownStream } from "./cluster-streams.ts";
 
 const idLength = 8;
 
-/** What the configuration of the server that decides says of all streams. */
+/** Placement rules for all streams, from the meta leader's configuration. */
 export interface PlacementRules {
-  /** No two replicas of a stream are on servers that share a tag which begins so; "" is any. */
+  /** No two replicas of a stream are on servers that share a tag with this prefix; "" disables the rule. */
   readonly uniqueTag: string;
-  /** A server has no more replicated streams than that; 0 is no limit. */
+  /** The most replicated streams that one server may have; 0 means no limit. */
   readonly maxReplicatedStreams: number;
 }
 
@@ -33,19 +33,19 @@ export interface StreamPlacementDeps {
   readonly rules: () => PlacementRules;
 }
 
-/** Where the replicas of a stream are to be that is there already. */
+/** Constraints for reassigning the replicas of an existing stream. */
 export interface Relocation {
-  /** They keep theirs; the first of them, if not all are needed. */
+  /** Servers that keep their replica. If there are too many, the first ones are kept. */
   readonly staying: readonly PeerId[];
-  /** They get none. */
+  /** Servers that must not get a replica. */
   readonly excluded: readonly PeerId[];
-  /** Beside those of the configuration, for this once. */
+  /** Tags required in addition to the configured ones, for this relocation only. */
   readonly tags?: readonly string[];
-  /** With fewer than the configuration says it is content, when there are no more servers. Left out: with none fewer. */
+  /** The fewest replicas to accept if there are not enough servers. Defaults to the configured number. */
   readonly min?: number;
 }
 
-/** Clusters where a new stream may be that does not say in which one; the nearest to who wants it is the first. */
+/** Candidate clusters for a new stream whose placement names none, the nearest to the requester first. */
 export type NearClusters = readonly string[];
 
 /** A new or changed stream that this server has proposed as meta leader. */
@@ -88,7 +88,7 @@ export class StreamPlacement {
     return null;
   }
 
-  /** The cluster that would have such a stream. */
+  /** Returns the cluster in which a stream with this configuration would be placed. */
   clusterFor(config: StreamConfig, near: NearClusters): Result<string, ApiError> {
     const chosen = this.#choose("", config, { staying: [], excluded: [] }, near);
     return chosen.ok
@@ -97,8 +97,8 @@ export class StreamPlacement {
   }
 
   /**
-   * What was checked. Null: it will be there, unless this server ceases to decide. While servers are still coming, no other cluster has it
-   * than the nearest.
+   * Proposes a new stream with a validated configuration. Null means that it will be created, unless this server loses the meta
+   * leadership. While servers are still joining (`isGathering`), only the nearest cluster is considered.
    */
   place(
     account: string,
@@ -134,7 +134,7 @@ export class StreamPlacement {
     return this.#propose(stream, config, initialMembers.value);
   }
 
-  /** The same for one that is there; with another number of replicas, or another placement, some come or go. */
+  /** Like `place`, for updating an existing stream. A new replica count or placement adds or removes replicas. */
   change(known: KnownStream, config: StreamConfig): ApiError | null {
     const staying = this.#fitting(known, config);
     if (!this.#hasRoom(known, config, staying.slice(0, config.replicas))) {
@@ -165,7 +165,7 @@ export class StreamPlacement {
     });
   }
 
-  /** Its replicas stay where they are. */
+  /** Proposes a new configuration for the stream without moving its replicas. */
   describe({ placed, createdNanos }: KnownStream, config: StreamConfig): ApiError | null {
     const description = encodeStreamDescription({ config, createdNanos });
     const maxBytes = Math.max(config.maxBytes, 0);
@@ -173,7 +173,7 @@ export class StreamPlacement {
     return this.#propose(stream, config, placed.replicas);
   }
 
-  /** Null: the replicas will be there. */
+  /** Proposes a new set of replicas. Returns null if the proposal was made. */
   relocate({ placed, config }: KnownStream, request: Relocation): ApiError | null {
     const { meta } = this.#deps;
     const { group } = placed.stream;
@@ -193,7 +193,7 @@ export class StreamPlacement {
     return apiErrors.clusterNoPeers(refusal);
   }
 
-  /** Those of its servers that may keep it, the leader and who is alive first. */
+  /** The stream's current servers that satisfy the new placement: the leader first, then reachable servers, then the rest. */
   #fitting({ placed }: KnownStream, config: StreamConfig): readonly PeerId[] {
     const { meta, replicator } = this.#deps;
     const leader = replicator.group(placed.stream.group)?.leader;
@@ -210,13 +210,13 @@ export class StreamPlacement {
     return [...servers].some((server) => server.cluster === cluster);
   }
 
-  /** Who asks may be where no server has streams, or below a leaf node. */
+  /** Keeps only clusters with JetStream servers. The requester may be in a cluster without any, or on a leaf node. */
   #clustersNear(near: NearClusters): NearClusters {
     const known = near.filter((cluster) => this.#hasServers(cluster));
     return known.length > 0 ? known : [this.#deps.clusterName()];
   }
 
-  /** Where it is, or was. */
+  /** The cluster that holds the stream's assigned replicas, or else its leaving ones. */
   #clusterOf({ replicas, leaving }: Pick<PlacedStream, "replicas" | "leaving">): string {
     const { meta, clusterName } = this.#deps;
     const [known] = [...replicas, ...leaving].flatMap(
@@ -263,14 +263,14 @@ export class StreamPlacement {
 
 interface ServerLoad {
   streams: number;
-  /** Those of them that have others elsewhere. */
+  /** How many of `streams` are replicated. */
   replicated: number;
   reservedBytes: number;
 }
 
 const noLoad: ServerLoad = { streams: 0, replicated: 0, reservedBytes: 0 };
 
-/** What each server has already; reserved of one kind of storage. */
+/** The current load of each server. Reserved bytes count only streams of the given storage type. */
 function loadsIn(
   { streams }: MetaState,
   proposed: readonly ProposedStream[],
@@ -297,7 +297,7 @@ function loadsIn(
   return loads;
 }
 
-/** One that is not known is silent, and keeps what it has. */
+/** Whether the server satisfies the stream's placement. An unknown server is down, and keeps its replica. */
 function mayKeep(server: MetaServer | undefined, { placement }: StreamConfig): boolean {
   if (server === undefined || placement === null) {
     return true;

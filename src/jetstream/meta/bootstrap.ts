@@ -1,18 +1,21 @@
-// How servers that have never seen each other become one cluster of streams, once and for all. One of them asks the others to
-// begin with it; each either begins that group or declares it void, for ever. A group that most of its founders declared void
-// can never have a leader, and only then another one may be founded. It has no clock, disk or network.
+// Implements the protocol by which new servers form a meta group exactly once. One server proposes a group. Each initial member
+// either starts its replica of that group or permanently declares the group void. A group that at least half of its initial
+// members have voided can never elect a leader, and only then may another be proposed. This is a pure state machine: it has no
+// clock, disk or network.
 
 import { assert } from "../../base/assert.ts";
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
 
-/** So many ticks a promise is kept without a word, before it is asked whether the group came to be. */
+/**
+ * After this many ticks without progress, a server that promised asks the others to void the group unless they have started it.
+ */
 const promiseTimeoutTicks = 20;
 const askTicks = 5;
 
 export interface Bootstrap {
-  /** Of the group. */
+  /** The name of the proposed group. */
   readonly id: string;
-  /** Exactly these found it. */
+  /** The initial members. The first is the proposer. */
   readonly peers: readonly PeerId[];
 }
 
@@ -20,15 +23,15 @@ export interface FoundGroup extends Bootstrap {
   readonly replicas: readonly ReplicaId[];
 }
 
-/** What must not be forgotten. */
+/** The bootstrap state that must survive a restart. */
 export interface SavedBootstrap {
-  /** The group that has a leader, and this server a place in it; "" until then. */
+  /** The group that has elected a leader and has this server as a member; "" until then. */
   readonly group: string;
-  /** It will begin this group, or declare it void. */
+  /** The proposal that this server has promised to either start or declare void. */
   readonly promised: Bootstrap | null;
-  /** It has a replica of this one. */
+  /** The group whose replica this server has started. */
   readonly begun: FoundGroup | null;
-  /** Groups that it never begins. */
+  /** Groups that this server will never start. */
   readonly voided: readonly string[];
 }
 
@@ -41,12 +44,12 @@ export const notBootstrapped: SavedBootstrap = {
 
 export type BootstrapMessage =
   | { readonly kind: "ask" }
-  /** `group` is the one that it belongs to; "" is none. */
+  /** The reply to `ask`. `group` is the sender's group, or "" if it has none. */
   | {
       readonly kind: "tell";
       readonly group: string;
       readonly isFree: boolean;
-      /** It has a group of its own, with nobody else. */
+      /** The sender is the only member of its group. */
       readonly isAlone: boolean;
     }
   | { readonly kind: "propose"; readonly bootstrap: Bootstrap }
@@ -56,25 +59,25 @@ export type BootstrapMessage =
   | { readonly kind: "voided"; readonly id: string };
 
 export type BootstrapAction =
-  /** Durable before anything behind it is done. */
+  /** The state must be durable before any later action is carried out. */
   | { readonly kind: "save"; readonly saved: SavedBootstrap }
   | { readonly kind: "send"; readonly to: PeerId; readonly message: BootstrapMessage }
   | { readonly kind: "begin"; readonly group: FoundGroup }
-  /** The others belong to a group: this server is to become a member of it. */
+  /** The other servers already have a group, which this server should join. */
   | { readonly kind: "join"; readonly group: string; readonly through: PeerId }
-  /** The group never came to be: its replica here is for nothing. */
+  /** The group was voided, so this server's replica of it should be removed. */
   | { readonly kind: "abandon"; readonly group: FoundGroup }
-  /** There are two groups: they are never merged, and somebody has to decide. */
+  /** Two established groups exist. They are never merged, so an operator has to resolve the conflict. */
   | { readonly kind: "conflict"; readonly groups: readonly string[] };
 
 export interface BootstrapDeps {
   readonly self: PeerId;
   readonly saved: SavedBootstrap;
-  /** The name of the replica that this server would have. */
+  /** The replica ID that this server would have in a new group. */
   readonly replica: ReplicaId;
-  /** Names for groups, none of which was ever used. */
+  /** Returns a group name that has never been used. */
   newId(): string;
-  /** Nobody else belongs to its group, nor has anything that depends on it. */
+  /** Whether this server is the only member of its group and no other server depends on the group. */
   isAlone(): boolean;
 }
 
@@ -88,7 +91,7 @@ export class MetaBootstrap {
   #saved: SavedBootstrap;
   #actions: BootstrapAction[] = [];
   #announced: Map<PeerId, Announced> = new Map();
-  /** Of the group that it proposed. */
+  /** The promises received for the group that this server proposed. */
   #promises: Map<PeerId, ReplicaId> = new Map();
   #voids: Set<PeerId> = new Set();
   #ticks = 0;
@@ -102,14 +105,14 @@ export class MetaBootstrap {
     this.#isAlone = isAlone;
   }
 
-  /** The group that it belongs to; "" is none yet. */
+  /** The group that this server belongs to, or "" if it has none yet. */
   get group(): string {
     return this.#saved.group;
   }
 
   /**
-   * The group has a leader that knows this server: nothing is left to be founded. Also when this server did not want to found it, unless
-   * it is the only one there, and gave the group up.
+   * Ends the bootstrap, because the group has a leader and this server is a member. This applies even if this server voided the
+   * group, unless it is the only member.
    */
   settled(group: string, hasOthers: boolean): void {
     if (this.group === "" && (hasOthers || !this.#saved.voided.includes(group))) {
@@ -117,14 +120,14 @@ export class MetaBootstrap {
     }
   }
 
-  /** `others`: everybody whom this server knows of; null while somebody of them cannot be reached. */
+  /** `others` lists all other known servers, and is null while any of them is unreachable. */
   tick(others: readonly PeerId[] | null): void {
     this.#ticks++;
     this.#quietTicks++;
     this.look(others);
     const { promised, begun } = this.#saved;
     const open = begun ?? promised;
-    // Who knows nobody has nobody to wait for.
+    // A server that knows no other servers need not wait.
     const isDue = this.#ticks % askTicks === 0 || (others?.length === 0 && open === null);
     if (this.group !== "" || !isDue) {
       return;
@@ -136,7 +139,7 @@ export class MetaBootstrap {
     }
   }
 
-  /** Something may be known now that it waited for: all others are there and free, and it is its turn to ask them. */
+  /** Proposes a group if all other servers are reachable and uncommitted, and this server has the lowest peer ID. */
   look(others: readonly PeerId[] | null): void {
     const { group, promised, begun } = this.#saved;
     const isFree = group === "" && promised === null && begun === null;
@@ -190,7 +193,7 @@ export class MetaBootstrap {
     return actions;
   }
 
-  /** Two groups are never merged, but one that nobody else knows of can be given up. */
+  /** Two groups are never merged, but a server that is alone in its group can abandon it and join the other. */
   #compare(from: PeerId, { group, isAlone }: Extract<BootstrapMessage, { kind: "tell" }>): void {
     const own = this.group;
     const isOther = own !== "" && group !== "" && own !== group;
@@ -201,7 +204,7 @@ export class MetaBootstrap {
     }
   }
 
-  // --- nobody has promised anything
+  // --- before any promise
 
   #consider(others: readonly PeerId[]): void {
     const announced = others.map((peer) => this.#announced.get(peer));
@@ -209,7 +212,7 @@ export class MetaBootstrap {
     for (const peer of others) {
       this.#send(peer, { kind: "ask" });
     }
-    // A group with one server goes into another one by itself; of several such the first by name stays.
+    // A single-member group joins a larger one on its own. If all groups have a single member, the lowest name wins.
     const known = announced.filter((one) => one !== undefined && one.group !== "");
     const firm = new Set(known.filter((one) => !one?.isAlone).map((one) => one?.group ?? ""));
     const [group = known.map((one) => one?.group ?? "").sort()[0]] = firm;
@@ -233,7 +236,7 @@ export class MetaBootstrap {
     this.#found(bootstrap);
   }
 
-  // --- somebody wants to found
+  // --- proposals
 
   #promise(from: PeerId, bootstrap: Bootstrap): void {
     const { promised, begun, voided } = this.#saved;
@@ -253,7 +256,7 @@ export class MetaBootstrap {
     this.#send(from, { kind: "promise", id: bootstrap.id, replica: this.#replica });
   }
 
-  /** All have promised: it begins, and tells the others. */
+  /** Starts the group and notifies the other servers once all initial members have promised. */
   #found(bootstrap: Bootstrap): void {
     const replicas = bootstrap.peers.flatMap((peer) => this.#promises.get(peer) ?? []);
     if (replicas.length === bootstrap.peers.length) {
@@ -261,7 +264,10 @@ export class MetaBootstrap {
     }
   }
 
-  /** It came to be. Who declared it void is no founder any more, and joins it like others. */
+  /**
+   * The proposer has started the group. A server that voided it is no longer an initial member, and joins it as a new server
+   * would.
+   */
   #takeGroup(group: FoundGroup): void {
     const { promised, begun, voided } = this.#saved;
     if (promised?.id !== group.id || begun !== null) {
@@ -280,7 +286,7 @@ export class MetaBootstrap {
     this.#broadcast(group, { kind: "found", group });
   }
 
-  /** Until there is a leader nobody knows whether all heard of it. */
+  /** Repeats the messages of an unfinished bootstrap. Until a leader is elected, any server may have missed them. */
   #pursue(bootstrap: Bootstrap): void {
     const { begun, voided } = this.#saved;
     if (begun !== null) {
@@ -296,9 +302,9 @@ export class MetaBootstrap {
     }
   }
 
-  // --- it may never have come to be
+  // --- voiding a proposal
 
-  /** One or the other, for ever: it begins the group, or never will. */
+  /** A server either starts a group or voids it, and never changes that decision. */
   #handleVoidRequest(from: PeerId, bootstrap: Bootstrap): void {
     const { begun } = this.#saved;
     if (begun?.id === bootstrap.id) {
@@ -308,7 +314,7 @@ export class MetaBootstrap {
     this.#void(bootstrap);
   }
 
-  /** All founders hear of it, so that all know at the same time when the group is dead. */
+  /** Notifies all initial members, so that they all learn at the same time that the group is dead. */
   #void(bootstrap: Bootstrap): void {
     const { id } = bootstrap;
     const { voided } = this.#saved;
@@ -319,7 +325,7 @@ export class MetaBootstrap {
     this.#noteVoid(this.#self, id);
   }
 
-  /** With most of its founders against it the group is dead. */
+  /** The group is dead once at least half of its initial members have voided it. */
   #noteVoid(from: PeerId, id: string): void {
     const { promised, begun } = this.#saved;
     const open = begun ?? promised;
@@ -339,7 +345,7 @@ export class MetaBootstrap {
     }
   }
 
-  // --- inside
+  // --- helpers
 
   #save(change: Partial<SavedBootstrap>): void {
     this.#saved = { ...this.#saved, ...change };

@@ -81,7 +81,7 @@ function streamProblem(
     : "stream catching up";
 }
 
-/** This server's peer id and its former ones. A former identity need not be silent yet: it is enough that it was never heard. */
+/** This server's peer ID and its former ones. A former identity need not have timed out yet; being inactive is enough. */
 function ownPeers({ meta, replicator, serverName }: ClusterHealthDeps): readonly PeerId[] {
   const former = [...(meta.state?.servers.values() ?? [])]
     .filter(({ name, peer }) => name === serverName && !replicator.isActive(peer))

@@ -1,5 +1,5 @@
-// What a server does for streams that have replicas elsewhere, whatever streams are: it belongs to the meta group, and has the
-// replicas that this one wants here.
+// Runs the clustering of one server: it takes part in the meta group and keeps the replicas that the meta group assigns to it.
+// The streams themselves are behind the ReplicaHost interface.
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
@@ -12,37 +12,37 @@ import { MetaGroup } from "./meta-group.ts";
 import { PlacedReplicas, type ReplicaHost } from "./placed-replicas.ts";
 
 const tickMillis = 200;
-/** With a leader, and all known that others know, it is looked at once a second. */
+/** The tick interval is multiplied by this, to one second, while the meta group has a leader and this server is current. */
 const restTicks = 5;
-/** What is wanted is looked at when it changes, and so often beside that: who leads a group sees to it then. */
+/** Assignments are checked when they change, and also at this interval so that group leaders continue unfinished changes. */
 const obeyTicks = 5;
-/** So often all that is wanted, and not only what is new or not done. */
+/** At this interval all assignments are checked, not only the new and unfinished ones. */
 const allTicks = 15;
 
 export interface ClusterServiceDeps {
   readonly storage: LogDeps;
   readonly directory: string;
-  /** Of entries. */
+  /** Encrypts log entries and the meta state. */
   readonly sealer: Sealer | null;
-  /** Of groups. */
+  /** Carries the Raft traffic of all groups. */
   readonly frames: PeerTransport;
-  /** Of the meta group, beside its frames. */
+  /** Carries the meta group's other messages: bootstrap, join requests and reports. */
   readonly messages: PeerTransport;
-  /** All others that the cluster is known to have; null: somebody of them cannot be reached. */
+  /** All other known servers of the cluster, or null while any of them is unreachable. */
   readonly others: () => readonly PeerId[] | null;
-  /** Servers of this cluster have a vote in the meta group. */
+  /** Whether servers of the named cluster may be voters of the meta group. */
   readonly mayDecide: (cluster: string) => boolean;
-  /** What others are to know of this server. */
+  /** This server's record for the meta state. */
   readonly describeServer: () => Omit<MetaServer, "peer">;
   readonly host: ReplicaHost;
-  /** This server decides for all, or no longer. */
+  /** Called when this server gains or loses the meta leadership. */
   readonly onLeading: (isLeading: boolean) => void;
-  /** The meta group knows something new. */
+  /** Called when the meta state has changed. */
   readonly onChanged: () => void;
-  /** An administrator took this server out of the cluster. */
+  /** Called when an operator has removed this server from the cluster. */
   readonly onDismissed: () => void;
   readonly segmentBytes?: number;
-  /** As of a replicator. */
+  /** Passed on to the Replicator. */
   readonly wantTurnEnd?: () => void;
 }
 
@@ -57,7 +57,7 @@ export class ClusterService {
   #isAllDue = true;
   #wasCurrent = false;
 
-  /** Throws ServerError when it cannot be read what this server has and promised: that is never taken for nothing. */
+  /** Throws ServerError if the server's stored Raft state cannot be read. Unreadable state is never treated as empty. */
   constructor(deps: ClusterServiceDeps) {
     const {
       storage,
@@ -128,12 +128,12 @@ export class ClusterService {
   start(): void {
     this.replicator.start();
     this.#ticker.start();
-    // A server that has nobody to wait for founds its cluster at once.
+    // A server with no peers to wait for bootstraps its meta group at once.
     this.meta.tick();
     this.lookSoon();
   }
 
-  /** What was proposed may come, or not. */
+  /** Proposals in flight may or may not be committed. */
   async stop(): Promise<void> {
     this.#ticker[Symbol.dispose]();
     await this.replicator.stop();
@@ -160,7 +160,7 @@ export class ClusterService {
     }
   }
 
-  /** What is ordered. Not in the middle of what a group does. */
+  /** Schedules a check of the assignments for the end of the turn, so that it never runs inside a Raft group's callback. */
   lookSoon(): void {
     if (!this.#isLookDue) {
       this.#isLookDue = true;

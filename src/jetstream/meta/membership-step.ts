@@ -1,5 +1,5 @@
-// From the members that a group has to those that it should have: one step at a time, each of which leaves the group able to go
-// on. Whoever leads takes it, sees what came of it, and asks again.
+// Computes the next membership change that takes a Raft group towards its assigned members. Every step leaves the group able to
+// reach a quorum. The leader applies one step, waits for its result and then asks for the next.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import type { ReplicaId } from "../../replication/replica-id.ts";
@@ -8,7 +8,7 @@ type Members = ReplicaGroup["members"];
 
 export type MembershipStep =
   | { readonly kind: "done" }
-  /** A change is under way, or somebody has yet to catch up. */
+  /** A membership change is in progress, or a new member has not caught up yet. */
   | { readonly kind: "wait" }
   | {
       readonly kind: "change";
@@ -16,7 +16,7 @@ export type MembershipStep =
       readonly learners: readonly ReplicaId[];
     };
 
-/** `hasCaughtUp`: the replica has nearly everything, and is there. */
+/** `hasCaughtUp` says whether a replica is reachable and has nearly the whole log. */
 export function nextMembership(
   { voters, learners, leaving }: Members,
   wanted: readonly ReplicaId[],
@@ -28,7 +28,7 @@ export function nextMembership(
   const isIn = (id: ReplicaId): boolean => voters.includes(id) || learners.includes(id);
   const missing = wanted.filter((id) => !isIn(id));
   if (missing.length > 0) {
-    // They get everything first, and decide nothing yet.
+    // New members start as learners, so that they catch up before they vote.
     const kept = learners.filter((id) => wanted.includes(id));
     return { kind: "change", voters, learners: [...kept, ...missing] };
   }

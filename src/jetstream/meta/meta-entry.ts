@@ -1,5 +1,5 @@
-// What happens to the cluster as a whole, as facts in the log of the meta group: who exists, which streams there are, and where
-// their replicas are to be. Data goes only by an entry that names the replica, and its place is kept until that is done.
+// Defines and encodes the entries of the meta group's log: which servers and streams exist, and where the replicas are assigned.
+// A replica's data is erased only by an entry that names the replica, and the meta state lists it until the erasure is confirmed.
 
 import { equalBytes } from "../../base/bytes.ts";
 import { VarintReader } from "../../base/varint-reader.ts";
@@ -13,61 +13,61 @@ export interface MetaServer {
   readonly name: string;
   readonly cluster: string;
   readonly tags: readonly string[];
-  /** What it may keep. */
+  /** The server's storage limits. */
   readonly fileBytes: number;
   readonly memoryBytes: number;
 }
 
 export interface MetaStream {
-  /** Of the log. It is never used again, also not for a stream of the same name. */
+  /** The name of the stream's Raft group. It is never reused, not even for a stream of the same name. */
   readonly group: string;
   readonly account: string;
   readonly name: string;
-  /** With these it began. */
+  /** The replicas with which the group was bootstrapped. */
   readonly initialMembers: readonly ReplicaId[];
   readonly isInMemory: boolean;
-  /** 0 is no limit. */
+  /** 0 means no limit. */
   readonly maxBytes: number;
-  /** The stream's configuration, as the stream itself writes it. */
+  /** The stream's stored configuration, in its on-disk format. */
   readonly description: Uint8Array;
 }
 
 export type MetaEntry =
-  /** It came, or says something new of itself. */
+  /** A server has joined, or has updated its record. */
   | { readonly kind: "server"; readonly server: MetaServer }
-  /** It will not come back. */
+  /** A server identity is permanently retired. */
   | { readonly kind: "serverGone"; readonly peer: PeerId }
-  /** An administrator wants it out of the cluster: what it has goes elsewhere. */
+  /** An operator is removing the server from the cluster; its replicas are moved to other servers. */
   | { readonly kind: "serverLeaving"; readonly peer: PeerId }
-  /** It is out, and comes back only when it asks to. */
+  /** The server has been removed. It returns only if it asks to join again. */
   | { readonly kind: "serverLeft"; readonly peer: PeerId }
-  /** It was made, or has another configuration. */
+  /** A stream was created, or its configuration was updated. */
   | { readonly kind: "stream"; readonly stream: MetaStream }
   | { readonly kind: "streamGone"; readonly group: string }
-  /** A server had it before it was in the cluster, alone. */
+  /** Registers an unreplicated stream that a server already had, for example from before it joined the cluster. */
   | { readonly kind: "brought"; readonly stream: MetaStream }
-  /** Where the replicas are to be from now on. */
+  /** Assigns a stream's replicas. */
   | {
       readonly kind: "replicas";
       readonly group: string;
       readonly replicas: readonly ReplicaId[];
-      /** They get none, though some are missing, until none is. */
+      /** Servers that must not get a replica, even though the stream has too few. The list applies until it has them all. */
       readonly avoided: readonly PeerId[];
-      /** When it was decided, by the clock of who led the group. */
+      /** The time of the assignment, by the meta leader's clock. */
       readonly atMillis?: number;
     }
-  /** The group has exactly those of this placement: nothing is left of a move. */
+  /** The group's members match this placement, so the move is complete. */
   | { readonly kind: "settled"; readonly group: string; readonly placement: number }
-  /** The group goes on without it: its data may go. Of another placement than the last it says nothing. */
+  /** The replica has left its group, and its data may be erased. Ignored unless `placement` is the latest one. */
   | {
       readonly kind: "release";
       readonly group: string;
       readonly replica: ReplicaId;
       readonly placement: number;
     }
-  /** Its data is gone. */
+  /** The replica's data has been erased. */
   | { readonly kind: "erased"; readonly replica: ReplicaId }
-  /** It may have lost what it voted: another one on the same server takes its place. */
+  /** The replica may have lost its votes, so a new replica on the same server replaces it. */
   | {
       readonly kind: "replaced";
       readonly group: string;
@@ -140,7 +140,7 @@ export function encodeMetaEntry(entry: MetaEntry): Uint8Array {
   return writer.bytes.slice();
 }
 
-/** Null: this is no entry, or one of a later version. */
+/** Returns null for a malformed entry or one of a later version. */
 export function readMetaEntry(bytes: Uint8Array): MetaEntry | null {
   const reader = new VarintReader(bytes);
   if (reader.byte() !== metaVersion) {

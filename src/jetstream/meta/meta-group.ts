@@ -1,5 +1,5 @@
-// This server's place in the meta group: how it comes to have one, and whom it tells what happened here. It founds the group with
-// the others, joins one that is there, or goes on with the one that it belongs to.
+// Manages this server's membership of the meta group and reports local events to the meta leader. The server bootstraps the group
+// with its peers, joins an existing group, or resumes the group that it already belongs to.
 
 import { newToken } from "../../base/ids.ts";
 import { containedError } from "../../base/input-guard.ts";
@@ -42,9 +42,9 @@ import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
 import { fileName, groupMark, isMetaGroup, savedBootstrap } from "./saved-bootstrap.ts";
 
 const groupNameLength = 12;
-/** What was not heard, or not taken, is said again. */
+/** Requests and reports that had no effect are repeated at this interval. */
 const repeatTicks = 5;
-/** It is tried for so long to become a member of a group before another one is. */
+/** The server tries to join one group for this many ticks before it may try another. */
 const joinTicks = 50;
 /** A follower's state counts as current after it has had a leader, and has been caught up, for this many ticks. */
 const currentTicks = 2;
@@ -52,16 +52,16 @@ const currentTicks = 2;
 export interface MetaGroupDeps {
   readonly storage: LogDeps;
   readonly directory: string;
-  /** Of what the group knows. */
+  /** Encrypts the meta state on disk. */
   readonly sealer: Sealer | null;
   readonly replicator: Replicator;
-  /** Between servers; frames of groups go another way. */
+  /** Carries meta messages between servers. Raft traffic uses a separate transport. */
   readonly messages: PeerTransport;
-  /** All others that the cluster is known to have; null: somebody of them cannot be reached. */
+  /** All other known servers of the cluster, or null while any of them is unreachable. */
   readonly others: () => readonly PeerId[] | null;
-  /** Servers of this cluster have a vote; the others learn what is decided, and have replicas like all. */
+  /** Whether servers of the named cluster may vote. Other servers stay learners, but can still hold stream replicas. */
   readonly mayDecide: (cluster: string) => boolean;
-  /** What others are to know of this server. */
+  /** This server's record for the meta state. */
   readonly describeServer: () => Omit<MetaServer, "peer">;
   readonly listener: MembershipListener;
 }
@@ -86,9 +86,9 @@ export class MetaGroup {
   /** This server did not belong to the group before this run, so it has no outdated state to mistake for the current one. */
   #isNewMember = false;
   #hasAskedForVote = false;
-  /** Of a leader: requests to join that wait for an earlier membership change. */
+  /** On the leader: join requests that wait for an earlier membership change. */
   readonly #joining: Map<PeerId, ReplicaId> = new Map();
-  /** Who was ever there. */
+  /** Every peer that has connected since this server started. */
   readonly #peers: Set<PeerId> = new Set();
 
   /** Throws DiskError. */
@@ -117,7 +117,7 @@ export class MetaGroup {
       connected: (peer) => {
         this.#peers.add(peer);
         this.#ask(peer);
-        // It may not be able to ask yet.
+        // The peer may not be able to send its own `ask` yet, so reply as if it had.
         this.#bootstrap.receive(peer, { kind: "ask" });
         this.#work();
         if (this.#group !== null && !isMember(this.#group, this.#group.id)) {
@@ -128,7 +128,7 @@ export class MetaGroup {
     });
   }
 
-  /** Null: there is no group yet that this server has a place in. */
+  /** Null until this server has a replica of a meta group. */
   get state(): MetaState | null {
     return this.#replica?.state ?? null;
   }
@@ -137,28 +137,28 @@ export class MetaGroup {
     return this.#group;
   }
 
-  /** "": this server belongs to none yet. */
+  /** The name of this server's meta group, or "" if it has none yet. */
   get presentGroup(): string {
     return this.#bootstrap.group;
   }
 
-  /** "": this server belongs to none yet, or to one that it gives up when it meets another. */
+  /** Like `presentGroup`, but also "" for a single-member group, which the server abandons when it meets another group. */
   get lastingGroup(): string {
     // Gateways connect right after a restart, before the only voter has elected itself.
     return this.#isOnlyMember ? "" : this.#bootstrap.group;
   }
 
-  /** It knows what was decided before it came, and not only what it had written down. */
+  /** Whether the state includes what was committed before this server started, not only what it had stored. */
   get isCurrent(): boolean {
     return this.#replica?.hasBeenLeader === true || this.#leaderTicks >= currentTicks;
   }
 
-  /** It belongs to its group for good, and knows who leads. */
+  /** Whether the bootstrap is over, the state is current and the leader is known. */
   get isSettled(): boolean {
     return this.isCurrent && this.#bootstrap.group !== "" && this.#group?.leader !== "";
   }
 
-  /** It never gets a vote, because it is a leaf node of the meta leader's cluster. */
+  /** Whether this server never gets a vote, because it is a leaf node of the meta leader's cluster. */
   get isObserver(): boolean {
     const group = this.#group;
     const leader = group === null ? undefined : this.state?.servers.get(peerOf(group.leader));
@@ -178,45 +178,47 @@ export class MetaGroup {
     );
   }
 
-  /** Servers that can be told something now. */
+  /** The peers that are reachable now. */
   get reached(): readonly PeerId[] {
     return [...this.#peers].filter((peer) => !this.#deps.replicator.silenceOf(peer).isSilent);
   }
 
-  /** Others belong to its group, too. */
+  /** Whether the group has members on other servers. */
   get isOfOthers(): boolean {
     const { voters, learners } = this.#group?.members ?? { voters: [], learners: [] };
     return [...voters, ...learners].some((id) => peerOf(id) !== this.#peer);
   }
 
-  /** When its state was written down last. */
+  /** When the meta state was last saved. */
   get saved(): MetaReplica["saved"] {
     return this.#replica?.saved ?? null;
   }
 
-  /** It decides for all, and knows all that was decided before. */
+  /** Whether this server is the meta leader and has applied all entries of earlier terms. */
   get isLeading(): boolean {
     return this.#replica?.isLeading === true;
   }
 
-  /** Most of its servers are gone for good, as an administrator says: so many decide. A text says why not. */
+  /**
+   * Lowers the quorum at an operator's request, after most servers are permanently lost. A string is the reason for a refusal.
+   */
   rescue(quorum: number): RescuedQuorum | string {
     return this.#rescue.begin(this.#group, quorum);
   }
 
-  /** That server is alive, and has no place in the cluster any more. */
+  /** Notifies a running server that it has been removed from the cluster. */
   dismiss(peer: PeerId): void {
     const { name: group = "" } = this.#group ?? {};
     this.#send(peer, { kind: "report", group, entry: { kind: "serverLeft", peer } });
   }
 
-  /** Whether a restart will know all that is known now. If not, it is seen to. */
+  /** Whether the current meta state is durable. If it is not, starts saving it. */
   settle(): boolean {
     this.#replica?.makeDurable();
     return this.#replica?.isDurable === true;
   }
 
-  /** Of a leader. False: it cannot be decided now. */
+  /** Proposes an entry. Returns false if this server is not the leader or the proposal is refused. */
   propose(entry: MetaEntry): boolean {
     const atMillis = this.#deps.storage.clock.wallMillis();
     const dated = entry.kind === "replicas" ? { ...entry, atMillis } : entry;
@@ -225,7 +227,7 @@ export class MetaGroup {
     );
   }
 
-  /** Reaches whoever leads, or nobody: it is said again until it is known. */
+  /** Sends an entry to the meta leader. It may be lost, so the caller repeats it until the state reflects it. */
   report(entry: MetaEntry): void {
     const group = this.#group;
     if (this.isLeading) {
@@ -290,9 +292,12 @@ export class MetaGroup {
     this.#work();
   }
 
-  // --- founding
+  // --- bootstrap
 
-  /** A group of one whose snapshot is damaged has no peer to fetch it from. It is founded again, and learns the streams from the disk. */
+  /**
+   * A group of one whose snapshot is damaged has no peer to fetch it from. It is bootstrapped again, and learns the streams from
+   * the disk.
+   */
   #unlessUnrecoverable(saved: SavedBootstrap): SavedBootstrap {
     const { replicator, storage, directory, listener, sealer } = this.#deps;
     const { group, voided } = saved;
@@ -309,7 +314,7 @@ export class MetaGroup {
     return { ...notBootstrapped, voided: [...voided, group] };
   }
 
-  /** As the process before left it. */
+  /** Resumes the group recorded by the previous run, and removes the replicas of voided groups. */
   #goOn({ group, begun, voided }: SavedBootstrap): void {
     const { replicator } = this.#deps;
     const known = replicator.names.filter(isMetaGroup);
@@ -322,7 +327,7 @@ export class MetaGroup {
     }
   }
 
-  /** `isFirst`: it never had a replica of this group. */
+  /** `isFirst` means that this server has never had a replica of this group. */
   #open(name: string, begun: FoundGroup | null, isFirst: boolean): void {
     const { replicator, storage, directory, listener, sealer } = this.#deps;
     this.#leaderTicks = 0;
@@ -348,7 +353,7 @@ export class MetaGroup {
     }
   }
 
-  /** `isNew`: there never was one of this group here. */
+  /** `isNew` means that this server has never had a replica of this group. */
   #beginReplica(
     name: string,
     replica: MetaReplica,
@@ -363,7 +368,7 @@ export class MetaGroup {
       : replicator.begin(name, replicator.newReplica(), [], replica);
   }
 
-  /** In order; what is behind something to be saved waits for the disk. */
+  /** Carries out the bootstrap actions in order. Actions after a save wait until it is durable. */
   #work(): void {
     this.#actions.push(...this.#bootstrap.takeActions());
     while (!this.#isSaving) {
@@ -404,7 +409,7 @@ export class MetaGroup {
     }
   }
 
-  /** Who asked to belong to a group may have been taken in, and would be missed there. */
+  /** A server that asked to join a group may already have been added to it, so it waits before it tries another. */
   get #mayLeave(): boolean {
     const { voided } = this.#saved;
     const isGivenUp = this.#group === null || voided.includes(this.#group.name);
@@ -419,13 +424,13 @@ export class MetaGroup {
       if (failure === null) {
         this.#work();
       } else {
-        // It is tried again with the next tick.
+        // The save is retried on the next tick.
         this.#actions.unshift(action);
       }
     });
   }
 
-  /** Of a group that never came to be. */
+  /** Removes this server's replica of a group that it abandons. */
   #leave(): void {
     if (this.#group !== null) {
       this.#deps.replicator.remove(this.#group.name, () => undefined);
@@ -515,7 +520,7 @@ export class MetaGroup {
     }
   }
 
-  /** Others have begun it too: who proposed it need not wait before it asks to be elected. */
+  /** Other servers have started the group too, so the proposer campaigns without waiting for an election timeout. */
   #lead({ id, peers }: FoundGroup): void {
     const group = this.#group;
     if (peers[0] === this.#peer && group?.name === id && group.leader.length === 0) {
@@ -523,7 +528,7 @@ export class MetaGroup {
     }
   }
 
-  /** Where there is a group nobody has to be waited for: who has promised nothing joins it. */
+  /** A server that has promised nothing joins an existing group at once, without waiting for the other servers. */
   #onGroupDiscovered(group: string, through: PeerId, isAlone: boolean): void {
     const own = this.#bootstrap.group;
     const { promised, begun } = this.#saved;
@@ -537,7 +542,7 @@ export class MetaGroup {
     }
   }
 
-  /** Nobody else has a part in its group, and no stream has a log: others would have to know of those. */
+  /** Whether this server leads a group of one and has no replicated stream, so that no other server depends on the group. */
   get #isAlone(): boolean {
     return this.#isOnlyMember && this.isLeading;
   }
@@ -595,7 +600,7 @@ export class MetaGroup {
       }
     }
     const isIn = group !== null && isMember(group, group.id);
-    // Without a leader it may have been taken out while it was away.
+    // A server that sees no leader may have been removed from the group while it was down.
     if (!isIn || group.leader.length === 0) {
       for (const peer of this.#peers) {
         this.#ask(peer);
@@ -611,7 +616,7 @@ export class MetaGroup {
     this.introduce();
   }
 
-  /** Who came back while it was being taken out may not know that it is no member any more. */
+  /** A server that returned while it was being removed may not know that it is no longer a member. This prompts it to rejoin. */
   #callBack(group: ReplicaGroup): void {
     for (const server of this.state?.servers.values() ?? []) {
       if (!group.peers.some((id) => peerOf(id) === server.peer) && server.peer !== this.#peer) {
@@ -624,7 +629,7 @@ export class MetaGroup {
     }
   }
 
-  /** Of a leader: promotes learners and retires former identities. */
+  /** On the leader: promotes learners and retires former identities. */
   #updateMembers(group: ReplicaGroup): void {
     const { replicator, storage } = this.#deps;
     const { state } = this;
@@ -670,7 +675,7 @@ export class MetaGroup {
     return { peer: this.#peer, ...this.#deps.describeServer() };
   }
 
-  /** What others are to know of this server, if they do not. */
+  /** Reports this server's record to the meta leader if the meta state lacks it or has an outdated one. */
   introduce(): void {
     const known = this.state?.servers.get(this.#peer);
     const server = this.#self;

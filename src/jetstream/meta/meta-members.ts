@@ -1,15 +1,15 @@
-// Who belongs to the meta group: servers that ask for it learn everything first, then decide with the others, until they leave. Those of
-// leaf nodes only learn: what is decided must not depend on their lines.
+// Manages the members of the meta group. A joining server is a learner until it has caught up, and then a voter until it leaves.
+// Leaf nodes stay learners, so that the quorum never depends on leaf node connections.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { MetaEntry } from "./meta-entry.ts";
 import type { MetaState } from "./meta-state.ts";
 
-/** Entries that a learner may be behind, and become a voter. */
+/** A learner becomes a voter once it is fewer than this many entries behind. */
 const near = 50;
 
-/** It gets everything first, and decides nothing yet. */
+/** Adds the replica as a learner, which catches up before it may vote. */
 export function admit(group: ReplicaGroup, replica: ReplicaId, from: PeerId): void {
   if (peerOf(replica) === from && !isMember(group, replica)) {
     const { voters, learners } = group.members;
@@ -51,7 +51,7 @@ export function isMember({ members }: ReplicaGroup, id: ReplicaId): boolean {
   return [members.voters, members.leaving, members.learners].some((ids) => ids.includes(id));
 }
 
-/** What a server may say of itself, and of the groups that it leads. All else is decided by who leads. */
+/** Whether a server may report this entry, about itself or a group that it leads. All other entries come from the meta leader. */
 export function mayReport(from: PeerId, entry: MetaEntry): boolean {
   switch (entry.kind) {
     case "server":
@@ -77,7 +77,7 @@ export function isDismissal(entry: MetaEntry, self: PeerId): boolean {
   return entry.kind === "serverLeft" && entry.peer === self;
 }
 
-/** Members on servers that left count no more. */
+/** Removes the members whose servers have left the cluster. */
 export function dropLeft(group: ReplicaGroup, hasLeft: (peer: PeerId) => boolean): void {
   const { voters, learners } = group.members;
   const isStaying = (id: ReplicaId): boolean => !hasLeft(peerOf(id));

@@ -1,5 +1,5 @@
-// What servers tell each other about the meta group, as bytes: how it is founded, who wants to belong to it, and what happened on a
-// server that its leader should know. Bytes from outside may be anything.
+// Encodes the messages that servers exchange about the meta group: bootstrap messages, join requests and reports to the leader.
+// Received bytes are untrusted and are validated.
 
 import { VarintReader } from "../../base/varint-reader.ts";
 import { VarintWriter } from "../../base/varint-writer.ts";
@@ -17,7 +17,7 @@ const version = 1;
 
 export type MetaMessage =
   | { readonly kind: "founding"; readonly message: BootstrapMessage }
-  /** It has a replica of the group, and is no member yet. */
+  /** The sender has a replica of the group and asks to become a member. */
   | { readonly kind: "join"; readonly group: string; readonly replica: ReplicaId }
   | { readonly kind: "report"; readonly group: string; readonly entry: MetaEntry };
 
@@ -33,7 +33,7 @@ const bootstrapKinds: readonly BootstrapMessage["kind"][] = [
 const joinKind = 100;
 const reportKind = 101;
 
-/** Names become parts of subjects and paths. */
+/** Names are restricted because they become parts of subjects and file paths. */
 const name = /^[0-9A-Za-z_-]{1,100}$/;
 
 export function encodeMetaMessage(message: MetaMessage): Uint8Array {
@@ -55,7 +55,7 @@ export function encodeMetaMessage(message: MetaMessage): Uint8Array {
   return writer.bytes.slice();
 }
 
-/** Null: these bytes are none, or of a later version. */
+/** Returns null for a malformed message or one of a later version. */
 export function readMetaMessage(bytes: Uint8Array): MetaMessage | null {
   const reader = new CheckedReader(bytes);
   if (reader.numbers.byte() !== version) {
@@ -145,7 +145,7 @@ function writeGroup(writer: VarintWriter, group: FoundGroup): void {
   writeTexts(writer, group.replicas);
 }
 
-/** What a server keeps of it, and whose that is. */
+/** Encodes the bootstrap state for the disk, with the peer ID of the server that owns it. */
 export function encodeBootstrap(owner: PeerId, saved: SavedBootstrap): Uint8Array {
   const { group, promised, begun, voided } = saved;
   const writer = new VarintWriter();
@@ -185,7 +185,7 @@ class CheckedReader {
     this.numbers = new VarintReader(bytes);
   }
 
-  /** All was read, and every name is one. */
+  /** Whether all bytes were consumed and every name was valid. */
   get isWhole(): boolean {
     return this.#isNamed && !this.numbers.isBroken && this.numbers.isAtEnd;
   }

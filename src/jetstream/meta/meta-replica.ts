@@ -17,23 +17,23 @@ import { readMetaEntry } from "./meta-entry.ts";
 import { MetaState } from "./meta-state.ts";
 
 const fileName = "meta";
-/** Entries that are applied before the file is replaced. */
+/** The snapshot file is rewritten after this many applied entries. */
 const savedEvery = 50;
 const pieceBytes = 256 * 1024;
 
 export interface MetaListener {
-  /** Something is known that was not before. */
+  /** The meta state has changed. */
   changed(): void;
-  /** This server decides for all, or no longer. */
+  /** This server has gained or lost the meta leadership. */
   leads(isLeading: boolean): void;
   halted(reason: string): void;
-  /** A restart will know what is known now: orders to erase may have waited for that. */
+  /** The meta state has become durable. Erasures of replicas may have been waiting for that. */
   settled(): void;
 }
 
-/** Of the whole group. */
+/** Adds the events of MetaGroup to those of its replica. */
 export interface MembershipListener extends MetaListener {
-  /** An administrator took this server out of the cluster. */
+  /** An operator has removed this server from the cluster. */
   dismissed(): void;
 }
 
@@ -49,7 +49,7 @@ export class MetaReplica implements ReplicatedState {
   /** The last index that the log delivered. After a restart it is below `#index` until the replay reaches the snapshot. */
   #replayedIndex = 0;
   #isSaving = false;
-  /** When it was written down last, and how long that took; null: not by this process. */
+  /** When the state was last saved and how long that took; null if this process has not saved it. */
   saved: { readonly atNanos: bigint; readonly tookMillis: number } | null = null;
   readonly #clock: LogDeps["clock"];
 
@@ -64,8 +64,8 @@ export class MetaReplica implements ReplicatedState {
   }
 
   /**
-   * Whether a restart will know all that is known now. Data is erased only then: a server that forgot why would make the
-   * replica anew, without the votes that it gave.
+   * Whether the whole current state would survive a restart. Replicas are erased only then: a server that forgot the reason would
+   * recreate the replica without the votes that it had cast.
    */
   get isDurable(): boolean {
     return this.durableIndex >= this.#index;
@@ -149,7 +149,7 @@ export class MetaReplica implements ReplicatedState {
           this.#save(onDone);
           this.#listener.changed();
         } else {
-          // What was there stays, and is written again as it is.
+          // The snapshot is invalid. The previous state is kept and saved again.
           this.#save(() => onDone(false));
         }
       },

@@ -1,5 +1,5 @@
-// What the meta group knows: servers, streams, and replicas that are wanted, still needed, or to be erased. Applying an entry
-// never refuses, and changes nothing the second time.
+// Holds the meta group's state: servers, streams, and replicas that are assigned, leaving or waiting to be erased. Applying an
+// entry never fails, and applying it twice changes nothing.
 
 import { unreachable } from "../../base/assert.ts";
 import type { IntegerSource } from "../../base/ids.ts";
@@ -21,48 +21,48 @@ import {
 
 export interface PlacedStream {
   readonly stream: MetaStream;
-  /** Where its replicas are to be. */
+  /** The assigned replicas. */
   readonly replicas: readonly ReplicaId[];
-  /** Not wanted any more, and perhaps still needed: they stay until the group goes on without them. */
+  /** Replicas that are no longer assigned but may still be needed. They stay until the group has removed them. */
   readonly leaving: readonly ReplicaId[];
-  /** How often that was changed. */
+  /** A counter that increases with every change to the assignment. */
   readonly placement: number;
-  /** As it was before the changes that are under way; null: there are none. */
+  /** The assignment before the changes in progress; null if there are none. */
   readonly origin: StreamOrigin | null;
-  /** They get no replica, though some are missing. */
+  /** Servers that must not get a replica, even though the stream has too few. */
   readonly avoided: readonly PeerId[];
 }
 
 export interface StreamOrigin {
   readonly replicas: readonly ReplicaId[];
   readonly description: Uint8Array;
-  /** When the last change was decided; 0: it is not known. */
+  /** The time of the last change to the assignment; 0 if unknown. */
   readonly changedMillis: number;
 }
 
 type MovedReplicas = Extract<MetaEntry, { readonly kind: "replicas" }>;
 
-/** What is to be on one server, and what is to go. */
+/** A replica that one server should have. */
 export interface ReplicaAssignment {
   readonly group: string;
   readonly replica: ReplicaId;
-  /** It began the group with these; none: it joins. */
+  /** The group's initial members if this replica is one of them; empty if it joins later. */
   readonly initialMembers: readonly ReplicaId[];
 }
 
 export class MetaState {
   readonly servers: Map<PeerId, MetaServer> = new Map();
-  /** By the name of their group. */
+  /** Keyed by the name of the stream's Raft group. */
   readonly streams: Map<string, PlacedStream> = new Map();
-  /** Replicas whose data is to go, and of which group they were. */
+  /** The replicas whose data must be erased, each with the name of its group. */
   readonly erasing: Map<ReplicaId, string> = new Map();
-  /** Servers that are to leave the cluster. */
+  /** Servers that are being removed from the cluster. */
   readonly leaving: Set<PeerId> = new Set();
-  /** Servers that did, and may come back. */
+  /** Servers that have been removed, and may rejoin. */
   readonly left: Set<PeerId> = new Set();
-  /** Streams of which something is new. Whoever sees to them takes them out. */
+  /** The groups of streams that have changed. PlacedReplicas clears the set when it has seen them. */
   readonly changed: Set<string> = new Set();
-  /** Groups by account and name of their streams. */
+  /** Group names, keyed by account and stream name. */
   readonly #named: Map<string, string> = new Map();
 
   #put(group: string, placed: PlacedStream): void {
@@ -116,24 +116,24 @@ export class MetaState {
     }
   }
 
-  /** The stream of this name; there is one at most. */
+  /** Finds a stream by account and name. There is at most one. */
   find(account: string, name: string): PlacedStream | undefined {
     return this.streams.get(this.#named.get(`${account} ${name}`) ?? "");
   }
 
-  /** Replicas that are to be on this server. What is missing here is no order to erase anything. */
+  /** The replicas that this server should have. A replica's absence from the list is not an instruction to erase it. */
   wantedAt(peer: PeerId): readonly ReplicaAssignment[] {
     return [...this.streams.values()].flatMap((placed) => assignmentsIn(placed, peer));
   }
 
-  /** Replicas on this server whose data is to go. */
+  /** The replicas on this server whose data must be erased. */
   erasingAt(peer: PeerId): readonly ReplicaId[] {
     return [...this.erasing.keys()].filter((replica) => peerOf(replica) === peer);
   }
 
   /**
-   * The replicas of a stream that is to be on these servers. A server has one of each group: what is there already, wanted or
-   * not, is taken.
+   * Returns the replica IDs for placing a stream on these servers. A server has at most one replica of a group, so an existing
+   * replica is reused, whether it is assigned or leaving.
    */
   replicasAt(group: string, peers: readonly PeerId[], draw: IntegerSource): readonly ReplicaId[] {
     const known = this.streams.get(group);
@@ -169,7 +169,7 @@ export class MetaState {
     return writer.bytes.slice();
   }
 
-  /** Null: it cannot be read, which is never taken for an empty one. */
+  /** Returns null if the bytes are unreadable, which the caller must never treat as an empty state. */
   static decode(bytes: Uint8Array): MetaState | null {
     const reader = new VarintReader(bytes);
     const state = new MetaState();
@@ -202,7 +202,7 @@ export class MetaState {
     return isKnown && !reader.isBroken && reader.isAtEnd ? state : null;
   }
 
-  /** Nobody is left there to erase anything. */
+  /** The server will never return, so its pending erasures are dropped. */
   #serverGone(peer: PeerId): void {
     this.servers.delete(peer);
     this.leaving.delete(peer);
@@ -212,7 +212,7 @@ export class MetaState {
     }
   }
 
-  /** What is to go there goes if it ever comes back. */
+  /** Pending erasures are kept, in case the server rejoins. */
   #serverLeft(peer: PeerId): void {
     this.leaving.delete(peer);
     if (this.servers.delete(peer)) {
@@ -220,7 +220,9 @@ export class MetaState {
     }
   }
 
-  /** Of two that were made at the same time under one name, the first counts; what was deleted meanwhile is not made again. */
+  /**
+   * If two streams are created concurrently under one name, the first wins. A stream deleted in the meantime is not recreated.
+   */
   #stream(stream: MetaStream): void {
     const known = this.streams.get(stream.group);
     const named = nameOf(stream);
@@ -237,7 +239,7 @@ export class MetaState {
     }
   }
 
-  /** It may be said again, and late. */
+  /** The entry may be repeated or arrive late, so it never overwrites an existing stream. */
   #brought(stream: MetaStream): void {
     if (!this.streams.has(stream.group)) {
       this.#stream(stream);
@@ -256,11 +258,11 @@ export class MetaState {
     }
   }
 
-  /** One whose data goes does not come back, whoever wanted it meanwhile. */
+  /** A replica that is being erased is never assigned again, even by an entry proposed before the erasure. */
   #replicas({ group, replicas: wanted, avoided, atMillis = 0 }: MovedReplicas): void {
     const known = this.streams.get(group);
     const replicas = wanted.filter((replica) => !this.erasing.has(replica));
-    // With none of them left the stream stays where it is: it is never without a replica.
+    // If no requested replica remains, the assignment is unchanged, because a stream always has at least one replica.
     if (known !== undefined && replicas.length > 0) {
       const all = [...known.leaving, ...known.replicas];
       const leaving = all.filter((replica) => !replicas.includes(replica));
@@ -289,7 +291,7 @@ export class MetaState {
     }
   }
 
-  /** The group still counts the old one until its leader has taken the new one in. */
+  /** The old replica stays a member of the group until the leader has added the new one. */
   #replaced(group: string, replica: ReplicaId, by: ReplicaId): void {
     const known = this.streams.get(group);
     if (known?.replicas.includes(replica)) {
@@ -315,7 +317,7 @@ function isSameSet(some: readonly ReplicaId[], others: readonly ReplicaId[]): bo
   return some.length === others.length && some.every((one) => others.includes(one));
 }
 
-/** What a state that was written down says of a change under way. */
+/** How a snapshot encodes the origin of a change in progress. */
 const originForms = { none: 0, undated: 1, dated: 2 } as const;
 
 function writeOrigin(writer: VarintWriter, origin: StreamOrigin | null): void {
@@ -337,7 +339,7 @@ function readOrigin(reader: VarintReader): StreamOrigin | null {
   return { replicas, description, changedMillis };
 }
 
-/** Of one stream. */
+/** The replicas of one stream, assigned or leaving, that this server should have. */
 export function assignmentsIn(
   { stream, replicas, leaving }: PlacedStream,
   peer: PeerId,

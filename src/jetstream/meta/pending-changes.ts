@@ -1,5 +1,5 @@
-// What the leader of the meta group has proposed about replicas, and its state does not show yet. A server has one replica of a group: an
-// order that was made without knowing of the one before would name a second one there, which never comes to be.
+// Tracks replica assignments that the meta leader has proposed but not yet applied. A server has at most one replica of a group.
+// An assignment made without regard to a pending one could name a second replica on that server, which would never be created.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
@@ -11,7 +11,7 @@ type Proposing = Pick<ReplicaGroup, "propose" | "applied" | "term">;
 export class PendingChanges {
   #orders: { readonly index: number; readonly term: number; readonly order: PendingChange }[] = [];
 
-  /** False: it was refused. */
+  /** Returns false if the group refused the proposal. */
   propose(group: Proposing, entry: MetaEntry): boolean {
     const { applied, term } = group;
     this.#orders = this.#orders.filter((one) => one.term === term && one.index > applied);
@@ -26,7 +26,7 @@ export class PendingChanges {
     return typeof index === "number";
   }
 
-  /** The one that its server will have by then. */
+  /** The replica that this replica's server will have once the pending changes are applied. */
   #meantBy(group: string, replica: ReplicaId): ReplicaId {
     let meant = replica;
     for (const { order } of this.#orders.filter((one) => one.order.group === group)) {

@@ -1,5 +1,5 @@
-// The replicas of streams on this server, as the meta group orders them: those that are wanted are made or go on, those that are to
-// go are erased, and groups that are led here get the members that they should have, one step after the other.
+// Carries out the meta group's assignments on this server. It creates or resumes assigned replicas, erases released ones, and
+// changes the membership of the groups that this server leads, one step at a time.
 
 import { assert } from "../../base/assert.ts";
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
@@ -18,25 +18,31 @@ import {
 } from "./meta-state.ts";
 import { quorumOfRest } from "./rescue.ts";
 
-/** Entries that a newcomer may be behind. */
+/** A new member counts as caught up once it is fewer than this many entries behind. */
 const near = 50;
 
-/** Who has the streams themselves. */
+/** Opens, runs and erases the streams behind the replicas. */
 export interface ReplicaHost {
   /**
-   * This replica is to be the only one: it runs by itself, and a group that it has is of no use. False: it goes on with that, or is to
-   * have one. It is called again and again.
+   * Called repeatedly for a replica that is assigned as its stream's only one. Returns true if it runs without a Raft group, so
+   * that any existing group can be removed; false if it keeps its group or needs one.
    */
   serve(replica: ReplicaId, stream: MetaStream, hasGroup: boolean): boolean;
-  /** It runs by itself, as it should. */
+  /** Whether the replica runs without a Raft group and matches its assignment. */
   isSettled(replica: ReplicaId, stream: MetaStream): boolean;
-  /** It leads a group of one. `onReady` when it has all that there is and needs no group any more; perhaps never. */
+  /**
+   * The replica leads a group of one. Calls `onReady` once it has applied everything and no longer needs the group, which may be
+   * never.
+   */
   separate(replica: ReplicaId, onReady: () => void): void;
-  /** What this replica has stored, which may be nothing, or all that it had when it was the only one. Null: not now, it is asked for again. */
+  /**
+   * Opens the replica's stored state, which is empty for a new replica and complete for a stream that was unreplicated. Returns
+   * null if that is not possible yet; the caller retries.
+   */
   open(replica: ReplicaId, stream: MetaStream): ReplicatedState | null;
-  /** It has its place in the group, before anything happens to it. */
+  /** Gives the replica its Raft group, before the group delivers any event to it. */
   placed(group: ReplicaGroup): void;
-  /** It is not a member any more. `onDone` when nothing of it is left, also if there was nothing. */
+  /** Erases a replica that is no longer a member. Calls `onDone` when no data is left, even if there was none. */
   erase(replica: ReplicaId, onDone: () => void): void;
 }
 
@@ -44,27 +50,27 @@ export interface PlacedReplicasDeps {
   readonly replicator: Replicator;
   readonly meta: MetaGroup;
   readonly host: ReplicaHost;
-  /** `obey` is to be called before long. */
+  /** Schedules a call of `obey`. */
   readonly lookSoon: () => void;
 }
 
 export class PlacedReplicas {
   readonly #deps: PlacedReplicasDeps;
-  /** Whether nothing of them is left. */
+  /** The replicas being erased, each with whether the erasure has finished. */
   readonly #erased: Map<ReplicaId, boolean> = new Map();
   #state: MetaState | null = null;
-  /** Groups that want something done. */
+  /** The groups whose assignments are not fully carried out yet. */
   readonly #open: Set<string> = new Set();
-  /** Who is to come for those that may have lost their votes. */
+  /** The replacement for each replica that may have lost its votes. */
   readonly #successors: Map<ReplicaId, ReplicaId> = new Map();
-  /** Former identities of servers, as of the last look. */
+  /** Former identities of servers, as of the last call of `obey`. */
   #former: ReadonlyMap<PeerId, PeerId> = new Map();
 
   constructor(deps: PlacedReplicasDeps) {
     this.#deps = deps;
   }
 
-  /** One look at what is new, or at all. What is not done by now is done in one of the next. */
+  /** Carries out the changed assignments, or all of them if `isAll`. Later calls continue unfinished work. */
   obey(isAll: boolean): void {
     const { replicator, meta } = this.#deps;
     const { state } = meta;
@@ -121,7 +127,7 @@ export class PlacedReplicas {
     }
   }
 
-  /** False: it is to be looked at again before long. */
+  /** Returns false if work remains, so that the assignment is checked again soon. */
   #carryOut(
     assignment: ReplicaAssignment,
     placed: PlacedStream,
@@ -135,7 +141,7 @@ export class PlacedReplicas {
     }
     this.#reviewMembers(group, placed, state);
     if (hasLost || group.log.loweredQuorum > 0) {
-      // Those on servers that were taken out of the cluster do not hold up the rest.
+      // Members on servers that were removed from the cluster must not block the remaining members.
       group.lowerQuorum(quorumOfRest(group, (id) => state.left.has(peerOf(id))));
     }
     if (!group.isLeading) {
@@ -173,7 +179,7 @@ export class PlacedReplicas {
     return null;
   }
 
-  /** A server that forgot why would make the replica anew, without the votes that it gave. */
+  /** Erases only once the meta state is durable. A server that forgot the reason would recreate the replica without its votes. */
   #erase(state: MetaState): void {
     const { replicator, meta } = this.#deps;
     for (const replica of this.#erased.keys()) {
@@ -195,7 +201,7 @@ export class PlacedReplicas {
     }
   }
 
-  /** First its place in the group, then its data: after a restart in between only data is left, and erased again. */
+  /** Leaves the group first, then erases the data. After a restart between the two, only data is left and is erased again. */
   #eraseOne(replica: ReplicaId, group: string): void {
     const { replicator, host } = this.#deps;
     const onErased = (): void => {
@@ -281,7 +287,7 @@ export class PlacedReplicas {
     }
   }
 
-  /** False: it has not the members that it should have, or that is not known yet. */
+  /** Takes the next membership step as the group's leader. Returns false until the assignment is known to be complete. */
   #lead(group: ReplicaGroup, placed: PlacedStream): boolean {
     const { replicas, leaving, placement, origin } = placed;
     const hasCaughtUp = (id: ReplicaId): boolean => group.matchOf(id) + near > group.log.lastIndex;
@@ -314,7 +320,7 @@ function isInherited({ replicas, leaving }: PlacedStream, { servers }: MetaState
   return leaving.every((id) => peerOf(id) !== peerOf(only) && nameOf(id) === nameOf(only));
 }
 
-/** Nobody is left anywhere who could still take part in the group. */
+/** Whether this replica is the only member, and no former member is left that could still take part in the group. */
 function isLeftAlone(
   { name, id, members, committed, log }: ReplicaGroup,
   state: MetaState,

@@ -1,11 +1,11 @@
-// Which servers get the replicas of a stream: those that may and have room, the least burdened first. Chance decides between
-// equals, so that what is placed at the same time does not all go to one.
+// Chooses the servers for a stream's replicas: eligible servers with enough space, least loaded first. Ties are broken at random,
+// so that streams placed at the same time do not all go to one server.
 
 import type { IntegerSource } from "../../base/ids.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 
-/** Servers with this tag get nothing. */
+/** Servers with this tag get no replicas. */
 const excludingTag = "!jetstream";
 
 export interface Candidate {
@@ -13,31 +13,31 @@ export interface Candidate {
   readonly cluster: string;
   readonly tags: readonly string[];
   readonly isOnline: boolean;
-  /** Of the storage that the stream wants. */
+  /** Unreserved space of the storage type that the stream uses. */
   readonly availableBytes: number;
-  /** Replicas that are there, and those of them that have others elsewhere. */
+  /** The number of replicas on the server, and how many of those belong to replicated streams. */
   readonly streams: number;
   readonly replicated: number;
 }
 
 export interface PlacementRequest {
   readonly replicas: number;
-  /** All of them are in one: the first where there are enough servers. */
+  /** All replicas go to one cluster: the first of these that has enough eligible servers. */
   readonly clusters: readonly string[];
-  /** One that begins with "!" must not be there. */
+  /** Tags that a server must have. A tag prefixed with "!" must be absent. */
   readonly tags: readonly string[];
-  /** Of the stream; 0 is no limit. */
+  /** The stream's `max_bytes`; 0 means no limit. */
   readonly maxBytes: number;
-  /** No two servers share a tag that begins so; "" is any. */
+  /** No two chosen servers share a tag with this prefix; "" disables the rule. */
   readonly uniqueTag: string;
-  /** A server has no more replicated streams than that; 0 is no limit. */
+  /** The most replicated streams that one server may have; 0 means no limit. */
   readonly maxReplicatedStreams: number;
-  /** They keep their replica. */
+  /** Servers that keep their replica. */
   readonly staying: readonly PeerId[];
   readonly excluded: readonly PeerId[];
 }
 
-/** Why servers were passed over, in the order in which it is told. */
+/** Collects the reasons why servers were passed over, and reports them in a fixed order. */
 class Reasons {
   readonly #reasons: Set<string> = new Set();
   readonly #missing: Set<string> = new Set();
@@ -80,7 +80,7 @@ function quoted(tags: ReadonlySet<string>): string {
   return [...tags].map((tag) => `'${tag}'`).join(", ");
 }
 
-/** Those who stay, then the others. The refusal is the text of the error. */
+/** Returns the staying servers followed by the newly chosen ones. A refusal is the text of the API error. */
 export function choosePeers(
   candidates: readonly Candidate[],
   request: PlacementRequest,
@@ -132,7 +132,7 @@ function chooseIn(
     .map(({ peer }) => peer);
 }
 
-/** Servers tell theirs in small letters. */
+/** Servers advertise their tags in lower case. */
 export function hasTag(tags: readonly string[], wanted: string): boolean {
   return tags.includes(wanted.trim().toLowerCase());
 }
@@ -168,7 +168,7 @@ function mayHave(candidate: Candidate, request: PlacementRequest, why: Reasons):
   return true;
 }
 
-/** With several replicas it counts most how many such streams a server has; then who has room, and few streams. */
+/** Orders by fewest replicated streams (only when placing a replicated stream), then most free space, then fewest streams. */
 function compare(one: Candidate, other: Candidate, isReplicated: boolean): number {
   return (
     (isReplicated ? one.replicated - other.replicated : 0) ||
@@ -185,7 +185,7 @@ class UniqueTags {
     this.#prefix = prefix;
   }
 
-  /** False: somebody has that tag, or this one has none of the kind. */
+  /** Returns false if the candidate has no tag with the prefix, or another server has already taken its tag. */
   take({ tags }: Candidate): boolean {
     if (this.#prefix === "") {
       return true;

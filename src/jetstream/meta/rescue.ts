@@ -1,13 +1,14 @@
-// Groups most of whose members are gone for good: those that are left decide, all of them together, so that whoever has most of the log
-// leads. Somebody who knows has to say so; a server cannot tell the dead from those it does not reach.
+// Lowers the quorum of a group that has permanently lost most of its members. All surviving members must then agree, so that the
+// one with the most complete log becomes the leader. An operator has to request this, because a server cannot tell a dead peer
+// from an unreachable one.
 
 import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 
-/** Ticks of the meta group: five minutes, in which those that are gone have to be taken out. */
+/** Five minutes in meta group ticks. The operator must remove the lost servers within this time. */
 const rescueTicks = 1500;
 
-/** How many have to agree; 0: there is a majority, also without those that are gone. */
+/** The lowered quorum for the surviving members; 0 if they still form a majority. */
 export function quorumOfRest(
   { members }: ReplicaGroup,
   isGone: (replica: ReplicaId) => boolean,
@@ -24,7 +25,7 @@ export interface RescuedQuorum {
   readonly now: number;
 }
 
-/** Of the meta group, for a while. */
+/** Lowers the meta group's quorum for a limited time. */
 export class MetaRescue {
   readonly #isSilent: (peer: PeerId) => boolean;
   #wanted = 0;
@@ -38,7 +39,7 @@ export class MetaRescue {
     return this.#ticks > 0;
   }
 
-  /** By order of an administrator. A text says why not. */
+  /** Starts a rescue at an operator's request. A string result is the reason for a refusal. */
   begin(group: ReplicaGroup | null, quorum: number): RescuedQuorum | string {
     const before = group?.quorum ?? 0;
     if (quorum < 1 || quorum > before) {

@@ -1,4 +1,5 @@
-// Reads which meta group this server belongs to. The journal is a second source, used when the founding file is damaged or missing.
+// Reads which meta group this server belongs to. The journal is a second source, used when the bootstrap file (`founding`) is
+// damaged or missing.
 
 import type { Replicator } from "../../replication/replicator.ts";
 import type { ReplacedFile } from "../../storage/file/replaced-file.ts";
@@ -6,7 +7,7 @@ import type { LogDeps } from "../../storage/log/log-deps.ts";
 import { notBootstrapped, type SavedBootstrap } from "./bootstrap.ts";
 import { readSavedBootstrap } from "./meta-message.ts";
 
-/** Names of meta groups begin so, and those of no other groups. */
+/** The prefix of meta group names. No other group has it. */
 export const groupMark = "M-";
 export const fileName = "founding";
 
@@ -38,7 +39,7 @@ export function savedBootstrap(
       `JetStream cluster: ${path} is damaged; it is restored from the journal and from the other servers`,
     );
   }
-  // A group with entries has had a leader, so its founding is complete.
+  // A group with entries has had a leader, so its bootstrap is complete.
   const group = groups.find(
     (name) => replicator.markedIndex(name) > 0 || replicator.entriesOf(name).length > 0,
   );

@@ -1,5 +1,5 @@
-// Frames between the replicas of different servers: messages in the system account, which has a connection of its own between
-// servers, so that no client's load delays a vote.
+// Carries frames between the replicas of different servers as messages in the system account. That account has a dedicated route
+// connection, so client traffic cannot delay a vote.
 
 import type { InternalClient } from "../../broker/internal-client.ts";
 import type { PassingMessage } from "../../broker/message.ts";
@@ -7,32 +7,32 @@ import type { Timers } from "../../ports/timers.ts";
 import type { PeerListener, PeerTransport } from "../../replication/peer-transport.ts";
 import type { PeerId } from "../../replication/replica-id.ts";
 
-/** With the peer's id behind them: where it hears the frames of others, and what is told beside them. */
+/** Subject prefixes, followed by the receiver's peer ID: one for Raft frames and one for the meta group's other messages. */
 export const framesPrefix = "$MIDGE.REPLICA.";
 export const messagesPrefix = "$MIDGE.META.";
 /**
- * A connection that ended and is not made again so soon was that of a process that is gone, unless something came from it meanwhile:
- * a server of another cluster has connections of its own to this one.
+ * A peer that disconnects and does not reconnect within this time is taken to have exited, unless a frame arrives from it
+ * meanwhile. That can happen because a server of another cluster has its own outbound connections to this one.
  */
 const goneMillis = 500;
-/** The same of one in this cluster, which has no other connections. */
+/** The same timeout for a peer in this cluster, which has no other connections. */
 const nearGoneMillis = 50;
 
 export class SystemTransport implements PeerTransport, Disposable {
   readonly #client: InternalClient;
   readonly #resources: DisposableStack = new DisposableStack();
-  /** Who can be reached. */
+  /** The peers that are reachable now. */
   readonly #peers: Set<PeerId> = new Set();
-  /** Who may be gone. */
+  /** Peers that have disconnected and may have exited. */
   readonly #missed: Set<PeerId> = new Set();
   readonly #prefix: string;
   readonly #timers: Timers;
   readonly #isNear: (peer: PeerId) => boolean;
-  /** Who was in this cluster when it came. */
+  /** Peers that were in this cluster when they connected. */
   readonly #near: Set<PeerId> = new Set();
   #self = "";
 
-  /** Of the system account. `isNear`: it is in this cluster. */
+  /** `client` belongs to the system account. `isNear` says whether a peer is in this server's cluster. */
   constructor(
     client: InternalClient,
     prefix: string,
@@ -73,7 +73,7 @@ export class SystemTransport implements PeerTransport, Disposable {
     );
   }
 
-  /** It listens when its server is linked to this one. */
+  /** A peer is reachable while there is subscription interest in its subject. */
   #look(peer: PeerId, listener: PeerListener): void {
     const isThere = this.#client.hasListener(`${this.#prefix}${peer}`);
     if (isThere && !this.#peers.has(peer)) {
