@@ -1,4 +1,4 @@
-// Carries questions who a client is to the service that answers them: requests in the account where it listens.
+// Sends auth callout requests to the callout service, as NATS requests in the account where it subscribes.
 
 import type { CalloutTransport } from "../auth/callout/callout-service.ts";
 import { authTimeoutMillis } from "../config/options/auth-timeout.ts";

@@ -1,10 +1,10 @@
-// Where clients reach a server, as it tells them and the other servers of its cluster.
+// Computes the client addresses that a server advertises to clients and to the other servers of its cluster.
 
 import { addressOf, splitAddress } from "../base/address.ts";
 import { isAnyAddress, isReachable } from "../base/reachable-address.ts";
 import type { ListenOptions } from "../config/options/options.ts";
 
-/** A server that listens everywhere is reached at each address of its machine. */
+/** A server that listens on a wildcard address advertises each reachable address of its machine. */
 export function connectUrls(
   advertised: string | null,
   { host, port }: ListenOptions,

@@ -1,5 +1,5 @@
-// Joins JetStream to the rest: which accounts have it, where its files are, when its turn ends. It starts and stops the
-// engine, also by a reload.
+// Connects the JetStream engine to the rest of the server: its accounts, its store directory and the end of each turn. Starts and
+// stops the engine, at startup and shutdown or on a reload.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountChanges, AccountRegistry } from "../accounts/account-registry.ts";
@@ -43,9 +43,9 @@ import { clusterSealer, openClusterStorage, openStores } from "./jetstream-store
 
 const hashAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const hashLength = 8;
-/** Of the folder beside that of the streams, for what servers decide together. */
+/** Appended to the store directory's path to name the directory that holds the Raft state. */
 const clusterEnding = "-cluster";
-/** With less a stream that finds no room is not the only one. */
+/** Below this much free space, a failed write means that storage is full for all streams, not just one. */
 const minFreeBytes = 64 * 1024 * 1024;
 const fullDisclosure = { isDetailed: true, namesServer: true, service: "" };
 const internalRequester: Requester = {
@@ -66,19 +66,19 @@ const encoder: TextEncoder = new TextEncoder();
 /** JetStream cannot start. */
 export class JetStreamError extends ServerError {}
 
-/** Other servers with streams, as far as this one is linked to them. */
+/** What JetStream needs to know about the other JetStream servers that this server is linked to. */
 export interface JetStreamPeers {
-  /** As the configuration is now. */
+  /** Whether JetStream is clustered under the current configuration. */
   readonly hasReplicas: () => boolean;
-  /** Servers of this cluster have a vote; those of leaf nodes have none. */
+  /** Whether servers of the named cluster vote in the meta group. Leaf node servers do not. */
   readonly mayDecide: (cluster: string) => boolean;
-  /** All other servers with streams, by whom of them can be reached; null: somebody is missing. */
+  /** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */
   readonly others: (reached: readonly PeerId[]) => readonly PeerId[] | null;
-  /** Where somebody may be who is missing. */
+  /** Addresses that have not responded, where a missing server may be. */
   readonly unanswered: () => readonly string[];
-  /** Of this name another server of the cluster has streams, too. */
+  /** Whether another linked server with this name also runs clustered JetStream. */
   readonly hasStreams: (serverName: string) => boolean;
-  /** It is in this cluster. */
+  /** Whether the peer is in this server's own cluster. */
   readonly isNear: (peer: PeerId) => boolean;
   /** Calls back when the named server has answered a PING on each of its links. */
   readonly flushLinksTo: (serverName: string, onFlushed: () => void) => void;
@@ -92,21 +92,21 @@ export interface JetStreamServiceDeps extends JetStreamPeers {
   readonly clusterName: ClusterName;
   readonly serverId: string;
   readonly options: () => Options;
-  /** An account that is not known here, as far as somebody else may know it. Null: there is nothing to wait for. */
+  /** Fetches an unknown account through the resolver. Returns null if there is nothing to wait for. */
   readonly fetchAccount: (name: string) => Promise<unknown> | null;
-  /** INFO must be told anew: JetStream came or went. */
+  /** Called when INFO must be sent again, because JetStream was enabled or disabled. */
   readonly onChanged: () => void;
 }
 
 export class JetStreamService {
   readonly #deps: JetStreamServiceDeps;
-  /** Resolves what the last start gave. */
+  /** Resolves the promise returned by the last `start`. */
   #endStart: () => void = () => undefined;
   #engine: Engine | null = null;
-  /** While it stops. */
+  /** Set while the engine is stopping. */
   #stopping: Promise<void> | null = null;
   #storeDirectory = "";
-  /** Made because another server has the one that is used when none is asked for; gone when JetStream stops. */
+  /** A private store directory, created when another server holds the default one. It is removed when JetStream stops. */
   #ownDirectory: string | null = null;
   #startNanos = 0n;
 
@@ -114,22 +114,25 @@ export class JetStreamService {
     this.#deps = deps;
   }
 
-  /** Null: JetStream is off. */
+  /** Null when JetStream is disabled. */
   get engine(): Engine | null {
     return this.#engine;
   }
 
-  /** Whether its streams are those of a cluster. */
+  /** Whether JetStream is clustered. */
   get hasReplicas(): boolean {
     return this.#deps.hasReplicas();
   }
 
-  /** "" when it is off. */
+  /** "" when JetStream is disabled. */
   get storeDirectory(): string {
     return this.#engine === null ? "" : this.#storeDirectory;
   }
 
-  /** Resolves when everything is found again, or when it was stopped before that; null when there is nothing to wait for. Throws JetStreamError. */
+  /**
+   * Resolves when recovery is complete, or when JetStream is stopped before that. Returns null if there is nothing to wait for.
+   * Throws JetStreamError.
+   */
   start(): Promise<void> | null {
     if (!this.#deps.options().jetStream.isEnabled) {
       return null;
@@ -156,7 +159,7 @@ export class JetStreamService {
     return isReady ? null : promise;
   }
 
-  /** Resolves when all that was written is durable and closed. Never rejects. */
+  /** Resolves when all writes are durable and the stores are closed. Never rejects. */
   stop(): Promise<void> {
     const engine = this.#engine;
     if (engine !== null) {
@@ -190,9 +193,9 @@ export class JetStreamService {
     }
   }
 
-  // --- by a reload
+  // --- configuration reload
 
-  /** The options are in force already. */
+  /** Starts or stops JetStream to match the reloaded options, which are already in effect. */
   switchByReload(): void {
     const { log } = this.#deps.host;
     const isWanted = this.#deps.options().jetStream.isEnabled;
@@ -226,16 +229,16 @@ export class JetStreamService {
     }
   }
 
-  /** Before the broker closes these accounts. */
+  /** Must be called before the broker closes these accounts. */
   dropAccounts(removed: readonly Account[]): void {
     if (this.#engine !== null) {
       void this.#follow(this.#engine.dropAccounts(removed.map(({ name }) => name)));
     }
   }
 
-  /** After the broker carried these changes out. Resolves when their streams serve. */
+  /** Must be called after the broker has applied these changes. Resolves when the accounts' streams are available. */
   applyAccounts({ added, changed, rerouted }: AccountChanges): Promise<void> {
-    // Whether the global account has streams without a word may depend on the others.
+    // Whether the global account gets JetStream by default depends on which other accounts exist.
     const { global } = this.#deps.accounts;
     const concerned = new Set([global, ...added, ...changed, ...rerouted]);
     return this.#engine === null
@@ -251,7 +254,7 @@ export class JetStreamService {
     );
   }
 
-  // --- making the engine
+  // --- creating the engine
 
   #makeEngine(): Engine {
     const { host, broker, serverName, serverId, accounts } = this.#deps;
@@ -297,7 +300,7 @@ export class JetStreamService {
     }
   }
 
-  /** Null: this server's streams have no replicas. */
+  /** Returns null if JetStream is not clustered. */
   #clusterDeps(): ClusteredEngineDeps | null {
     const { host, broker, accounts, clusterName, options, others, isNear } = this.#deps;
     if (accounts.system === null || !this.hasReplicas) {
@@ -332,7 +335,7 @@ export class JetStreamService {
     };
   }
 
-  /** Makes the folder, and says what JetStream will run with. */
+  /** Creates the store directory, then logs and returns the engine's settings. */
   #prepare(): EngineSettings {
     const { host, options } = this.#deps;
     const { disk, log } = host;
@@ -407,7 +410,7 @@ export class JetStreamService {
     return openStores({ host, options: jetStream, directory: this.#storeDirectory, wake });
   }
 
-  /** Else a quota is used up, or a volume that holds only some streams. */
+  /** False means that a write failed because of a quota, or because a volume that holds only some streams is full. */
   #isStorageFull(): boolean {
     try {
       return this.#deps.host.disk.space(this.#storeDirectory).free < minFreeBytes;
@@ -416,7 +419,7 @@ export class JetStreamService {
     }
   }
 
-  /** All accounts, or those of these that are still there. */
+  /** The engine's view of all accounts, or of those in `concerned` that still exist. */
   #tenants(concerned: ReadonlySet<Account> | null = null): readonly Tenant[] {
     const { accounts } = this.#deps;
     const isGlobalAlone = this.#deps.options().operatorMode === null && !this.#hasOrdinary;
@@ -426,7 +429,7 @@ export class JetStreamService {
       .map((account) => this.#tenantOf(account, isGlobalAlone));
   }
 
-  /** Whether there is an account beside the global one and that of the system. */
+  /** Whether there is an account other than the global and system accounts. */
   get #hasOrdinary(): boolean {
     const { accounts } = this.#deps;
     for (const account of accounts.all) {
@@ -461,7 +464,7 @@ export class JetStreamService {
       : new BrokerAccountClient(system.name, this.#deps.broker.internalClient(system));
   }
 
-  /** Streams ask too, for consumers that feed them. */
+  /** Falls back to an internal client, because streams also send requests to create their mirror and source consumers. */
   #requester(message: Pick<PassingMessage, "origin">, account: string): ClientInfo {
     const { broker, serverName, clusterName } = this.#deps;
     const requester = broker.requesters.requesterOf(message.origin);
@@ -471,7 +474,7 @@ export class JetStreamService {
   }
 }
 
-/** What lies in it is only as safe as its name in the folder above. */
+/** Creates the directory and syncs its parent: files in it are only durable if its own entry is. */
 function makeDirectory({ disk, clock }: Host, path: string): void {
   try {
     new Directories(disk, new SyncGate(clock, 1)).settleNow(path);

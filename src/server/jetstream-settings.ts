@@ -1,5 +1,4 @@
-// From what the configuration says of JetStream to what the engine is given: what is left open is filled in by the
-// machine it runs on.
+// Converts the JetStream configuration into engine settings. Unset limits are derived from the machine's resources.
 
 import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
@@ -18,10 +17,10 @@ import type { Host } from "../ports/host.ts";
 
 const defaultRequestQueueLimit = 10_000;
 const ownNameLength = 16;
-/** Of what there is, when nothing is said. */
+/** Default limits, as a fraction of the machine's memory and free disk space. */
 const shareOfMachine = 0.75;
 
-/** The folder that holds everything of JetStream, and whether it was only guessed. */
+/** The JetStream store directory. `isTemporary` means that none was configured and the default is used. */
 export interface StoreDirectory {
   readonly path: string;
   readonly isTemporary: boolean;
@@ -37,8 +36,8 @@ export function storeDirectoryOf(
 }
 
 /**
- * Whether streams may have replicas on other servers of this cluster, of others, or of a hub that it `requiresHub`. Servers talk about them in
- * the system account.
+ * Whether JetStream is clustered: with this cluster, with other clusters, or with a hub if `requiresHub` is set. Replication
+ * traffic uses the system account, so there must be one.
  */
 export function hasReplicas(
   { cluster, gateway, jetStream }: Options,
@@ -50,19 +49,22 @@ export function hasReplicas(
   return isEnabled && !isInMemory && system !== null && isLinked;
 }
 
-/** Whether a leaf node and its hub, one of them without streams, may be of one domain: its name says it, or the hint where there is none. */
+/**
+ * Whether a leaf node and its hub, only one of which runs JetStream, may share a domain. This requires a domain name or, without
+ * one, the extension hint.
+ */
 export function maybeShared(options: Options): boolean {
   const { domain, extensionHint } = options.jetStream;
   const isMeant = (domain ?? "") !== "" || extensionHint === "will_extend";
   return isMeant && allowsExtension(options);
 }
 
-/** Beside the one that is used when none is asked for, for one server alone. */
+/** Returns a directory for this server alone, next to the default store directory `shared`. */
 export function ownDirectoryOf(shared: string, serverId: string): string {
   return `${shared.slice(0, shared.lastIndexOf("/"))}/server-${serverId.slice(0, ownNameLength)}`;
 }
 
-/** The folder must be there, unless everything is kept in memory. */
+/** The directory must exist, unless everything is kept in memory. */
 export function engineSettingsOf(options: Options, directory: string, host: Host): EngineSettings {
   const { jetStream, maxPayload, maxPending, featureFlags } = options;
   const { limits } = jetStream;

@@ -1,4 +1,4 @@
-// Opens what keeps streams: files below the folder of JetStream, with memory for those that want it.
+// Opens stream storage: file stores under the JetStream store directory, and memory stores for memory streams.
 
 import type { JetStreamOptions } from "../config/options/options.ts";
 import { openFileStores } from "../jetstream/store/file-stores.ts";
@@ -24,7 +24,7 @@ export interface StoresDeps {
   readonly wake: () => void;
 }
 
-/** For what servers decide together, which is synced always. */
+/** Opens the storage for Raft state, which is always synced regardless of sync_interval. */
 export function openClusterStorage(host: Host): LogDeps {
   const { disk, clock, timers, random, log, checksumModule, memory } = host;
   return makeStorage({
@@ -66,7 +66,7 @@ function sealersOf({ ciphers, random }: StorageHost, options: JetStreamOptions):
   return new KeyedSealers({ ciphers, random, key, previousKey, cipher });
 }
 
-/** Throws DiskError when the folder cannot be had. */
+/** Throws DiskError if the directory cannot be opened. */
 export function openStores({ host, options, directory, wake }: StoresDeps): Stores {
   const memory = new MemoryStores({
     wake,

@@ -1,5 +1,5 @@
-// Leaves without dropping anyone at once: tells clients to go elsewhere, waits a grace, then closes them one by one over
-// the time that is set for it.
+// Implements lame duck mode: tells clients to reconnect elsewhere, waits for the grace period, then closes the remaining
+// connections gradually over the configured duration.
 
 import type { Broker } from "../broker/broker.ts";
 import type { OpenClient } from "../broker/connection/connection-registry.ts";
@@ -17,7 +17,7 @@ export interface LameDuckDeps {
   readonly log: Log;
   readonly durationMillis: number;
   readonly graceMillis: number;
-  /** Everybody is gone. */
+  /** Called when all clients are disconnected. */
   readonly onDone: () => void;
 }
 
@@ -29,7 +29,7 @@ export class LameDuck implements Disposable {
     this.#deps = deps;
   }
 
-  /** The listeners are closed already. */
+  /** The client listeners must already be closed. */
   begin(): void {
     const { broker, timers, graceMillis, log, onDone } = this.#deps;
     if (broker.connections.clientCount === 0) {
@@ -49,7 +49,7 @@ export class LameDuck implements Disposable {
     this.#timer = null;
   }
 
-  // Timers are no finer than a millisecond: of many clients in little time, several are closed at once.
+  // Timers have millisecond resolution, so clients are closed in batches when there is less than a millisecond for each.
   #closeNext(clients: readonly OpenClient[], from: number, total: number): void {
     const { durationMillis, graceMillis, timers, random, onDone } = this.#deps;
     const spread = Math.max(durationMillis - graceMillis, 1);

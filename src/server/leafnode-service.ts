@@ -1,5 +1,5 @@
-// Leaf nodes of a running server: who comes in on their port, and the hubs that are dialled. What is spoken with them,
-// src/links/leafnode/ knows.
+// Manages a server's leaf node connections: it accepts them on the leaf node port and dials the configured hubs. The protocol is
+// implemented in src/links/leafnode/.
 
 import type { Account } from "../accounts/account.ts";
 import { addressOf } from "../base/address.ts";
@@ -42,10 +42,10 @@ import { websocketDialling } from "../websocket/websocket-dialling.ts";
 import { maybeShared } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
 
-/** Of messages that websockets compress: each must be whole to be read. */
+/** Size limit of a compressed WebSocket message, which must be buffered whole before it can be read. */
 const maxCompressedBytes = 64 * 1024 * 1024;
 
-/** So often it is looked whether who decides about streams is known, here and at hubs, and whether streams miss a hub. */
+/** Interval for checking whether the meta group is known, here and at the hubs, and whether JetStream has lost a hub. */
 const tendMillis = 500;
 
 export class LeafnodeService implements Disposable {
@@ -53,12 +53,12 @@ export class LeafnodeService implements Disposable {
   readonly #server: Server;
   readonly #deps: LeafnodeDeps;
   readonly #listener: LinkListener;
-  /** As leaf nodes were told them last. */
+  /** The values last advertised to leaf nodes. */
   #lastUrls = "";
   #lastGroup = "";
   readonly #madeMillis: number;
   #ticker: Disposable | null = null;
-  /** By what tells one remote from another. */
+  /** Keyed by `remoteIdentity`. */
   readonly #hubs: Map<string, ConfiguredHub> = new Map();
 
   constructor(server: Server) {
@@ -97,7 +97,7 @@ export class LeafnodeService implements Disposable {
     }
   }
 
-  /** The account has one more, or one less. */
+  /** Called when a leaf node of the account connects or disconnects. */
   #onCountChanged({ account }: LeafnodeSession): void {
     if (account !== null) {
       this.#server.system?.counts.announceChange(account.name);
@@ -108,12 +108,12 @@ export class LeafnodeService implements Disposable {
     return this.#server.options.leafnodes ?? defaultLeafnodeOptions;
   }
 
-  /** Hubs that are to be connected, and are not. */
+  /** Configured remotes that should be connected but are not. */
   get missedHubs(): readonly LeafnodeRemote[] {
     return [...this.#hubs.values()].filter((hub) => !hub.isJoined).map(({ remote }) => remote);
   }
 
-  /** Hubs that decide about this server's streams, or may turn out to: an address of each. */
+  /** One address for each hub whose meta group this server extends, or may turn out to extend. */
   get awaitedHubs(): readonly string[] {
     const { options, accounts, host } = this.#server;
     const sinceMillis = host.clock.monotonicMillis() - this.#madeMillis;
@@ -125,7 +125,7 @@ export class LeafnodeService implements Disposable {
       .flatMap(({ urls }) => urls.slice(0, 1).map(hostAndPort));
   }
 
-  /** That decides about streams here; "" is none. */
+  /** The identity of this server's meta group, or "" if it has none. */
   get #group(): string {
     return this.#server.jetStream.engine?.cluster?.identity.presentGroup ?? "";
   }
@@ -159,7 +159,7 @@ export class LeafnodeService implements Disposable {
     return this.#listener.port;
   }
 
-  /** For the other servers of the cluster, whose leaf nodes may come here. */
+  /** Sent to the other servers of the cluster, which advertise them to their own leaf nodes. */
   get advertisedUrls(): readonly string[] {
     return this.#options.noAdvertise ? [] : this.#ownUrls;
   }
@@ -168,13 +168,13 @@ export class LeafnodeService implements Disposable {
     return this.#options.listen === null ? [] : [hostAndPort(this.#listener.dialAddress)];
   }
 
-  /** Of all servers where leaf nodes may go on when this one ends. */
+  /** The leaf node addresses of all servers in the cluster, to which a leaf node can fail over. */
   get #allUrls(): readonly string[] {
     const others = [...this.#server.cluster.mesh.servers].flatMap(({ info }) => info.leafnodeUrls);
     return [...new Set([...this.#ownUrls, ...others])];
   }
 
-  /** Servers of the cluster came or went. */
+  /** Called when servers join or leave the cluster. Resends INFO to leaf nodes if the addresses changed. */
   advertiseUrls(): void {
     const urls = this.#allUrls.join();
     if (urls === this.#lastUrls) {
@@ -192,7 +192,7 @@ export class LeafnodeService implements Disposable {
     }
   }
 
-  /** Throws StartError when the address cannot be had. */
+  /** Throws StartError if it cannot listen on the address. */
   start(): void {
     const { listen, remotes } = this.#options;
     const { timers } = this.#server.host;
@@ -218,7 +218,7 @@ export class LeafnodeService implements Disposable {
     }
   }
 
-  /** Who came by a websocket. */
+  /** Accepts a leaf node connection that arrived over WebSocket. */
   accept(socket: Socket): SocketHandlers {
     const { broker, host } = this.#server;
     if (this.#options.listen === null) {
@@ -229,7 +229,7 @@ export class LeafnodeService implements Disposable {
     return broker.open(socket, this.#sessions());
   }
 
-  /** Nobody comes in any more, and nobody is dialled. Links that stand end with the broker. */
+  /** Stops accepting and dialling. Established links are closed when the broker stops. */
   [Symbol.dispose](): void {
     this.#listener.stop();
     this.#ticker?.[Symbol.dispose]();
@@ -239,7 +239,7 @@ export class LeafnodeService implements Disposable {
     this.#hubs.clear();
   }
 
-  /** By a reload. */
+  /** Applies a reload's change to one remote. */
   applyRemote({ what, remote }: Extract<LinkChange, { readonly kind: "leafnode-remote" }>): void {
     const identity = remoteIdentity(remote);
     if (what === "removed" || what === "disabled") {
@@ -252,7 +252,7 @@ export class LeafnodeService implements Disposable {
     this.#hubs.get(identity)?.apply(remote);
   }
 
-  /** TLS and compression of who comes in. */
+  /** Applies reloaded options to accepted leaf nodes, closing those whose compression cannot be changed in place. */
   applyOptions(): void {
     for (const session of [...this.leafnodes.joined]) {
       const { isDialled, connection, compression } = session;

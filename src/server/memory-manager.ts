@@ -1,23 +1,24 @@
-// Keeps the process small: outbox memory that idles goes back to the system, and garbage is collected in time. The runtime
-// counts the fabric's reserved addresses as live heap and would wait for gigabytes of garbage before it collects all. Under load
-// it keeps outbox memory ready instead: a receiver that stops is owed max_pending soon, and its neighbours should not wait
-// while the system finds so many pages.
+// Keeps the process small by returning idle outbox memory to the operating system and by triggering garbage collection. The
+// runtime counts the fabric's reserved address space as live heap, so on its own it would let gigabytes of garbage build up
+// before a full collection.
+// Under load, outbox memory is pre-faulted instead: a stalled subscriber soon accumulates max_pending bytes, and other
+// subscribers should not wait while the kernel allocates that many pages.
 
 import type { Host } from "../ports/host.ts";
 import type { OutboxMemory } from "../wasm/outbox-memory.ts";
 
-/** Outbox memory that was idle for so long is given up. */
+/** Outbox memory that has been idle this long is released. */
 const idleMillis = 2000;
 const watchMillis = 250;
-/** As much as receivers took between two looks is kept ready, up to this. */
+/** As many bytes as were sent in the last `watchMillis` are kept pre-faulted, up to this limit. */
 export const maxReadyBytes: number = 72 * 1024 * 1024;
-/** It is made ready by steps, that nobody notices. */
+/** Memory is pre-faulted in small steps, to avoid noticeable pauses. */
 const stepMillis = 4;
 const stepBlocks = 4;
-/** Garbage is collected when the process grew by so much, and by this share, since it was smallest. */
+/** Garbage is collected once resident memory exceeds its low point by both this size and this fraction. */
 const growthBytes: number = 32 * 1024 * 1024;
 const growthShare = 1 / 8;
-/** But not more often: what lives is looked through each time. */
+/** Minimum interval between collections, since each one traverses the whole live heap. */
 const collectingMillis = 1000;
 
 export type MemoryHost = Pick<Host, "timers" | "clock" | "memory" | "process">;
@@ -29,7 +30,7 @@ export class MemoryManager implements Disposable {
   #smallest: number;
   #readyBlocks = 0;
   #preparing: Disposable | null = null;
-  /** Of the monotonic clock: when garbage may be collected again. */
+  /** The earliest time of the next collection, on the monotonic clock. */
   #nextMillis = 0;
 
   constructor(host: MemoryHost, outboxMemory: OutboxMemory) {
@@ -62,12 +63,12 @@ export class MemoryManager implements Disposable {
     }
   }
 
-  /** One step. Whether all is ready. */
+  /** Pre-faults one step's worth of blocks. Returns whether all wanted blocks are ready. */
   #prepare(): boolean {
     const { memory } = this.#host;
     return this.#outboxMemory.keepReady(this.#readyBlocks, stepBlocks, (bytes, offset, length) => {
       memory.prepare(bytes, offset, length);
-      // The process grows by this, and not by garbage.
+      // This growth is not garbage, so it must not trigger a collection.
       this.#smallest += length;
     });
   }
@@ -88,7 +89,7 @@ export class MemoryManager implements Disposable {
     if (bytes - this.#smallest > growth && now >= this.#nextMillis) {
       memory.collectInBackground();
       this.#nextMillis = now + collectingMillis;
-      // What was garbage makes it smaller than this soon; growth counts from there.
+      // The collection will soon shrink the process below this size, and growth is then measured from the new low point.
       this.#smallest = bytes;
     }
   }

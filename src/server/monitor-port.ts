@@ -1,4 +1,4 @@
-// The port for monitoring: the pages for tools and the dashboard for browsers, behind one listener.
+// Runs the monitoring port, which serves both the monitoring endpoints and the dashboard on one listener.
 
 import { addressOf } from "../base/address.ts";
 import { containedError } from "../base/input-guard.ts";
@@ -14,7 +14,7 @@ import type { ServerView } from "../monitor/server-view.ts";
 import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
 import type { Server } from "./server.ts";
 
-/** A browser that is logged in must not load pages for other sites, which could read them as scripts. */
+/** Stops other sites from using a logged-in browser to load these endpoints, for example as scripts. */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };
 
 export class MonitorPort implements Disposable {
@@ -38,7 +38,7 @@ export class MonitorPort implements Disposable {
     return this.#listener?.port ?? (http ?? https)?.port ?? 0;
   }
 
-  /** Nothing to do where no port is configured. */
+  /** Does nothing if no monitoring port is configured. */
   start(): void {
     const { host, options, tls } = this.#server;
     const { http, https } = options;

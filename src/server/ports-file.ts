@@ -1,4 +1,4 @@
-// The files by which others find a running server: its process id, and the addresses it listens on.
+// Writes and removes the pid file and the ports file, which let other programs find a running server.
 
 import type { Options } from "../config/options/options.ts";
 import type { Disk } from "../ports/disk.ts";
@@ -8,7 +8,7 @@ import type { ProcessInfo } from "../ports/process.ts";
 const ownerOnly = 0o600;
 const worldReadable = 0o644;
 
-/** The ports that were really given. */
+/** The ports that the listeners are actually bound to. */
 export interface OpenPorts {
   readonly client: number;
   readonly monitor: number;

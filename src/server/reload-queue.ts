@@ -1,4 +1,4 @@
-// Reloads one after the other, beside everything else that the server does, or at once for who cannot wait.
+// Runs configuration reloads one at a time, either spread over turns while the server keeps serving, or synchronously.
 
 import { atOnce, type Gradual, overTurns } from "../base/gradual.ts";
 import { StartError } from "../base/start-error.ts";
@@ -7,19 +7,19 @@ import type { Options } from "../config/options/options.ts";
 import { ReloadRefused, reload } from "./reload.ts";
 import type { Server } from "./server.ts";
 
-/** Of a turn: nobody but the operator waits for it. */
+/** Time per turn spent on a reload. It can be small because only the operator waits for the result. */
 export const reloadBudgetMillis = 2;
 
 export class ReloadQueue implements Disposable {
   readonly #reload: () => Gradual<void>;
   readonly #turns: TurnWork;
-  /** The one that runs, or is about to. */
+  /** The reload that is running or about to run. */
   #running: Promise<void> | null = null;
-  /** The one behind it. */
+  /** The reload queued after the running one. */
   #next: Promise<void> | null = null;
   #isStopped = false;
 
-  /** `adopt` makes new options the server's. */
+  /** `adopt` installs the new options in the server. */
   constructor(
     server: Server,
     read: (() => Gradual<Options>) | null,
@@ -36,16 +36,16 @@ export class ReloadQueue implements Disposable {
   }
 
   /**
-   * Throws ServerError when the new configuration cannot be had; the old one stays in force, whole. A reload that runs already
-   * finds out and begins anew.
+   * Reloads synchronously. Throws ServerError if the new configuration is rejected; the old one then stays fully in effect. A
+   * reload that is already running detects the change and starts again.
    */
   now(): void {
     atOnce(this.#reload());
   }
 
   /**
-   * The same beside what the server does; rejects where now() throws. A reload that runs may have read what was changed since:
-   * who asks meanwhile gets the next one, together with all others who do.
+   * Reloads in the background, and rejects where `now` throws. A running reload may have read the files before the caller changed
+   * them, so all callers that arrive meanwhile share the next reload.
    */
   add(): Promise<void> {
     if (this.#running === null) {

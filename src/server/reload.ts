@@ -1,5 +1,5 @@
-// Carries out a new configuration: all of it, or nothing. What differs is worked out first; a difference that needs a
-// restart refuses the whole.
+// Applies a new configuration atomically. The differences are computed first, and if any of them requires a restart, the whole
+// reload is rejected.
 
 import type { Account } from "../accounts/account.ts";
 import type { PreparedAccounts } from "../accounts/account-registry.ts";
@@ -17,16 +17,15 @@ import type { Options } from "../config/options/options.ts";
 import { clusterOfLeafnode } from "../links/route/cluster-name.ts";
 import type { Server } from "./server.ts";
 
-/** The new configuration was refused; the old one is in force. */
+/** The new configuration was rejected; the old one remains in effect. */
 export class ReloadRefused extends ServerError {}
 
-/** So many accounts change their services without a pause. */
+/** Number of accounts whose imports and mappings are rebuilt before yielding. */
 const rerouteBatchSize = 50;
 
 /**
- * Prepares beside whatever else goes on, then changes over without a pause. `adopt` makes the new options the server's; it is
- * called once nothing can fail any more. Where very many accounts take other services than before, they get them one after
- * the other.
+ * Prepares the reload in slices, then switches over without yielding. `adopt` installs the new options and is called once nothing
+ * can fail any more. Changed service imports and mappings are applied afterwards, in batches of accounts.
  */
 export function* reload(
   server: Server,
@@ -37,7 +36,7 @@ export function* reload(
     const old = server.options;
     const next = yield* sharingUnchanged(old, yield* read());
     const prepared = yield* prepare(server, old, next);
-    // Another reload may have been done at once meanwhile.
+    // A synchronous reload may have completed in the meantime; if so, start again.
     if (server.options === old) {
       yield* reroute(
         server,
@@ -54,11 +53,11 @@ interface Prepared {
   readonly changes: readonly ConfigChange[];
   /** A new authenticator is needed. */
   readonly changesLogins: boolean;
-  /** Null where no account differs. */
+  /** Null if no account changed. */
   readonly accounts: Result<PreparedAccounts, readonly string[]> | null;
 }
 
-/** Throws ReloadRefused for what needs a restart. */
+/** Throws ReloadRefused if a change requires a restart. */
 function* prepare(server: Server, old: Options, next: Options): Gradual<Prepared> {
   const { changes, unsupported } = changesBetween(old, next, yield* tenancyDifferences(old, next));
   if (unsupported.length > 0) {
@@ -80,19 +79,19 @@ function prepareAccounts(
   return accounts.prepare(tenancy.withAccounts(next));
 }
 
-/** Gives the accounts that map other subjects or take other services than before: they do not yet. */
+/** Returns the accounts whose mappings or service imports changed. The caller must still apply those with `reroute`. */
 function changeOver(server: Server, prepared: Prepared, adopt: () => void): readonly Account[] {
   const { log } = server.host;
   const { next, changes } = prepared;
   const kinds = kindsOf(changes);
-  // All four may refuse: operators by their tokens, certificates by their files, the log by its own, which then stays as it
-  // was, and the accounts by what they trade.
+  // Four steps can still reject the reload: the operator JWTs, the certificate files, the accounts' imports and exports, and the
+  // log file (logging then stays as it was).
   const operators = server.tenancy.prepareOperators(next);
   if (!operators.ok) {
     throw new ReloadRefused("reload", operators.refusal);
   }
   const tls = server.tls.prepare(next);
-  // Accounts that came or went by tokens since are few, or came one by one.
+  // JWTs may have added or removed accounts since preparation. Those are few, so preparing again synchronously is cheap.
   const isOutdated = prepared.accounts?.ok === true && !prepared.accounts.value.isCurrent;
   const accounts = isOutdated ? atOnce(prepareAccounts(server, next)) : prepared.accounts;
   if (accounts?.ok === false) {
@@ -136,7 +135,7 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
   return accountChanges?.rerouted ?? [];
 }
 
-/** Whatever became of an account meanwhile, it is as it says then. */
+/** Applies each account's current imports and mappings, so it does not matter if the account changes between batches. */
 function* reroute({ broker, system }: Server, accounts: readonly Account[]): Gradual<void> {
   for (let start = 0; start < accounts.length; start += rerouteBatchSize) {
     const some = accounts.slice(start, start + rerouteBatchSize).filter(({ isOpen }) => isOpen);
@@ -164,7 +163,7 @@ function changesMapping(old: Options, next: Options): boolean {
   return types.some((type) => mapsCertificates(old, type) !== mapsCertificates(next, type));
 }
 
-// What reaches further than the options that modules read anew.
+// Applies the changes that need explicit action. For the others, modules simply read the new options.
 function carryOut(server: Server, change: ConfigChange): void {
   switch (change.kind) {
     case "log":

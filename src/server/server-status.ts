@@ -1,4 +1,5 @@
-// What pages, events and requests may see of the running server, gathered from its modules when they ask.
+// Provides the read-only view of the running server used by monitoring endpoints, system events and system requests. Values are
+// collected from the server's modules on demand.
 
 import type { Account } from "../accounts/account.ts";
 import type { AccountRegistry } from "../accounts/account-registry.ts";
@@ -47,10 +48,10 @@ import type { JetStreamService } from "./jetstream-service.ts";
 import type { LeafnodeService } from "./leafnode-service.ts";
 import type { Tenancy } from "./tenancy.ts";
 
-/** Subscriptions of one connection read in one go. */
+/** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 256;
 
-/** What changes while the server runs, read anew at every use. */
+/** Server state that changes at run time, and so is read again on every use. */
 export interface RunningState {
   readonly options: Options;
   readonly configLoadNanos: bigint;
@@ -239,7 +240,7 @@ export class ServerStatus implements ServerView {
       storage: resources.used.file,
       reservedMemory: resources.reserved.memory,
       reservedStorage: resources.reserved.file,
-      // Counted when somebody reads it: there may be very many, and figures are asked for with every event.
+      // Counted lazily: there may be very many accounts, and these stats are requested for every event.
       get accounts(): number {
         return [...engine.accounts].filter(({ isEnabled }) => isEnabled).length;
       },
@@ -300,7 +301,7 @@ export class ServerStatus implements ServerView {
       : undefined;
   }
 
-  /** They work like mappings, and are shown as such. */
+  /** JetStream domain subjects work like mappings and are reported as mappings. */
   #domainMappings(account: Account): readonly MappingOptions[] {
     const { accounts, state } = this.#from;
     const domain = state.jetStream.engine?.settings.domain ?? "";
@@ -368,7 +369,7 @@ export class ServerStatus implements ServerView {
     const { connections, fabric } = this.#from.broker;
     let after: SubscriptionDetail | null = null;
     let listed = 0;
-    // It may close while others have a turn.
+    // The connection may close between batches, so it is looked up again each time.
     for (let opened = connections.find(id); opened; opened = connections.find(id)) {
       const { slot } = opened.connection;
       const page = fabric.subscriptionsOf(slot, { after, listed, max: listBatchSize });
@@ -381,7 +382,9 @@ export class ServerStatus implements ServerView {
     }
   }
 
-  /** Other servers give no sid, and a group's weight is no maximum: tools know it by what the line said. */
+  /**
+   * Route interest has no sid, and a queue group's weight is not a message limit. Tools identify it by the words of its RS+ line.
+   */
   #routedInterest(detail: SubscriptionDetail): SubscriptionRecord {
     const { broker } = this.#from;
     const { account, subject, queue } = detail;

@@ -1,4 +1,4 @@
-// The server: its modules made in order and joined, started, reloaded, drained and stopped.
+// Defines the server, which creates and connects its modules, and handles startup, reload, lame duck mode and shutdown.
 
 import { AccountRegistry } from "../accounts/account-registry.ts";
 import { makeServerIdentity } from "../auth/server-identity.ts";
@@ -60,7 +60,7 @@ export class Server implements RunningState {
   readonly host: Host;
   readonly id: string;
   readonly name: string;
-  /** The exit code, when everything is down. */
+  /** Resolves with the exit code when shutdown is complete. */
   readonly whenStopped: Promise<number>;
   readonly #resolveStopped: (code: number) => void;
   #options: Options;
@@ -68,11 +68,11 @@ export class Server implements RunningState {
   #clientListener: Listener | null = null;
   #websocketListener: WebsocketListener | null = null;
   #lameDuck: LameDuck | null = null;
-  /** What looks after things while the server runs. */
+  /** Background tasks that run until shutdown. */
   readonly #maintenance: DisposableStack = new DisposableStack();
   #isStopping = false;
 
-  /** Throws StartError when the accounts cannot be had as configured. `readOptions` is asked at every reload. */
+  /** Throws StartError if the configured accounts are invalid. `readOptions` is called on every reload. */
   constructor(options: Options, host: Host, readOptions: (() => Gradual<Options>) | null = null) {
     this.host = host;
     this.#options = options;
@@ -141,7 +141,7 @@ export class Server implements RunningState {
     this.tenancy.join(this);
   }
 
-  // --- what others see of the state
+  // --- state visible to other modules
 
   get options(): Options {
     return this.#options;
@@ -186,8 +186,8 @@ export class Server implements RunningState {
   // --- start
 
   /**
-   * Serves when it resolves: at once, unless streams must be found again first. Rejects with ServerError when something
-   * cannot be had; then nothing is left open.
+   * Resolves when the server accepts clients, which is immediately unless streams must be recovered first. Rejects with
+   * ServerError if startup fails, leaving nothing open.
    */
   async start(): Promise<void> {
     this.#announce();
@@ -308,7 +308,7 @@ export class Server implements RunningState {
     this.writePortsFile();
   }
 
-  /** A pid file that cannot be written does not keep the server from serving. */
+  /** Failure to write the pid file is logged and does not stop the server. */
   writePidFile(): void {
     const { pidFile } = this.#options;
     this.files.removePid();
@@ -340,7 +340,7 @@ export class Server implements RunningState {
     }
   }
 
-  // --- while it runs
+  // --- while running
 
   reopenLog(): void {
     const { log } = this.host;
@@ -350,13 +350,16 @@ export class Server implements RunningState {
     });
   }
 
-  /** What INFO says follows the options and the port that was really given. */
+  /** Rebuilds INFO from the current options and the port that the listener is actually bound to. */
   applyServerInfo(): void {
     const info = clientInfoOf(this);
     this.broker.applyServerInfo(info, websocketInfoOf(this, info));
   }
 
-  /** The same, and clients that are there hear of it. Who is about to lose this server goes on at those that it told of. */
+  /**
+   * Rebuilds INFO and sends it to connected clients. Skipped during shutdown, so that clients keep the addresses they need to
+   * fail over.
+   */
   renewServerInfo(): void {
     if (this.#isStopping) {
       return;
@@ -365,7 +368,7 @@ export class Server implements RunningState {
     this.broker.sendInfoToAll(false);
   }
 
-  /** A socket that did not come from the listener: one inside the process. */
+  /** Accepts an in-process connection, which does not come through the listener. */
   accept(socket: Socket): SocketHandlers {
     return this.broker.accept(socket);
   }
@@ -414,7 +417,7 @@ export class Server implements RunningState {
     this.#afterJetStream(() => this.#stopBroker());
   }
 
-  /** Goes on when what streams acknowledged, and said as last words, has left. */
+  /** Stops JetStream, then calls `goOn` once its last acknowledgements and final messages have been flushed. */
   #afterJetStream(goOn: () => void): void {
     if (this.jetStream.engine === null) {
       goOn();
@@ -430,7 +433,7 @@ export class Server implements RunningState {
     this.system?.[Symbol.dispose]();
     this.files.removePid();
     this.files.removePorts();
-    // What was written last leaves with the end of this turn.
+    // The last writes are flushed at the end of this turn.
     timers.endOfTurn(() => {
       this.#websocketListener?.[Symbol.dispose]();
       log.notice("Server Exiting..");
@@ -438,7 +441,7 @@ export class Server implements RunningState {
     });
   }
 
-  /** Of clients; who is in stays. */
+  /** Closes only the client and WebSocket listeners. Established connections stay open. */
   #closeAllListeners(): void {
     this.#clientListener?.stop();
     this.#clientListener = null;
@@ -453,7 +456,7 @@ export class Server implements RunningState {
     this.monitor[Symbol.dispose]();
   }
 
-  // --- making the modules
+  // --- creating the modules
 
   #openCluster(): Cluster {
     const { host } = this;
@@ -496,7 +499,7 @@ export class Server implements RunningState {
   }
 }
 
-/** Whether the configuration joins this server to others. */
+/** Whether the configuration links this server to others. */
 function isLinked({ cluster, gateway, leafnodes }: Options): boolean {
   return cluster !== null || gateway !== null || leafnodes !== null;
 }
@@ -509,7 +512,7 @@ function accountsOf(options: Options, { random }: Host): AccountRegistry {
   return built.value;
 }
 
-/** Also while the server is being made: the broker, which says this, comes before JetStream and the cluster. */
+/** Builds the INFO for clients. It is also called during construction, for the broker, before JetStream and the cluster exist. */
 function clientInfoOf(server: Server): ServerInfo {
   const { client, clientAdvertise } = server.options;
   const advertised = clientAdvertise === null ? null : splitAddress(clientAdvertise);
@@ -534,7 +537,7 @@ function clientInfoOf(server: Server): ServerInfo {
   };
 }
 
-/** The same for those that come by websocket. */
+/** Builds the INFO for WebSocket clients. */
 function websocketInfoOf(server: Server, info: ServerInfo): ServerInfo {
   const { websocket } = server.options;
   return websocket === null
@@ -548,7 +551,7 @@ function websocketInfoOf(server: Server, info: ServerInfo): ServerInfo {
       };
 }
 
-/** Where clients reach this server itself. */
+/** The client addresses of this server only. */
 function ownUrls({ options, host, clientPort, websocketPort }: Server): ConnectUrls {
   const { client, clientAdvertise, websocket } = options;
   const addresses = (): readonly string[] => host.network.interfaceAddresses();
@@ -576,16 +579,16 @@ function jetStreamInfoOf({ jetStream }: Server): JetStreamInfo {
   };
 }
 
-/** All other servers with streams, by whom of them can be reached; null: somebody is missing. */
+/** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */
 function othersAmong(server: Server, reached: readonly PeerId[]): readonly PeerId[] | null {
   const linked = [...server.cluster.mesh.servers, ...server.gateways.mesh.outbound];
   const isKnown = linked.every(({ info: { peer } }) => peer === "" || isIn(reached, peer));
   return isKnown && unanswered(server).length === 0 ? reached : null;
 }
 
-/** What JetStream asks of the links to other servers, which are made after it. */
+/** Gives JetStream lazy access to the links to other servers, because those are created after it. */
 function jetStreamPeers(server: Server): JetStreamPeers {
-  // Remotes may change by a reload; whether streams belong to a cluster may not.
+  // A reload can change the remotes, but must not change whether JetStream is clustered.
   const isBelowHub = requiresHub(server.options, server.accounts);
   return {
     hasReplicas: () => hasReplicas(server.options, server.accounts, isBelowHub),
@@ -602,7 +605,7 @@ function jetStreamPeers(server: Server): JetStreamPeers {
   };
 }
 
-/** Covers the links on which that server is told of interest. If there are none, it calls back at once. */
+/** Flushes the links on which interest is advertised to the named server. If there are none, it calls back at once. */
 function flushLinksTo(server: Server, serverName: string, onFlushed: () => void): void {
   const { cluster, gateways, leafnodes } = server;
   const links = [
@@ -627,7 +630,7 @@ function isIn(reached: readonly string[], peer: string): boolean {
   return reached.includes(peer);
 }
 
-/** Addresses where others may be. A cluster that is cut off might found one of its own. */
+/** Addresses where other servers may be. Bootstrap waits for them, or a partitioned cluster could form its own meta group. */
 function unanswered({ cluster, gateways, leafnodes }: Server): readonly string[] {
   return [...cluster.unanswered, ...gateways.mesh.unreached, ...leafnodes.awaitedHubs];
 }

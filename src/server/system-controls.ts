@@ -1,4 +1,4 @@
-// What may be asked of the server over the system account: to reload, to let a client go.
+// Implements the actions available through the system account: reload, kick a client, and send a client a lame duck notice.
 
 import { ServerError } from "../base/server-error.ts";
 import type { SystemControls } from "../system/system-view.ts";

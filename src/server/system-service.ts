@@ -1,4 +1,5 @@
-// Joins the system account to the rest: what it hears, what may be asked of it and what it can make the server do.
+// Connects the system account to the rest of the server: the events it receives, the requests it serves and the actions it can
+// trigger.
 
 import type { Account } from "../accounts/account.ts";
 import { type AccountRegistry, globalAccountName } from "../accounts/account-registry.ts";
@@ -41,17 +42,17 @@ export interface SystemServiceDeps {
   readonly view: ServerView;
   readonly controls: SystemControls;
   readonly requestCounts: () => RequestCounts;
-  /** There may be links to other servers. */
+  /** Whether the configuration allows links to other servers. */
   readonly isLinked: boolean;
-  /** Its streams are those of a cluster. */
+  /** Whether JetStream is clustered. */
   readonly hasReplicas: () => boolean;
-  /** Null where the configuration defines the accounts. */
+  /** Null if accounts are defined in the configuration file. */
   readonly claimsStore: ClaimsStore | null;
-  /** Whether the streams of that cluster and those of this one are decided about together. */
+  /** Whether the named cluster shares a meta group with this one. */
   readonly sharesStreams: (cluster: string) => boolean;
 }
 
-/** Null when the configuration wants no system account. */
+/** Returns null if the configuration disables the system account. */
 export function openSystemService(deps: SystemServiceDeps): SystemService | null {
   const channel = channelOf(deps);
   return channel === null ? null : new SystemService(deps, channel);
@@ -90,9 +91,9 @@ export class SystemService implements Disposable {
   readonly #deps: SystemServiceDeps;
   readonly #resources: DisposableStack = new DisposableStack();
   readonly #statistics: ServerStatistics;
-  /** Null: there are no links to any. */
+  /** Null if no links to other servers are configured. */
   readonly #others: OtherServers | null = null;
-  /** Null where no tokens are kept. */
+  /** Null if the resolver stores no JWTs. */
   readonly #claims: ClaimsExchange | null;
 
   constructor(deps: SystemServiceDeps, channel: SystemChannel) {
@@ -178,7 +179,7 @@ export class SystemService implements Disposable {
       onNew: (other) => {
         this.#statistics.broadcast();
         if (jetStreamPeers(view, other)) {
-          // It may be heard of before there is a gateway that says what its cluster is.
+          // The server may be discovered before a gateway has reported whether its cluster shares our meta group.
           timers.after(evaluationMillis, () => {
             if (!this.#resources.disposed && !this.#deps.sharesStreams(other.cluster)) {
               const both = `JetStream is enabled on this server and on ${goQuote(other.name)} in cluster ${goQuote(other.cluster)}`;
@@ -206,18 +207,18 @@ export class SystemService implements Disposable {
     return others;
   }
 
-  /** A link to another server stands: it should soon hear of this one. */
+  /** Called when a link to another server is established, so that the other server soon learns about this one. */
   announce(): void {
     this.#statistics.start();
     this.#claims?.catchUpSoon();
   }
 
-  /** The token of an account, from other servers; null when nobody can be asked. */
+  /** Requests an account JWT from other servers. Returns null if there is no server to ask. */
   lookUpClaims(account: string, timeoutMillis: number): Promise<string | null> | null {
     return this.#claims?.lookUp(account, timeoutMillis) ?? null;
   }
 
-  /** What every other account may ask of the system; again for those that came, or import other things than before. */
+  /** Adds the system service imports to each account. Call it again for accounts that are new or whose imports changed. */
   importIntoAccounts(concerned: Iterable<Account> = this.#deps.accounts.all): void {
     const { accounts, broker } = this.#deps;
     for (const account of concerned) {
@@ -237,14 +238,17 @@ export class SystemService implements Disposable {
   }
 }
 
-/** Whether a server behind a gateway has streams, too. */
+/** Whether a server in another cluster also runs JetStream, in the same domain. */
 function jetStreamPeers(view: ServerView, { cluster, domain, hasJetStream }: OtherServer): boolean {
   const { gateway, jetStream } = view.options();
   const isElsewhere = gateway !== null && cluster !== "" && cluster !== gateway.name;
   return isElsewhere && hasJetStream && jetStream.isEnabled && domain === (jetStream.domain ?? "");
 }
 
-/** Without JetStream here, or where streams are on several servers, another server of the cluster may have it: for all, where accounts do not say who has. */
+/**
+ * Whether the account's JetStream requests may be served by another server, because JetStream is disabled or clustered here. This
+ * applies to accounts with JetStream enabled, and to the global account if no others are defined.
+ */
 function asksOthers(deps: SystemServiceDeps, { name, options }: Account): boolean {
   const { view, accounts, hasReplicas } = deps;
   const all = view.options();

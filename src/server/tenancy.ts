@@ -1,5 +1,5 @@
-// Who defines accounts and users: the configuration, or operators by tokens. It makes the authenticator and the accounts for
-// either, and joins what tokens change to the running server.
+// Manages the source of accounts and users, which is either the configuration file or operator JWTs. Creates the authenticator
+// and the accounts for both, and applies JWT updates to the running server.
 
 import type { AccountChanges } from "../accounts/account-registry.ts";
 import { Authenticator } from "../auth/authenticator.ts";
@@ -27,17 +27,17 @@ import { calloutTransport } from "./callout-transport.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
 import type { Server } from "./server.ts";
 
-/** An account that could not be had is not asked for again so soon. */
+/** After a failed fetch, an account is not fetched again for this long. */
 const missingMillis = 5000;
-/** So many are remembered. */
+/** Maximum number of failed fetches remembered. */
 const maxMissingAccounts = 1024;
 
-/** The operators' tokens cannot be believed. */
+/** The operator JWTs are invalid or cannot be trusted. */
 export class OperatorError extends ServerError {}
 
 export class Tenancy implements Disposable {
   readonly #host: Host;
-  /** Accounts that could not be had, and until when they are not asked for again. */
+  /** Accounts that could not be fetched, each with the earliest time of the next attempt. */
   readonly #missing: Map<string, number> = new Map();
   readonly #operators: OperatorMode | null;
   readonly #jwtUsers: JwtUsers | null;
@@ -103,31 +103,31 @@ export class Tenancy implements Disposable {
     return new Authenticator(options, crypto, authenticators, this.#users);
   }
 
-  /** So that an authenticator for these options is made quickly. */
+  /** Does the slow work in slices, so that `authenticatorFor` is fast for these options. */
   prepareUsers(options: Options): Gradual<void> {
     return this.#users.prepare(options);
   }
 
-  /** Gives what puts renewed tokens of the operators in force, or why a reload cannot. */
+  /** Returns a function that activates the renewed operator JWTs, or the reason why the reload must be rejected. */
   prepareOperators({ operatorMode }: Options): Result<() => void, string> {
     return (
       (operatorMode && this.#operators?.prepareTrust(operatorMode)) ?? accepted(() => undefined)
     );
   }
 
-  /** Null while an operator holds, or where there are none. */
+  /** The expiry error; null while an operator JWT is still valid, or outside operator mode. */
   get operatorsExpiry(): string | null {
     return this.#operators?.expiryError() ?? null;
   }
 
-  /** By a reload that may change them. */
+  /** Applies reloaded operator mode options. */
   applyOptions({ operatorMode }: Options): void {
     if (operatorMode !== null) {
       void this.#operators?.applyOptions(operatorMode);
     }
   }
 
-  /** With the accounts that must be there from the start. */
+  /** Returns the options extended with the accounts that must exist at startup. */
   withAccounts(options: Options): Options {
     return this.#operators?.withSystemAccount(options) ?? withDefaultDomains(options);
   }
@@ -136,7 +136,10 @@ export class Tenancy implements Disposable {
     return this.#operators?.pinnedFailures ?? 0;
   }
 
-  /** The same for who needs it to go on: it never rejects. Null: it is there, or could not be had a moment ago. */
+  /**
+   * Like `want`, for a caller that must wait for the account. The promise never rejects. Returns null if there is nothing to wait
+   * for: the account is already loaded, or a recent fetch failed.
+   */
   fetch(publicKey: string): Promise<unknown> | null {
     const operators = this.#operators;
     const now = this.#host.clock.monotonicMillis();
@@ -152,7 +155,7 @@ export class Tenancy implements Disposable {
     return found?.then(({ ok }) => ok || miss(), miss) ?? null;
   }
 
-  /** An account that tokens define comes among the others, if it can be had, some time after this. */
+  /** Starts loading a JWT-defined account in the background. If the fetch succeeds, the account is registered later. */
   want(publicKey: string): void {
     const operators = this.#operators;
     const found = operators?.isPinned(publicKey) ? operators.find(publicKey) : undefined;
@@ -161,7 +164,7 @@ export class Tenancy implements Disposable {
     }
   }
 
-  /** The modules are made. */
+  /** Called once all of the server's modules exist. */
   join(server: Server): void {
     const { accounts, broker } = server;
     this.#server = server;
@@ -182,7 +185,7 @@ export class Tenancy implements Disposable {
     return this.#operators === null ? null : this.#loadAccounts(this.#operators, options);
   }
 
-  /** Those that have streams here serve from the start. */
+  /** Loads the accounts that have streams in the store, so that those streams are available from startup. */
   async #loadAccounts(operators: OperatorMode, { jetStream }: Options): Promise<void> {
     const error = await operators.start();
     if (error !== null) {
@@ -200,7 +203,7 @@ export class Tenancy implements Disposable {
   }
 }
 
-/** In the order that a reload follows. */
+/** Applies account changes in the same order as a reload does. */
 function carryOut(server: Server, changes: AccountChanges): Promise<void> {
   server.jetStream.dropAccounts(changes.removed);
   server.broker.applyAccounts(changes);

@@ -1,16 +1,16 @@
-// The checksum of byte ranges, and of runs of records in place, over its own WASM module. Of a record it knows that it
-// begins with its whole length (u32, little-endian) and ends with its checksum (u64).
+// Computes checksums of byte ranges and of consecutive records, using a dedicated WASM module. A record begins with its total
+// length (u32, little-endian) and ends with its checksum (u64).
 
 import { type ChecksumExports, instantiateChecksum, unsigned } from "./module.ts";
 
-/** One is enough for a program: nothing stays in it between calls, and its memory is dear to make. */
+/** One instance per process is enough: it keeps no state between calls, and its memory is expensive to create. */
 const made: WeakMap<WebAssembly.Module, Checksum> = new WeakMap();
 
-/** What callers may keep in its memory. */
+/** Size of `room`, the part of the module's memory reserved for callers. */
 const roomBytes = 96 * 1024 * 1024;
 
 export class Checksum {
-  /** Memory for callers to share out: bytes that lie in it are summed where they lie. */
+  /** Memory for callers to allocate from. Bytes stored here are checksummed in place, without copying. */
   readonly room: Uint8Array<ArrayBuffer>;
   readonly #exports: ChecksumExports;
   readonly #window: Uint8Array;
@@ -25,7 +25,7 @@ export class Checksum {
     this.room = new Uint8Array(this.#buffer, unsigned(this.#exports.roomStart()), roomBytes);
   }
 
-  /** The same one for the same module. */
+  /** Returns the shared instance for this module. */
   static shared(module: WebAssembly.Module): Checksum {
     const known = made.get(module);
     if (known !== undefined) {
@@ -56,12 +56,14 @@ export class Checksum {
     return BigInt.asUintN(64, this.#exports.finish(bytes.length - offset));
   }
 
-  /** How many of these bytes one call takes: longer runs are cut between records, longer records come by `of`. */
+  /**
+   * The most bytes of this buffer that one call can process. Split longer runs between records, and use `of` for a longer record.
+   */
   reachIn(bytes: Uint8Array): number {
     return bytes.buffer === this.#buffer ? Number.POSITIVE_INFINITY : this.#window.length;
   }
 
-  /** Writes the checksums of the records that fill bytes[start, end): whole ones, together within reach. */
+  /** Writes the checksums of the records in bytes[start, end). The range must hold whole records and fit within `reachIn`. */
   sealRecords(bytes: Uint8Array, start: number, end: number, salt: bigint): void {
     const length = end - start;
     if (bytes.buffer === this.#buffer) {
@@ -74,8 +76,8 @@ export class Checksum {
   }
 
   /**
-   * How many of bytes[start, end) are whole records with right checksums, before the first that is not. The bytes are
-   * within reach.
+   * Returns the length of the prefix of bytes[start, end) that consists of whole records with valid checksums. The range must fit
+   * within `reachIn`.
    */
   checkRecords(bytes: Uint8Array, start: number, end: number, salt: bigint): number {
     const length = end - start;

@@ -1,6 +1,6 @@
-// What the fabric throws when its memory or its slots are used up.
+// Defines the error that the fabric throws when it runs out of memory or slots.
 
 import { ServerError } from "../base/server-error.ts";
 
-/** More connections, or more bytes, than the fabric's memory has room for. */
+/** The fabric's memory has no space for more connections or more bytes. */
 export class FabricFull extends ServerError {}

@@ -1,7 +1,8 @@
-// The face of the fast path: slots (connections), accounts, interest, permissions, outboxes and handoff rows.
-// Implemented by WasmFabric over assembly/, and by the plain twin in test/reference; both must give the same bytes.
-// It knows no sockets, no JSON, no configuration and no time but what it is told. Strings that cross it are byte text,
-// one character a byte (base/byte-text.ts): they keep every byte, also those that are no UTF-8.
+// Defines the interface of the fabric, the server's hot path: slots (connections), accounts, interest, permissions, outboxes
+// (per-connection output buffers) and handoff rows (messages passed to TypeScript). WasmFabric implements it over assembly/, and
+// the plain TypeScript twin in test/reference must produce the same bytes.
+// The fabric has no access to sockets, JSON, configuration or a clock. Strings passed to and from it are byte text, one character
+// per byte (base/byte-text.ts), which preserves bytes that are not valid UTF-8.
 
 import type { Answers } from "../base/answers.ts";
 import type { Brand } from "../base/brand.ts";
@@ -9,9 +10,9 @@ import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { Links } from "./links.ts";
 import type { OutboxMemory } from "./outbox-memory.ts";
 
-/** A connection inside the fabric. 0 is never given: it stands for "from inside the server". */
+/** A connection inside the fabric. 0 is never allocated: it means "from inside the server". */
 export type SlotIndex = Brand<number, "SlotIndex">;
-/** An account inside the fabric, from 1. */
+/** An account inside the fabric, numbered from 1. */
 export type AccountIndex = Brand<number, "AccountIndex">;
 /** A subscription, valid until it is removed. 0 is none. */
 export type SubscriptionRef = Brand<number, "SubscriptionRef">;
@@ -21,89 +22,92 @@ export type PermissionsRef = Brand<number, "PermissionsRef">;
 export const noSlot: SlotIndex = 0 as SlotIndex;
 export const noPermissions: PermissionsRef = 0 as PermissionsRef;
 
-/** Why ingest or resume came back. Rows may wait after any of them: route them first, always. */
+/** Why `ingest` or `resume` returned. Handoff rows may be pending after any outcome and must always be routed first. */
 export const outcome = {
-  /** Everything was taken; an unfinished op is kept in the slot. */
+  /** All input was consumed. An incomplete operation is buffered in the slot. */
   done: 0,
-  /** Rows wait and something behind them needs them routed first (a PING, or the row table is filling). Then resume. */
+  /** Pending rows must be routed before parsing continues (a PING follows, or the row table is nearly full). Then resume. */
   rows: 1,
-  /** An op needs a decision: read `op`, act, resume. */
+  /** An operation needs a decision: read `op`, handle it, then resume. */
   op: 2,
-  /** Enough bytes wait in outboxes: flush, then resume. */
+  /** Enough bytes are pending in outboxes: flush, then resume. */
   flush: 3,
-  /** A receiver (see stalledBy) is full and makes progress: hold, pause reading, resume when it has drained. */
+  /** A receiver (`stalledBy`) is full but making progress: call `hold`, pause reading, and resume when it has drained. */
   stalled: 4,
 } as const;
 export type Outcome = (typeof outcome)[keyof typeof outcome];
 
-/** What needs a decision. */
+/** The kinds of operation that the fabric passes to TypeScript for a decision. */
 export const opKind = {
   none: 0,
   /** CONNECT: body is the JSON. */
   connect: 1,
-  /** SUB in a slot that decides subscriptions itself: subject, queue (may be empty), sid. Nothing was done yet. */
+  /** A SUB on a slot with `decidesSubscriptions`; not yet applied. Sets subject, queue (may be empty) and sid. */
   subscribe: 2,
-  /** A publish that the slot's permissions refuse; nothing was delivered. subject, reply. */
+  /** A publish denied by the slot's permissions; nothing was delivered. Sets subject and reply. */
   publishDenied: 3,
   /** A publish whose reply subject may not be used (reserved prefix, or denied); nothing was delivered. */
   replyDenied: 4,
   /**
-   * A publish whose subject matches the account's mapped subjects; use publishMapped. subject, reply. Of a leaf node or hub also
-   * queue, with blanks between its groups, headers and body: nothing was done yet; use links.publish. So come their requests
-   * with Nats-Request-Info too, unless the slot is the system's.
+   * A publish whose subject matches one of the account's mappings; continue with `publishMapped`. Sets subject and reply.
+   * From a leaf node or hub it also sets queue (groups separated by spaces), headers and body; nothing has been done yet, so
+   * continue with `links.publish`. Their requests with Nats-Request-Info also arrive this way, except in the system account.
    */
   mapped: 5,
-  /** The bytes broke the protocol: `error` says how. The slot takes no more bytes. body: up to 64 bytes of the offence. */
+  /** A protocol error, described by `error`. The slot accepts no more input. Body is up to 64 bytes of the offending input. */
   error: 6,
-  /** PONG, only while the slot awaits one (awaitPong). */
+  /** A PONG, reported only while the slot awaits one (`awaitPong`). */
   pong: 7,
-  /** The first PING of a slot opened with `reportsFirstPing`; its PONG is not written yet and will be on resume. */
+  /** The first PING on a slot opened with `reportsFirstPing`. Its PONG is written on resume. */
   firstPing: 8,
-  /** Any op but CONNECT, seen by its first byte, while the slot is not `connected`. Resume parses it again. */
+  /**
+   * Any operation other than CONNECT, recognised by its first byte, while the slot is not `connected`. Resume parses it again.
+   */
   early: 9,
-  /** SUB with an invalid subject; nothing was done. subject, sid. */
+  /** A SUB with an invalid subject; not applied. Sets subject and sid. */
   invalidSubject: 10,
-  /** SUB beyond the slot's maxSubscriptions; nothing was done. */
+  /** A SUB that exceeds the slot's maxSubscriptions; not applied. */
   tooManySubscriptions: 11,
   /** INFO, +OK or -ERR from a client: body is the argument. */
   ignored: 12,
   /**
-   * An HPUB in whose header block, behind the ten bytes of `NATS/1.0` and its line end, `Nats-Trace-Dest` stands
-   * somewhere, in these letters, or `traceparent` in any letters where the account asks for that. It was read, its payload is whole, and nothing else was done: it is not counted,
-   * mapped, judged nor answered, and is gone unless publishTraced takes it on. subject, reply, headers, body.
-   * The same of a link's message, which links.publish takes on: also queue, with blanks between its groups, and as sid what
-   * stands before the subject, cluster and account.
+   * An HPUB that may request tracing: after the ten bytes of the `NATS/1.0` line, its headers contain `Nats-Trace-Dest`
+   * (case-sensitive) or, if the account enables it, `traceparent` (any case). The whole payload has been read, but the message
+   * has not been counted, mapped, authorised or acknowledged, and it is dropped unless `publishTraced` continues it. Sets
+   * subject, reply, headers and body.
+   * A message from a link is continued with `links.publish`. It also sets queue (groups separated by spaces), and sid to the
+   * fields before the subject: cluster and account.
    */
   traced: 13,
   /**
-   * A line of a link that is no message: body is all of it. Interest is taken in place, unless the slot is not `connected` or
-   * decides subscriptions, its subscribeDeny has the subject, or the account is not known. Messages before the slot is
-   * `connected` are `early`; those on a subject that its permissions do not let it publish are publishDenied.
+   * A link protocol line other than a message; body is the whole line. The fabric applies interest lines itself, unless the slot
+   * is not `connected`, has `decidesSubscriptions`, denies the subject in subscribeDeny, or the account is unknown. A link's
+   * messages are reported as `early` before the slot is `connected`, and as publishDenied if its permissions deny the subject.
    */
   linkLine: 14,
 } as const;
 export type OpKind = (typeof opKind)[keyof typeof opKind];
 
-/** `op.error` of an opKind.error. */
+/** The values of `op.error` for opKind.error. */
 export const parseError = {
-  /** Not a verb, bad separators, bad numbers, missing CRLF: "Unknown Protocol Operation". */
+  /** An unknown verb, bad separators, bad numbers or a missing CRLF: "Unknown Protocol Operation". */
   unknownOperation: 1,
   /** A control line above maxControlLine. */
   controlLineTooLong: 2,
   /** A payload above the slot's maxPayload. */
   payloadTooLarge: 3,
-  /** HPUB while the server or the client has no headers. */
+  /** An HPUB when the server or the client does not support headers. */
   headersNotSupported: 4,
-  /** Header size above total. What stands in a header block is not looked at, as in the reference. */
+  /** The header size exceeds the total size. As in nats-server, the contents of the header block are not validated. */
   badHeaders: 5,
-  /** Wrong number of arguments or an unreadable size: the reference closes as for unknownOperation. */
+  /** A wrong number of arguments or an unreadable size. nats-server closes the connection as it does for unknownOperation. */
   badArguments: 6,
   /** No memory left for this connection's bytes or interest. */
   outOfMemory: 7,
 } as const;
 export type ParseError = (typeof parseError)[keyof typeof parseError];
 
-/** The op that needs a decision. Ranges lie in `bytes` and are valid until the next ingest or resume. */
+/** The operation that needs a decision. Ranges refer to `bytes` and are valid until the next `ingest` or `resume`. */
 export interface PendingOp {
   readonly kind: OpKind;
   readonly error: ParseError | 0;
@@ -122,60 +126,60 @@ export interface PendingOp {
   /** Length of header block and body together. */
   readonly bodyLength: number;
   /**
-   * Where the header block begins. Only of an HPUB that is payloadTooLarge, whose body is the text of the offence, is
-   * that elsewhere than at bodyStart; headerLength is then as much of the block as came with its control line.
+   * Start of the header block. It differs from bodyStart only for an HPUB rejected as payloadTooLarge: body is then the offending
+   * input, and headerLength covers as much of the block as arrived with the control line.
    */
   readonly headerStart: number;
 }
 
-/** Messages for receivers inside the server, in order. Ranges lie in `bytes`, valid until clearRows or the next ingest. */
+/** Messages for internal subscribers, in order. Ranges refer to `bytes` and are valid until `clearRows` or the next `ingest`. */
 export interface HandoffRows {
   readonly count: number;
   readonly bytes: Uint8Array;
-  /** The number given to subscribeInside. */
+  /** The receiver number passed to `subscribeInternal`. */
   receiver(row: number): number;
   subscription(row: number): SubscriptionRef;
-  /** The publishing slot, 0 when it came from inside. */
+  /** The publishing slot, or 0 for a message from inside the server. */
   origin(row: number): SlotIndex;
   account(row: number): AccountIndex;
   subjectStart(row: number): number;
   subjectLength(row: number): number;
   replyStart(row: number): number;
   replyLength(row: number): number;
-  /** The header block; headerLength 0 is none. The body follows right behind it. */
+  /** The header block; a headerLength of 0 means none. The body immediately follows it. */
   headerStart(row: number): number;
   headerLength(row: number): number;
   bodyStart(row: number): number;
   bodyLength(row: number): number;
-  /** The subject that receivers outside are shown instead of the one that was matched; length 0 is none. */
+  /** The subject that clients see instead of the matched one; a length of 0 means none. */
   shownStart(row: number): number;
   shownLength(row: number): number;
   /**
-   * How many rows right behind this one are of its subscription, with at most so many bytes of headers and body, and with
-   * replies that only say where to answer: not those of fast batches, which end in ".$FI". Behind one without headers they
-   * have none, behind another one a message id and nothing else, written "NATS/1.0\r\nNats-Msg-Id: "
-   * and the id.
+   * Counts the rows directly after this one that can be batched with it. They belong to the same subscription, have at most
+   * `longest` bytes of headers and body, and have a plain reply subject (not a fast batch reply, which ends in ".$FI"). If this
+   * row has no headers, they have none either; otherwise their only header is a message id, written as
+   * "NATS/1.0\r\nNats-Msg-Id: " followed by the id.
    */
   alikeBehind(row: number, longest: number): number;
-  /** Of `most` rows from this one on, how many have its subject before another one comes: one at least, itself. */
+  /** Counts the consecutive rows, from this one and up to `max`, that share its subject. Returns at least 1. */
   sameSubject(row: number, max: number): number;
-  /** Of `count` rows from this one on, the length of all subjects, headers and bodies together. */
+  /** The total length of the subjects, headers and bodies of `count` rows, starting at this one. */
   contentBytes(row: number, count: number): number;
 }
 
 export interface SlotOptions {
   readonly account: AccountIndex;
   readonly permissions: PermissionsRef;
-  /** Ops other than CONNECT pass. While false every other op becomes opKind.early. */
+  /** While false, every operation other than CONNECT becomes opKind.early. */
   readonly connected: boolean;
   readonly verbose: boolean;
   readonly pedantic: boolean;
   readonly echo: boolean;
   /** The client understands HMSG and may HPUB. */
   readonly headers: boolean;
-  /** The client wants 503 when nobody listens (needs headers). */
+  /** The client wants a 503 status when a request has no responders (requires headers). */
   readonly noResponders: boolean;
-  /** Every SUB becomes opKind.subscribe (permissions on subscribe, stream imports, token limits...). */
+  /** Every SUB becomes opKind.subscribe (needed for subscribe permissions, stream imports, JWT limits and so on). */
   readonly decidesSubscriptions: boolean;
   /** The first PING becomes opKind.firstPing. */
   readonly reportsFirstPing: boolean;
@@ -191,11 +195,11 @@ export interface PermissionsSpec {
   /** Null allows everything that is not denied. */
   readonly publishAllow: readonly string[] | null;
   readonly publishDeny: readonly string[];
-  /** Filters deliveries of subscriptions made with `filtersDenied`. */
+  /** Subjects that are not delivered to subscriptions created with `filtersDenied`. */
   readonly subscribeDeny: readonly string[];
-  /** The same: what does not stand here is left out. Null or absent allows all that is not denied. */
+  /** Those subscriptions receive only these subjects. Null or absent allows everything that is not denied. */
   readonly subscribeAllow?: readonly string[] | null;
-  /** allow_responses: how often and how long one may answer to a reply subject one was sent. */
+  /** allow_responses: how many times, and for how long, the client may publish to a reply subject that it received. */
   readonly responses: { readonly max: number; readonly millis: number } | null;
 }
 
@@ -205,9 +209,9 @@ export interface SubscribeOptions {
   readonly subject: string;
   readonly queue: string;
   readonly sid: string;
-  /** Deliveries on subjects that the slot's subscribeDeny matches are left out. */
+  /** Messages on subjects that match the slot's subscribeDeny are not delivered. */
   readonly filtersDenied: boolean;
-  /** Patterns whose subjects this one must not be sent either: denials that name its queue. */
+  /** Further patterns not to deliver: the deny rules that name this subscription's queue group. */
   readonly alsoDenied?: readonly string[];
 }
 
@@ -225,11 +229,11 @@ export interface SubscriptionDetail {
   readonly isShadow: boolean;
 }
 
-/** Of the slot's own subscriptions, shadows left out, at most so many: what is listed by and by. */
+/** Selects a page of at most `max` of a slot's own subscriptions, excluding shadows, for incremental listing. */
 export interface SubscriptionPage {
-  /** The last one of the page before, which may be gone; null on the first page. */
+  /** The last subscription of the previous page, which may since have been removed; null for the first page. */
   readonly after: SubscriptionDetail | null;
-  /** How many were listed before, that one included. */
+  /** Number of subscriptions listed so far, including `after`. */
   readonly listed: number;
   readonly max: number;
 }
@@ -251,11 +255,11 @@ export interface AccountCounters {
   readonly subscriptions: number;
 }
 
-/** Whose interest it is: who may be told of it depends on that. */
+/** The origin of a subscription, which determines the links it is advertised on. */
 export const interestSource = {
-  /** Clients, receivers inside the server, and what stands in for them in other accounts: told to every link. */
+  /** Clients, internal subscribers and their shadows in other accounts. Advertised on every link. */
   local: 0,
-  /** What other servers want, by the kind of their link (linkKind). */
+  /** Interest received from other servers, by the kind of link (`linkKind`). */
   route: 1,
   gateway: 2,
   leaf: 3,
@@ -265,16 +269,16 @@ export const interestSource = {
    * and gateways: the server where a message enters the cluster has applied the import already.
    */
   serviceImport: 5,
-  /** Receivers inside that are for this server alone: told to nobody. */
+  /** Internal subscriptions for this server only. Never advertised. */
   unshared: 6,
   /** Other internal subscriptions that are advertised on leaf node links only. */
   leafOnly: 7,
 } as const;
 export type InterestSource = (typeof interestSource)[keyof typeof interestSource];
-/** Of receivers inside the server. */
+/** The `interestSource` values allowed for internal subscriptions. */
 export type InternalSource = 0 | 5 | 6 | 7;
 
-/** The present state of what changed: several changes of one subject in a turn are one, or none. */
+/** The current state of interest that changed. Changes to one subject within a turn are merged, and may cancel out. */
 export interface InterestChange {
   readonly account: AccountIndex;
   /** As subscribed to, wildcards included. */
@@ -282,13 +286,13 @@ export interface InterestChange {
   /** "" is none. */
   readonly queue: string;
   readonly source: InterestSource;
-  /** Members of the queue group; without one, 1 when there is any subscription, else 0. */
+  /** The number of members of the queue group. Without a group, 1 if there is any subscription, otherwise 0. */
   readonly weight: number;
-  /** More changed than was noted, in whatever account: the rest says nothing, and all must be looked at. */
+  /** Changes were lost, possibly in other accounts. The other fields are then meaningless, and all interest must be rescanned. */
   readonly isIncomplete: boolean;
 }
 
-/** Of the whole interest graph, as /subsz shows it. */
+/** Statistics of the interest graph across all accounts, as reported by /subsz. */
 export interface InterestStatistics {
   readonly subscriptions: number;
   readonly cachedSubjects: number;
@@ -301,7 +305,7 @@ export interface InterestStatistics {
 }
 
 export interface MemoryStatistics {
-  /** Bytes of WASM memory taken from the system's point of view: the high-water mark of the arena. */
+  /** WASM memory in use as the operating system sees it: the arena's high-water mark. */
   readonly arenaBytes: number;
   /** Bytes now in outbox blocks. */
   readonly outboxBytes: number;
@@ -309,7 +313,7 @@ export interface MemoryStatistics {
 
 export interface PublishOptions {
   readonly account: AccountIndex;
-  /** The slot in whose name it is published (its own echo rule and 503 apply), or noSlot. A route counts as noSlot. */
+  /** The slot on whose behalf the message is published (its echo and 503 settings apply), or noSlot. A route counts as noSlot. */
   readonly origin: SlotIndex;
   readonly subject: string;
   /** "" is none. */
@@ -322,7 +326,7 @@ export interface PublishOptions {
 export interface Fabric {
   // --- accounts
   openAccount(): AccountIndex;
-  /** The account must have no subscriptions and no slots. Its answers that wait are dropped. */
+  /** The account must have no subscriptions and no slots. Its pending replies (`openAnswers`) are dropped. */
   closeAccount(account: AccountIndex): void;
   /** Publishes of clients to subjects matching these patterns become opKind.mapped. Replaces the set. */
   setMappedSubjects(account: AccountIndex, patterns: readonly string[]): void;
@@ -331,13 +335,13 @@ export interface Fabric {
   accountCounters(account: AccountIndex): AccountCounters;
 
   // --- slots
-  /** A new slot, not connected. Throws FabricFull when there are too many. */
+  /** Opens a slot that is not yet connected. Throws FabricFull if there are too many. */
   openSlot(options: SlotOptions): SlotIndex;
   /** Replaces a slot's options; its subscriptions stay. */
   setSlotOptions(slot: SlotIndex, options: SlotOptions): void;
   /**
-   * Nothing reaches it from now on. False: it has so many subscriptions that some are left; only this may be called with it
-   * then, until it gives true.
+   * Stops all delivery to the slot. Returns false if it has too many subscriptions to remove in one call; call again, and use the
+   * slot for nothing else, until it returns true.
    */
   closeSlot(slot: SlotIndex): boolean;
   slotCounters(slot: SlotIndex): SlotCounters;
@@ -351,39 +355,39 @@ export interface Fabric {
   closePermissions(permissions: PermissionsRef): void;
 
   // --- bytes in
-  /** Takes a chunk of a socket. Never call it for a slot whose bytes are held or not resumed to done. */
+  /** Processes a chunk read from a socket. Never call it while the slot holds input or has not been resumed to outcome.done. */
   ingest(slot: SlotIndex, chunk: Uint8Array, nowMillis: number): Outcome;
-  /** Goes on behind the op, flush, rows or stall. */
+  /** Continues parsing after an op, flush, rows or stalled outcome. */
   resume(slot: SlotIndex): Outcome;
-  /** Keeps what is left of the window in the slot, so that other slots may ingest; resume(slot) goes on later. */
+  /** Saves the unparsed input in the slot, so that other slots can use the shared input window. `resume` continues later. */
   hold(slot: SlotIndex): void;
-  /** The op of an outcome.op. */
+  /** The pending operation after outcome.op. */
   readonly op: PendingOp;
-  /** The receiver of an outcome.stalled. */
+  /** The full receiver after outcome.stalled. */
   readonly stalledBy: SlotIndex;
   /**
-   * The first receiver that was too full for a publish or forward from inside since this was asked last, or noSlot:
-   * whoever caused those messages should wait for it.
+   * Returns the first receiver that an internal publish or forward found too full since the last call, or noSlot. The source of
+   * those messages should wait for it to drain.
    */
   takeStall(): SlotIndex;
   /**
-   * Delivers the publish of an opKind.mapped as if it had come with this subject. Gives the number of receivers,
-   * -1 when the permissions refuse the subject, -2 when the reply may not be used.
+   * Delivers the pending opKind.mapped publish under this subject. Returns the number of receivers, -1 if the permissions deny
+   * the subject, or -2 if the reply subject may not be used.
    */
   publishMapped(slot: SlotIndex, subject: string): number;
   /**
-   * Takes the publish of an opKind.traced on as if it had come with this subject and, when given, this header block: it
-   * is counted, judged and answered with +OK. Then it is delivered, or is a 503, unless `delivers` is false. Gives what
-   * publishMapped gives, 0 when it is not to be delivered.
+   * Continues the pending opKind.traced publish under this subject and, if given, these headers: it is counted, authorised and
+   * acknowledged with +OK. If `delivers` is true, it is then delivered or gets a 503. Returns the same values as `publishMapped`,
+   * or 0 if `delivers` is false.
    */
   publishTraced(slot: SlotIndex, subject: string, delivers: boolean, headers?: Uint8Array): number;
 
   // --- interest
-  /** 0 when memory is out. A sid that the slot already has gives its present subscription. */
+  /** Returns 0 if out of memory. If the slot already has the sid, returns the existing subscription. */
   subscribe(options: SubscribeOptions): SubscriptionRef;
   /**
-   * Matching messages become handoff rows with this receiver number (below 2^31). Whose interest it is decides which links are
-   * told of it; left out, it is local.
+   * Matching messages become handoff rows with this receiver number (below 2^31). `source` determines the links on which the
+   * subscription is advertised, and defaults to local.
    */
   subscribeInternal(
     account: AccountIndex,
@@ -393,8 +397,9 @@ export interface Fabric {
     source?: InternalSource,
   ): SubscriptionRef;
   /**
-   * A shadow subscription of `primary` in another account: same slot, sid, queue and counts. `show` is the subject the client
-   * sees: null the one published; else a template where $1, $2... are the tokens that the wildcards of `subject` matched.
+   * Adds a shadow of `primary` in another account, sharing its slot, sid, queue and counters. `show` is the subject that the
+   * client sees: null for the published subject, or a template in which $1, $2... are the tokens matched by the wildcards of
+   * `subject`.
    */
   addShadow(
     primary: SubscriptionRef,
@@ -405,43 +410,44 @@ export interface Fabric {
     importNumber?: number,
   ): SubscriptionRef;
   unsubscribe(subscription: SubscriptionRef): void;
-  /** The slot's own subscription of that sid, or 0. */
+  /** The slot's own subscription with that sid, or 0. */
   findSubscription(slot: SlotIndex, sid: string): SubscriptionRef;
   describe(subscription: SubscriptionRef): SubscriptionDetail;
-  /** Of one slot, oldest first; shadows included, unless a page is asked for. */
+  /** Lists a slot's subscriptions, oldest first. Shadows are included unless a page is requested. */
   subscriptionsOf(slot: SlotIndex, page?: SubscriptionPage): readonly SubscriptionDetail[];
   /**
-   * All of an account from inside and outside, in no order; stops at `limit`. Each is looked at when it is asked for, perhaps
-   * in a later turn; when others went meanwhile, one may be missing, or come twice.
+   * Lists up to `limit` of an account's subscriptions, internal ones included, in no particular order. Entries are read lazily,
+   * possibly in later turns; if subscriptions are removed meanwhile, an entry may be skipped or repeated.
    */
   subscriptionsIn(account: AccountIndex, limit: number): Iterable<SubscriptionDetail>;
-  /** Who would receive this subject; queue members all listed. */
+  /** Lists the subscriptions that match this subject, including all queue group members. */
   match(account: AccountIndex, subject: string): readonly SubscriptionDetail[];
   hasInterest(account: AccountIndex, subject: string): boolean;
   /** Whether there is a subscription with exactly this subject or pattern, in that queue group ("" for none). */
   hasListener(account: AccountIndex, subject: string, queue: string): boolean;
   interestStatistics(): InterestStatistics;
-  /** Whether changes of the account's interest are noted from now on. What is there already is not told. */
+  /** Turns the recording of the account's interest changes on or off. Existing interest is not reported. */
   watchInterest(account: AccountIndex, isWatched: boolean): void;
   /**
-   * Something that changed in a watched account and was not told yet; null when there is nothing more. Links that are told
-   * of interest (links.tell) are told of what changed by then.
+   * Returns the next unreported interest change in a watched account, or null if there is none. By the time it returns null, the
+   * changes have also been advertised on the links set up with `links.tell`.
    */
   takeInterestChange(): InterestChange | null;
 
-  // --- messages from inside
-  /** Gives the number of receivers (rows included). Copies what it is given. */
+  // --- messages from inside the server
+  /** Returns the number of receivers, including handoff rows. The message is copied. */
   publish(options: PublishOptions): number;
-  /** The same from ranges of bytes; receivers may be shown another subject than the one that is matched. */
+  /** Like `publish`, from byte ranges. Receivers may see a different subject from the one that is matched. */
   deliver(account: AccountIndex, message: OutgoingMessage): number;
-  /** Nobody will use the subjects of such answers again. `onLeft` is called when some may have left. */
+  /**
+   * Opens a queue of deferred replies, whose subjects are each used only once. `onLeft` is called when some may have been sent.
+   */
   openAnswers(account: AccountIndex, onLeft: () => void): Answers;
   /**
-   * Publishes the message of a row again, elsewhere: its header block and body are taken where they lie. What the row is
-   * to show is shown again.
-   * `headers` replaces the header block when given (empty removes it). Shadows do not get it: what came through a
-   * service import is carried on by no stream import. `via` is the connection that a request arrived on; if that is a
-   * hub, the request does not return there.
+   * Republishes a row's message in another account or under another subject, using its headers and body in place and keeping its
+   * shown subject. `headers`, if given, replaces the header block (empty removes it). Shadows do not receive the message, because
+   * stream imports do not pass on what came through a service import. `via` is the connection that a request arrived on; if that
+   * is a hub, the request does not return there.
    */
   forward(
     row: number,
@@ -452,33 +458,31 @@ export interface Fabric {
     headers?: Uint8Array,
     via?: SlotIndex,
   ): number;
-  /** Sends the slot the 503 for a request on `subject` with this reply, if it asked for those and listens on reply. */
+  /** Sends the slot a 503 for its request on `subject`, if it enabled no_responders and subscribes to `reply`. */
   sendNoResponders(slot: SlotIndex, reply: string, subject: string): void;
   readonly rows: HandoffRows;
   clearRows(): void;
 
   // --- bytes out
-  /** Appends control bytes (INFO, -ERR, PING...) behind all that waits. False when memory is out. */
+  /** Appends control bytes (INFO, -ERR, PING...) to the slot's outbox. Returns false if out of memory. */
   write(slot: SlotIndex, bytes: Uint8Array): boolean;
-  /** Takes one slot off the list of those written to since they were last taken; noSlot when empty. */
+  /** Pops a slot from the list of those written to since they were last popped; noSlot if the list is empty. */
   takeTouched(): SlotIndex;
-  /** Of the first block that waits: where its bytes lie in outboxBytes(), and how many; 0 when nothing waits. */
+  /** These three give the buffer, offset and length of the outbox's first block. The length is 0 if nothing is pending. */
   outboxBytes(slot: SlotIndex): Uint8Array;
   outboxOffset(slot: SlotIndex): number;
   outboxLength(slot: SlotIndex): number;
-  /** The socket took so many bytes of the first block. */
+  /** Records that the socket accepted `count` bytes of the first block. */
   took(slot: SlotIndex, count: number): void;
-  /** All that waits for the slot. */
+  /** The total number of bytes in the slot's outbox. */
   pendingBytes(slot: SlotIndex): number;
-  /** A stuck slot no longer stalls publishers (it makes no progress and will be cut). */
+  /** A stuck slot no longer stalls publishers (it makes no progress and will be disconnected). */
   setStuck(slot: SlotIndex, isStuck: boolean): void;
-  /** Above this many pending bytes a slot that is not stuck stalls who publishes to it. */
+  /** Above this many pending bytes, a slot that is not stuck stalls its publishers. */
   setStallBytes(bytes: number): void;
-  /**
-   * Above this many pending bytes a slot gets nothing more and appears in takeOverflowed: it is a slow consumer.
-   */
+  /** Above this many pending bytes, a slot is a slow consumer: it receives nothing more and is reported by `takeOverflowed`. */
   setMaxPending(bytes: number): void;
-  /** Takes one slot off the list of those that went above maxPending; noSlot when empty. */
+  /** Pops a slot from the list of those that exceeded maxPending; noSlot if the list is empty. */
   takeOverflowed(): SlotIndex;
   memoryStatistics(): MemoryStatistics;
   readonly outboxMemory: OutboxMemory;

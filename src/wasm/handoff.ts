@@ -1,4 +1,4 @@
-// Named columns over the rows that ingest left for TypeScript, and over the op that waits for a decision.
+// Provides named accessors for the handoff rows and the pending operation that the WASM module leaves in memory for TypeScript.
 
 import type {
   AccountIndex,
@@ -13,7 +13,7 @@ import type { FabricExports } from "./module.ts";
 
 const rowWords = 14;
 
-/** Fourteen words a row, as assembly/delivery/handoff.ts draws them. */
+/** Each row is fourteen words, laid out as in assembly/delivery/handoff.ts. */
 export class WasmRows implements HandoffRows {
   readonly #exports: FabricExports;
   readonly #words: Int32Array;
@@ -104,7 +104,7 @@ export class WasmRows implements HandoffRows {
   }
 }
 
-/** Fourteen words, as assembly/protocol/op.ts draws them. */
+/** Fourteen words, laid out as in assembly/protocol/op.ts. */
 export class WasmOp implements PendingOp {
   readonly #words: Int32Array;
   readonly #base: number;

@@ -1,10 +1,11 @@
-// Chunks on their way into the module: into the window, or straight to where a large message is being put together.
+// Copies socket input into the WASM module: into the input window, or directly into the buffer of a large message that is being
+// assembled.
 
 import { type Outcome, outcome, type SlotIndex } from "./fabric.ts";
 import { FabricFull } from "./fabric-full.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
-/** The largest chunk that goes in at once (memory/layout.ts CHUNK_BYTES). */
+/** The largest chunk passed to the module in one call (CHUNK_BYTES in assembly/memory/layout.ts). */
 export const maxChunkBytes: number = 512 * 1024;
 
 const noBytes = new Uint8Array(0);
@@ -12,7 +13,7 @@ const noBytes = new Uint8Array(0);
 export class Ingress {
   readonly #exports: FabricExports;
   readonly #bytes: Uint8Array;
-  /** Of chunks above the limit: what comes behind the part at hand. */
+  /** For each slot, the unprocessed remainder of a chunk larger than `maxChunkBytes`. */
   readonly #later: Map<SlotIndex, Uint8Array> = new Map();
 
   constructor(exports: FabricExports, bytes: Uint8Array) {
@@ -24,7 +25,7 @@ export class Ingress {
     if (chunk.length <= maxChunkBytes) {
       return this.#take(slot, chunk, nowMillis);
     }
-    // A socket never gives so much at once; other callers may.
+    // A socket never delivers this much at once, but other callers may.
     let offset = 0;
     let result: Outcome = outcome.done;
     while (offset < chunk.length && result === outcome.done) {
@@ -53,7 +54,7 @@ export class Ingress {
       room = exports.bodyRoom(slot);
     }
     if (rest.length > 0 || chunk.length === 0) {
-      // Without any bytes, too: else those of somebody else would stand where this slot's unfinished line belongs.
+      // Also needed for an empty chunk, or the window would hold another slot's bytes in place of this slot's partial line.
       this.#bytes.set(rest, unsigned(exports.windowTarget(slot)));
     }
     return exports.ingest(slot, rest.length, nowMillis) as Outcome;

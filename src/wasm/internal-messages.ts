@@ -1,5 +1,5 @@
-// Messages from inside on their way into the module: staged, then published in one call. It knows accounts by the
-// module's handles only.
+// Publishes messages that originate inside the server: each is staged in WASM memory, then published with one call. Accounts are
+// identified by the module's handles.
 
 import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import { noSlot, type PublishOptions, type SlotIndex } from "./fabric.ts";

@@ -1,9 +1,10 @@
-// What links to other servers do in the fabric: routes, gateways and leaf nodes are slots of another kind. They tell what the
-// other side wants, and messages that come from them name their account. Who may get what came from whom, the fabric knows.
+// Defines the fabric's interface for links to other servers. Routes, gateways and leaf nodes are special slots that carry the
+// remote server's interest, and their messages may name an account. The fabric enforces which links a message may be forwarded
+// to, depending on where it came from.
 
 import type { AccountIndex, SlotIndex, SubscriptionDetail, SubscriptionRef } from "./fabric.ts";
 
-/** What the other side is to us. Clients, and all inside the server, are 0. */
+/** The role of the remote server. Clients and internal subscribers have kind 0. */
 export const linkKind = {
   route: 1,
   gateway: 2,
@@ -14,7 +15,7 @@ export const linkKind = {
 } as const;
 export type LinkKind = (typeof linkKind)[keyof typeof linkKind];
 
-/** A queue group with more members on another server counts as this: sums of weights stay small numbers. */
+/** A remote queue group's weight is capped at this value, so that sums of weights stay small integers. */
 export const maxWeight: number = 1 << 20;
 
 /** A queue group with this prefix and a name after it always delivers to its oldest link, which keeps messages in order. */
@@ -22,22 +23,24 @@ export const importGroupPrefix = "$IMPORT.";
 
 export interface LinkOptions {
   readonly kind: LinkKind;
-  /** The cluster of a leaf node or hub, which has one always: what came from there does not go back there. Else "". */
+  /**
+   * The cluster of a leaf node or hub, which always has one; messages from that cluster are not sent back to it. Otherwise "".
+   */
   readonly cluster: string;
-  /** Lines name the account; else the link belongs to one alone. */
+  /** Whether protocol lines name the account. If not, the link belongs to a single account. */
   readonly namesAccount: boolean;
-  /** A route that takes lines which tell from which cluster's leaf node a message or interest came. */
+  /** A route that accepts lines naming the leaf node cluster where a message or interest originated. */
   readonly takesOrigin: boolean;
-  /** A leaf node or hub that is not told what other leaf nodes want, nor sent what they publish. */
+  /** A leaf node or hub that receives neither the interest nor the messages of other leaf nodes. */
   readonly isIsolated?: boolean;
   /**
-   * By what answers across gateways find the other side: six letters, a hash of its server's id for a route, of its cluster's
-   * name for a gateway.
+   * The six-character hash used to route replies across gateways: of the server id for a route, of the cluster name for a
+   * gateway.
    */
   readonly peer?: string;
-  /** The one connection to that server: accounts with links of their own have none there, and it is told of them too. */
+  /** The only connection to that server, so it also carries the accounts that have dedicated routes to other servers. */
   readonly isOnly?: boolean;
-  /** The other server tells of traced messages itself. */
+  /** The remote server emits its own events for traced messages. */
   readonly takesTraces?: boolean;
   /**
    * For a leaf cluster's link to its hub: service imports and mappings are advertised as members of this queue group, so
@@ -48,41 +51,41 @@ export interface LinkOptions {
   readonly isNatsServer?: boolean;
 }
 
-/** How links are sent a message that somebody follows. */
+/** Describes how a traced message is sent over links. */
 export interface LinkTrace {
-  /** Instead of its header block: one that breaks off where each link gets a number of its own. */
+  /** Replaces the message's header block. It ends at the point where each link's own hop number is appended. */
   readonly headers: Uint8Array;
-  /** The first number is one more. */
+  /** The first link gets the number `hops` + 1. */
   readonly hops: number;
-  /** The message is for links that take traces, and for nobody else. Somebody behind a link must want it. */
+  /** Deliver only to links that support tracing and have interest in the message. */
   readonly isOnly: boolean;
 }
 
 export interface LinkedDelivery {
-  /** What `send` gave. */
+  /** The return value of `send`. */
   readonly result: number;
-  /** The interest by which links were chosen; in the order of their numbers, when each link counts where it stands first. */
+  /** The subscriptions that selected the links. The order in which links first appear here is the order of their hop numbers. */
   readonly chosen: readonly SubscriptionDetail[];
-  /** The one link that got it, since it is the answer to what came across a gateway; else noSlot. */
+  /** The single link that received the message because it is a reply to a request from a gateway; otherwise noSlot. */
   readonly passedTo: SlotIndex;
 }
 
-/** Accounts are spread over the connections to one server: this one is told of those whose name falls to it. */
+/** Accounts are spread over the pooled routes to a server by name. This route carries share `index` out of `of`. */
 export interface AccountShare {
   readonly index: number;
   readonly of: number;
 }
 
-/** Texts are byte text. */
+/** Interest advertised by a link. Strings are byte text. */
 export interface LinkInterest {
   readonly link: SlotIndex;
   readonly account: AccountIndex;
   readonly subject: string;
   /** "" is none. */
   readonly queue: string;
-  /** How many members the group has there, 1 at least and `maxWeight` at most; they share the group's messages with those here. */
+  /** The number of remote members, from 1 to `maxWeight`. They share the group's messages with the local members. */
   readonly weight: number;
-  /** Of a route: the cluster whose leaf nodes want it; "" when the server itself does. */
+  /** For a route: the leaf node cluster that has the interest, or "" if the remote server itself has it. */
   readonly cluster: string;
 }
 
@@ -90,11 +93,11 @@ export interface LinkMessage {
   readonly link: SlotIndex;
   readonly account: AccountIndex;
   readonly subject: string;
-  /** As on the line: what follows the `@` of an acknowledgement subject is shown to clients as the subject. */
+  /** As on the wire. The part after the `@` of an acknowledgement subject is what clients see as the message's subject. */
   readonly reply: string;
-  /** Of each of these groups one member gets it; of others none. */
+  /** One member of each of these queue groups receives the message; other groups do not. */
   readonly queues: readonly string[];
-  /** Of a route: the cluster whose leaf node it first came from, or "". */
+  /** For a route: the leaf node cluster where the message originated, or "". */
   readonly cluster: string;
   /** A whole header block, or empty. */
   readonly headers: Uint8Array;
@@ -103,45 +106,50 @@ export interface LinkMessage {
   readonly isMappedFromHub?: boolean;
 }
 
-/** The line by which gateways hear of an account, up to its name in base64. */
+/** The start of the INFO line that introduces an account to a gateway, up to the base64 account name. */
 export function accountIntroduction(cluster: string): string {
   return `INFO {"gateway_cmd":2,"gateway":${JSON.stringify(cluster)},"gateway_cmd_payload":"`;
 }
 
 export interface Links {
-  /** Makes a new slot a link, or changes its options; the kind stays. It is told nothing until `tell` is called (again). */
+  /**
+   * Turns a new slot into a link, or changes a link's options except its kind. No interest is advertised until `tell` is called
+   * (again).
+   */
   open(slot: SlotIndex, options: LinkOptions): void;
   /**
-   * This server may have gateways. Replies that lately nobody listened on yet carry these six letters of its cluster and of
-   * itself, so that answers find back before the other cluster has heard of the interest. Accounts are introduced to gateways
-   * in the name of the cluster.
+   * Enables gateway reply routing. Reply subjects with only recent interest are prefixed with the six-character cluster and
+   * server hashes, so that replies find their way back before the other cluster has learned of the interest. `cluster` is the
+   * name used when introducing accounts to gateways.
    */
   nameGateway(clusterHash: string, serverHash: string, cluster: string): void;
-  /** The round trip on a gateway: of several clusters with members of a queue group the nearest gets the message. */
+  /** Sets a gateway's round-trip time. If several clusters have members of a queue group, the nearest one gets the message. */
   setDistance(slot: SlotIndex, microseconds: number): void;
-  /** What lines call the account. */
+  /** Sets the account's name in link protocol lines. */
   nameAccount(account: AccountIndex, name: string): void;
-  /** What our hub calls the account, for requests that tell who asks; "" is the same name. */
+  /** Sets the hub's name for the account, used in requests that identify the requester. "" means the same name. */
   nameBeyond(account: AccountIndex, name: string): void;
-  /** The account has links of its own: those that name accounts are not told of it. */
+  /** Marks the account as having dedicated routes, so that its interest is not advertised on links shared by accounts. */
   setApart(account: AccountIndex, isApart: boolean): void;
   /**
-   * From now on takeInterestChange tells the link, in lines of its own, who listens here: in its account, or in all that fall
-   * to its share. What stood there before is told by tellMore. The slot has its options.
+   * Starts advertising local interest on the link, for its account or for all accounts in its share. Changes are written by
+   * `takeInterestChange`, and existing interest by `tellMore`. The slot's options must already be set.
    */
   tell(slot: SlotIndex, share?: AccountShare): void;
-  /** A part of what stood there; false when it was all. Only when takeInterestChange has just given null. */
+  /**
+   * Advertises the next batch of existing interest; false when done. Call it only right after `takeInterestChange` returned null.
+   */
   tellMore(slot: SlotIndex): boolean;
-  /** Tells a leaf node link whether a subject is wanted, after it became the source of a mapping or ceased to be one. */
+  /** Updates the interest advertised to a leaf node link after a subject became, or ceased to be, the source of a mapping. */
   advertiseMapping(slot: SlotIndex, subject: string): void;
-  /** What a line of interest says, where the fabric leaves that to the session. 0 when memory is out. */
+  /** Applies an interest line that the fabric left to the session. Returns 0 if out of memory. */
   subscribe(interest: LinkInterest): SubscriptionRef;
-  /** Takes back what was said, if it was. */
+  /** Removes the interest, if it exists. */
   unsubscribe(interest: Omit<LinkInterest, "weight">): void;
-  /** The cluster of an interest that a link told, or "". */
+  /** The origin cluster of interest received from a link, or "". */
   clusterOf(interest: SubscriptionRef): string;
-  /** `send` publishes, or forwards, one message. */
+  /** Calls `send`, which must publish or forward one message, and reports the links that the message was sent to. */
   follow(trace: LinkTrace, send: () => number): LinkedDelivery;
-  /** Gives how many receivers and links got it: none, where its answer would be a request to streams. */
+  /** Returns the number of receivers and links reached. A message whose reply would be a JetStream request is not delivered. */
   publish(message: LinkMessage): number;
 }

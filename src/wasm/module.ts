@@ -1,5 +1,5 @@
-// Instantiates the fabric module it is given, and the types of what it offers. Addresses are unsigned 32-bit numbers;
-// what comes back signed is made unsigned here and nowhere else.
+// Instantiates the WASM modules and declares the types of their exports. Addresses are unsigned 32-bit numbers, but WASM returns
+// them signed; `unsigned` is the one place that converts them.
 
 import { AssertionError } from "../base/assert.ts";
 import { FabricFull } from "./fabric-full.ts";
@@ -267,13 +267,13 @@ export function unsigned(value: number): number {
   return value >>> 0;
 }
 
-/** As `readableEnd` of assembly/memory/layout.ts. */
+/** Must match `readableEnd` in assembly/memory/layout.ts. */
 const maxReadable = 0x7fff0000;
 
 export interface MemoryViews {
-  /** For writing to sockets, and for nothing else: the runtime is slow with each byte of so long a view. */
+  /** The whole memory, only for writing to sockets: accessing single bytes of such a large view is slow in the runtime. */
   readonly all: Uint8Array;
-  /** What is read. */
+  /** The view to use for reading. */
   readonly bytes: Uint8Array;
   readonly words: Int32Array;
 }
@@ -287,12 +287,12 @@ export function viewsOf({ buffer }: WebAssembly.Memory): MemoryViews {
   };
 }
 
-/** Pages of 64 KiB that a fabric may use at most, and at least. */
+/** Maximum and minimum size of a fabric's memory, in 64 KiB pages. */
 const maxPages = 65_535;
 const fewestPages = 4096;
 const pageBytes = 64 * 1024;
 
-/** `bytes` of addresses are reserved, none of them are used before they are needed. Throws FabricFull. */
+/** Reserves `bytes` of address space; pages use physical memory only once they are touched. Throws FabricFull. */
 export function instantiate(module: WebAssembly.Module, bytes: number): FabricExports {
   const pages = Math.min(Math.max(Math.ceil(bytes / pageBytes), fewestPages), maxPages);
   const memory = reserve(pages);
@@ -312,7 +312,7 @@ function reserve(pages: number): WebAssembly.Memory {
   }
 }
 
-/** A process has only so many addresses to give to WASM memories. */
+/** A process has limited address space for WASM memories. */
 function outOfAddresses(failure: unknown): unknown {
   const text = "no address space left for another server in this process";
   return failure instanceof RangeError ? new FabricFull("fabric-full", text, failure) : failure;
@@ -332,10 +332,10 @@ export interface ChecksumExports {
   checkRecords(start: number, length: number, salt: bigint): number;
 }
 
-/** A megabyte of window, what stands before it, and the room. */
+/** Pages for the 1 MiB window and the data before it. The space for callers is added to this. */
 const checksumPages = 32;
 
-/** `roomBytes` of addresses are reserved for its callers, none of them are used before they are needed. */
+/** Reserves `roomBytes` of address space for callers; pages use physical memory only once they are touched. */
 export function instantiateChecksum(
   module: WebAssembly.Module,
   roomBytes: number,
@@ -357,7 +357,7 @@ export interface CompressionExports {
   encode(offset: number, length: number): number;
 }
 
-/** Two blocks of four megabytes, and tables. */
+/** Pages for two 4 MiB blocks and the lookup tables. */
 const compressionPages = 132;
 
 export function instantiateCompression(module: WebAssembly.Module): CompressionExports {

@@ -1,21 +1,21 @@
-// The memory that outboxes grow from, seen in blocks: what idles is given up, and what will be needed is made ready.
+// Defines the interface to the pool of outbox blocks, used to release idle blocks and to pre-fault those that will be needed.
 
-/** Does something with the pages of bytes[offset, offset + length). */
+/** An operation on the memory pages of bytes[offset, offset + length). */
 export type OnPages = (bytes: Uint8Array, offset: number, length: number) => void;
 
 export interface OutboxMemory {
-  /** Of one block. */
+  /** The size of one block. */
   readonly blockBytes: number;
-  /** How many bytes sockets took since this was asked last; of less than four gigabytes. */
+  /** Bytes written to sockets since the last call. Only correct for less than 4 GiB. */
   takenBytes(): number;
   /**
-   * From now on so many idle blocks are kept ready. Hands at most `most` of those that are missing to `prepare`, which makes
-   * the system find their pages now; what they held is lost. Whether all are there.
+   * Sets the number of idle blocks to keep pre-faulted. Passes up to `max` of the missing ones to `prepare`, which faults their
+   * pages in and may destroy their contents. Returns whether all are ready.
    */
   keepReady(blocks: number, max: number, prepare: OnPages): boolean;
   /**
-   * Gives up blocks that no outbox needed since this was called last, and that need not be ready: each range is handed to
-   * `release`, whose pages may then be given to the system; what they held is lost.
+   * Passes to `release` each block that no outbox has used since the last call and that need not be kept ready. Its pages may
+   * then be returned to the operating system, and its contents are lost.
    */
   releaseIdle(release: OnPages): void;
 }

@@ -1,5 +1,4 @@
-// Chunks of S2 streams, made and opened over their own WASM module. What a stream is made of beyond them, and what one is
-// for, others know.
+// Encodes and decodes single chunks of an S2 stream, using a dedicated WASM module. Callers handle the rest of the stream format.
 
 import { type CompressionExports, instantiateCompression, unsigned } from "./module.ts";
 
@@ -7,16 +6,16 @@ export const chunkKind = { compressed: 0x00, plain: 0x01 } as const;
 
 export type ChunkKind = (typeof chunkKind)[keyof typeof chunkKind];
 
-/** Kind and length stand before the body, which begins with the checksum of what comes out. */
+/** A chunk's kind and length precede its body, which begins with the checksum of the uncompressed data. */
 export const headBytes = 4;
 const sumBytes = 4;
 const prefix = headBytes + sumBytes;
 
-/** One is enough for a program: nothing stays in it between calls. */
+/** One instance per process is enough: it keeps no state between calls. */
 const made: WeakMap<WebAssembly.Module, S2Chunks> = new WeakMap();
 
 export class S2Chunks {
-  /** No chunk of a stream has a longer body. */
+  /** The maximum length of a chunk's body. */
   readonly maxBodyBytes: number;
   readonly #exports: CompressionExports;
   readonly #input: Uint8Array;
@@ -30,7 +29,7 @@ export class S2Chunks {
     this.#output = new Uint8Array(memory.buffer, unsigned(outputStart()), this.maxBodyBytes);
   }
 
-  /** The same one for the same module. */
+  /** Returns the shared instance for this module. */
   static shared(module: WebAssembly.Module): S2Chunks {
     const known = made.get(module);
     if (known !== undefined) {
@@ -41,7 +40,7 @@ export class S2Chunks {
     return chunks;
   }
 
-  /** What a body of at most `maxBodyBytes` bytes holds, in memory of its own; null when it is damaged. */
+  /** Decodes a body of at most `maxBodyBytes` into a new buffer. Returns null if the body is corrupt. */
   open(kind: ChunkKind, body: Uint8Array): Uint8Array | null {
     const length = body.length - sumBytes;
     if (length < 0) {
@@ -61,8 +60,8 @@ export class S2Chunks {
   }
 
   /**
-   * The whole chunk that holds bytes[offset, offset + length), compressed where that is wanted and pays. It lies in memory
-   * that the next call uses again.
+   * Encodes bytes[offset, offset + length) as a whole chunk, compressed if `compresses` is set and that saves space. The result
+   * is only valid until the next call.
    */
   make(bytes: Uint8Array, offset: number, length: number, compresses: boolean): Uint8Array {
     this.#input.set(bytes.subarray(offset, offset + length), prefix);

@@ -1,4 +1,4 @@
-// The option bits of a slot: one place that says what assembly/connection/slot.ts says.
+// Defines a slot's option bits, which must match assembly/connection/slot.ts.
 
 import type { SlotOptions } from "./fabric.ts";
 
@@ -12,7 +12,7 @@ const flagDecides = 128;
 const flagFirstPing = 256;
 const flagSystem = 512;
 
-/** The options that are bits, as one word. */
+/** Packs the boolean options into one word. */
 export function optionFlags(options: SlotOptions): number {
   return (
     (options.connected ? flagConnected : 0) |

@@ -1,4 +1,4 @@
-// Texts on their way into the module: staged one behind the other, each remembered by where it lies.
+// Copies strings and messages into the WASM module's staging area, one after another, and returns their addresses.
 
 import { assert } from "../base/assert.ts";
 import type { CopyBytes } from "../base/bytes.ts";
@@ -6,7 +6,7 @@ import type { OutgoingMessage } from "../base/outgoing-message.ts";
 import type { PendingOp } from "./fabric.ts";
 import { type FabricExports, unsigned } from "./module.ts";
 
-/** Where a staged text lies. */
+/** The address and length of a staged string. */
 export interface StagedRange {
   readonly start: number;
   readonly length: number;
@@ -26,14 +26,14 @@ export class Stage {
     this.#copyBytes = copy;
   }
 
-  /** Room for so many bytes. Running out of it is our bug: callers are bounded. */
+  /** Allocates `length` bytes. Callers bound their sizes, so running out of space is a bug. */
   room(length: number): number {
     const start = unsigned(this.#exports.stage(length));
     assert(start !== 0, "out of memory while staging a message");
     return start;
   }
 
-  /** Byte text: one character a byte. */
+  /** Stages byte text, one character per byte. */
   text(text: string): StagedRange {
     const { length } = text;
     const start = this.room(length);
@@ -43,7 +43,7 @@ export class Stage {
     return { start, length };
   }
 
-  /** Header block, body and CRLF in one stretch. */
+  /** Stages the header block, the body and a CRLF contiguously. */
   payload(headers: Uint8Array, body: Uint8Array): number {
     const length = headers.length + body.length;
     const start = this.room(length + 2);
@@ -54,7 +54,7 @@ export class Stage {
     return start;
   }
 
-  /** Subject, header block and body in one stretch. */
+  /** Stages the subject, the header block and the body contiguously. */
   parts(to: Uint8Array, headers: Uint8Array, body: Uint8Array): number {
     const start = this.room(to.length + headers.length + body.length);
     this.#bytes.set(to, start);
@@ -63,7 +63,7 @@ export class Stage {
     return start;
   }
 
-  /** The parts of an outgoing message one behind the other, and room for a line end. */
+  /** Stages the parts of an outgoing message contiguously, with space for a final CRLF. */
   outgoing(message: OutgoingMessage): number {
     const { toLength, subjectLength, replyLength, headerLength, bodyLength } = message;
     const shownLength = subjectLength + headerLength + bodyLength;
@@ -99,7 +99,7 @@ export class Stage {
     }
   }
 
-  /** The same of a publish that waits, with another header block; 0 when it keeps its own. */
+  /** Stages the pending publish's body with a replacement header block. Returns 0 if there is no replacement. */
   otherHeaders(op: PendingOp, headers: Uint8Array | undefined): number {
     const { bodyStart, bodyLength, headerLength } = op;
     return headers === undefined
@@ -110,7 +110,7 @@ export class Stage {
         );
   }
 
-  /** Everything staged may be overwritten, unless handoff rows still wait. */
+  /** Allows the staged data to be overwritten, unless handoff rows are still pending. */
   clear(): void {
     this.#exports.unstage();
   }
@@ -126,7 +126,7 @@ function isReplyBehind({
   return toBytes === replyBytes && toStart + toLength === replyStart;
 }
 
-/** Subject, header block and body stand as they were stored: one behind the other. */
+/** Whether the subject, header block and body are contiguous, as they are in a stored record. */
 function isOnePiece(message: OutgoingMessage): boolean {
   const { subjectBytes, subjectLength, headerStart, headerLength } = message;
   const afterSubject = message.subjectStart + subjectLength;

@@ -1,4 +1,4 @@
-// Reads subscriptions out of the module's memory, for listings, and what changed of them.
+// Reads subscriptions and interest changes from the WASM module's memory.
 
 import { byteTextAt } from "../base/byte-text.ts";
 import type {
@@ -14,7 +14,7 @@ import type {
 import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 
-/** What subscriptionField of assembly/subject/inspect.ts gives. */
+/** The field numbers of `subscriptionField` in assembly/subject/inspect.ts. */
 const field = {
   slot: 0,
   account: 1,
@@ -27,7 +27,7 @@ const field = {
   queueLength: 8,
 } as const;
 
-/** The words of an InterestChange of assembly/subject/interest-feed.ts. */
+/** The word offsets of an InterestChange in assembly/subject/interest-feed.ts. */
 const changeWord = {
   account: 0,
   source: 1,
@@ -78,7 +78,7 @@ export class SubscriptionReader {
     };
   }
 
-  /** The slot's own one of that sid, or 0. */
+  /** The slot's own subscription with that sid, or 0. */
   find(slot: SlotIndex, sid: string): SubscriptionRef {
     const { start, length } = this.#stage.text(sid);
     const handle = this.#exports.findSubscription(slot, start | 0, length);
@@ -90,7 +90,7 @@ export class SubscriptionReader {
     const exports = this.#exports;
     const isThere = after !== null && this.find(slot, after.sid) === after.ref;
     const details: SubscriptionDetail[] = [];
-    // Where the last one is gone, the others that were listed are passed over.
+    // If the last listed subscription was removed, start from the first and skip the others that were already listed.
     let left = isThere ? 0 : listed - 1;
     let ref = isThere
       ? exports.nextSubscriptionOf(after.ref | 0)
@@ -118,7 +118,7 @@ export class SubscriptionReader {
     return details;
   }
 
-  /** Null when nothing more changed. */
+  /** Returns null if there are no more changes. */
   takeChange(): InterestChange | null {
     const first = unsigned(this.#exports.takeInterestChange()) / 4;
     if (first === 0) {
@@ -149,14 +149,14 @@ export class SubscriptionReader {
     };
   }
 
-  /** `handleOf` gives 0 when the account is closed. */
+  /** `handleOf` returns 0 if the account is closed. */
   *ofAccount(handleOf: () => number, limit: number): Generator<SubscriptionDetail> {
     const exports = this.#exports;
     let refs: Int32Array = new Int32Array();
     let removes = -1;
     for (let index = 0; index === 0 || index < refs.length; index++) {
       if (exports.removedCount() !== removes) {
-        // Places of those that went may be others by now.
+        // The memory of removed subscriptions may have been reused, so collect the list again.
         removes = exports.removedCount();
         const handle = handleOf();
         refs = this.#collected(handle === 0 ? 0 : exports.walkAccount(handle, limit));
@@ -168,7 +168,7 @@ export class SubscriptionReader {
     }
   }
 
-  /** Who was found last. */
+  /** Describes the subscriptions collected by the module's last lookup. */
   found(count: number): readonly SubscriptionDetail[] {
     return Array.from(this.#collected(count), (ref) => this.describe(ref as SubscriptionRef));
   }

@@ -1,5 +1,5 @@
-// Answers that wait for their tickets, kept in the module: a publish of a stream costs one call here, and all that leave
-// together one more.
+// Keeps deferred replies, such as publish acknowledgements, in the WASM module until their tickets are released. Queuing a reply
+// costs one call, and sending a whole batch costs one more.
 
 import type { AnswerFate, Answers, ReplyRows } from "../base/answers.ts";
 import { assert } from "../base/assert.ts";
@@ -14,7 +14,7 @@ interface AnswerParts {
   readonly stage: Stage;
 }
 
-/** All answers of a fabric: those of an account end with it, whoever still holds them. */
+/** Tracks a fabric's reply queues, so that closing an account closes its queues even if they are still referenced. */
 export class WasmAnswerTable {
   readonly #parts: AnswerParts;
   readonly #open: Map<AccountIndex, Set<WasmAnswers>> = new Map();
@@ -23,7 +23,7 @@ export class WasmAnswerTable {
     this.#parts = parts;
   }
 
-  /** `handle` is the module's of the account. */
+  /** `handle` is the module's handle for the account. */
   open(account: AccountIndex, handle: number, onLeft: () => void): Answers {
     const ofAccount = this.#open.get(account) ?? new Set();
     this.#open.set(account, ofAccount);
@@ -47,7 +47,7 @@ class WasmAnswers implements Answers {
   readonly #account: number;
   readonly #onLeft: () => void;
   readonly #onClosed: () => void;
-  /** 0 is closed: what comes then has nobody to wait for. */
+  /** 0 once closed; replies added after that are dropped. */
   #handle: number;
   #count = 0;
 
@@ -84,7 +84,7 @@ class WasmAnswers implements Answers {
     if (!isHere) {
       this.#stage.clear();
     }
-    // Whoever adds answers bounds them.
+    // Callers limit the number of pending replies.
     assert(isAdded !== 0, "out of memory for a reply");
     this.#count += 1;
   }

@@ -1,4 +1,5 @@
-// The fabric over the WASM module: owns its memory and knows its handles. Texts cross as staged bytes, one character each.
+// Implements the fabric over the WASM module, owning its memory and handles. Strings are passed as staged bytes, one per
+// character.
 
 import type { Answers } from "../base/answers.ts";
 import { type CopyBytes, copyBytes } from "../base/bytes.ts";
@@ -42,7 +43,7 @@ import { WasmAnswerTable } from "./wasm-answers.ts";
 import { WasmLinks } from "./wasm-links.ts";
 import { WasmOutboxMemory } from "./wasm-outbox-memory.ts";
 
-/** A payload above this could not be addressed beside everything else. */
+/** A larger payload would not fit in the module's address space along with everything else. */
 const maxPayloadBytes = 1024 * 1024 * 1024;
 
 export class WasmFabric implements Fabric {
@@ -63,7 +64,9 @@ export class WasmFabric implements Fabric {
   readonly outboxMemory: OutboxMemory;
   readonly links: Links;
 
-  /** `memoryBytes` is the most it may ever use: interest, outboxes and all. Throws FabricFull when it cannot be had. */
+  /**
+   * `memoryBytes` limits all of the fabric's memory, including interest and outboxes. Throws FabricFull if it cannot be reserved.
+   */
   constructor(
     module: WebAssembly.Module,
     seed: number,
@@ -500,7 +503,7 @@ export class WasmFabric implements Fabric {
     };
   }
 
-  /** Bytes of the arena that are taken now: what a leak would leave behind. */
+  /** Bytes currently allocated in the arena, for detecting leaks. */
   bytesInUse(): number {
     return unsigned(this.#exports.arenaInUse());
   }

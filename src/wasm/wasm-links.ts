@@ -1,4 +1,4 @@
-// Links over the module: their texts are staged, then one call does the rest.
+// Implements the Links interface over the WASM module: each method stages its strings and calls the module.
 
 import { byteTextAt } from "../base/byte-text.ts";
 import type { AccountIndex, SlotIndex, SubscriptionRef } from "./fabric.ts";
@@ -17,8 +17,8 @@ import { type FabricExports, unsigned } from "./module.ts";
 import type { Stage } from "./staged-text.ts";
 import type { SubscriptionReader } from "./subscription-reader.ts";
 
-// As in assembly/connection/slot.ts.
-/** Of assembly/subject/inspect.ts. */
+// The flags below must match assembly/connection/slot.ts.
+/** A field number of `subscriptionField` in assembly/subject/inspect.ts. */
 const clusterLengthField = 9;
 const noBytes: Uint8Array = new Uint8Array(0);
 const flagNamesAccount = 1;

@@ -1,4 +1,4 @@
-// The blocks of the WASM module, as outbox memory.
+// Implements OutboxMemory over the WASM module's pool of blocks.
 
 import { type FabricExports, unsigned } from "./module.ts";
 import type { OnPages, OutboxMemory } from "./outbox-memory.ts";
