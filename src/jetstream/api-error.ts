@@ -1,5 +1,4 @@
-// Every numbered API error, in one table: the status, the number clients switch on, and the text. It knows nobody who
-// refuses anything.
+// Defines every numbered JetStream API error in one table: its status code, the error code that clients check, and its text.
 
 export interface ApiError {
   readonly code: number;
@@ -7,12 +6,12 @@ export interface ApiError {
   readonly description: string;
 }
 
-/** Of what is stored and the disk does not give: to be asked for again. */
+/** The error text for a stored message that the disk cannot deliver at the moment. The client should retry. */
 export const unreadableNow = "messages can not be read now, try again later";
 
 /**
- * In order of the number: the status of three digits, the number of five, the text. Words in braces are filled in by who
- * refuses.
+ * Sorted by error code. Each row is the three-digit status, the five-digit error code and the text. The caller fills in the
+ * placeholders in braces.
  */
 const table = {
   accountResourcesExceeded: "400 10002 resource limits exceeded for account",
@@ -279,7 +278,7 @@ const table = {
 
 type Table = typeof table;
 
-/** As many values as the text has braces; a text without any is an error by itself. */
+/** A text with placeholders becomes a function with one parameter for each; a text without any becomes a constant error. */
 type Refusal<Text> = Text extends `${string}{${string}}${string}{${string}}${string}`
   ? (first: string, second: string) => ApiError
   : Text extends `${string}{${string}}${string}`
@@ -288,7 +287,7 @@ type Refusal<Text> = Text extends `${string}{${string}}${string}{${string}}${str
 
 type ApiErrors = { readonly [Name in keyof Table]: Refusal<Table[Name]> };
 
-/** `apiErrors.streamNotFound`, `apiErrors.invalidJson("what was wrong")`. */
+/** The errors by name, for example `apiErrors.streamNotFound` or `apiErrors.invalidJson(reason)`. */
 export const apiErrors: ApiErrors = Object.fromEntries(
   Object.entries(table).map(([name, row]) => [name, refusalOf(row)]),
 ) as ApiErrors;

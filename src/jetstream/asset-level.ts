@@ -1,5 +1,5 @@
-// Which API level an asset needs, as its metadata says it: written down when it is made, shown with the server's own
-// version in answers, read again after a restart.
+// Manages the metadata that records which API level a stream or consumer requires. The level is stored at creation, reported in
+// API replies together with the server's version, and checked again after a restart.
 
 import type { ConsumerConfig } from "./consumer/config/consumer-config.ts";
 import { zeroTimeNanos } from "./consumer/config/consumer-config-json.ts";
@@ -12,7 +12,7 @@ const requiredLevel = "_nats.req.level";
 const serverVersion = "_nats.ver";
 const serverLevel = "_nats.level";
 
-/** Dead letters that are not stored yet, and why: shown as long as it is so. */
+/** Report how many dead letters are not stored yet, and why. These keys appear in replies only while that lasts. */
 const lettersWaiting = "midge.dead_letter.waiting";
 const lettersProblem = "midge.dead_letter.problem";
 const levelOf = { v2_11: 1, v2_12: 2, v2_14: 4 } as const;
@@ -41,12 +41,12 @@ export function levelOfConsumer(config: ConsumerConfig): number {
   return pauses || hasPriority ? levelOf.v2_11 : 0;
 }
 
-/** What is kept: the level, and nothing that answers only show. */
+/** The metadata to store: it has the required level, and none of the keys that only replies carry. */
 export function keptMetadata(metadata: Metadata | null, level: number): Metadata {
   return { ...hiddenMetadata(metadata ?? {}), [requiredLevel]: String(level) };
 }
 
-/** What answers show. */
+/** The metadata for API replies, with the server's version and API level added. */
 export function reportedMetadata(
   metadata: Metadata | null,
   version: string,
@@ -55,7 +55,7 @@ export function reportedMetadata(
   return { ...metadata, [serverVersion]: version, [serverLevel]: String(level) };
 }
 
-/** With what is to be known of dead letters that wait. */
+/** Adds the status of waiting dead letters, if there are any. */
 export function withDeadLetterStatus(
   metadata: Metadata,
   status: ConsumerStatus["deadLetters"],
@@ -68,7 +68,7 @@ export function withDeadLetterStatus(
   return problem === "" ? shown : { ...shown, [lettersProblem]: problem };
 }
 
-/** As it is kept, of what an answer shows. */
+/** Removes the keys that only replies carry. */
 export function hiddenMetadata(shown: Metadata): Metadata {
   const {
     [serverVersion]: _version,
@@ -80,7 +80,7 @@ export function hiddenMetadata(shown: Metadata): Metadata {
   return metadata;
 }
 
-/** Of an asset that was found; 0 when it says nothing. */
+/** The API level that a stored stream or consumer requires; 0 if its metadata names none. */
 export function requiredLevelOf(metadata: Metadata | null): number {
   const level = Number(metadata?.[requiredLevel] ?? 0);
   return Number.isInteger(level) ? level : Number.POSITIVE_INFINITY;

@@ -26,7 +26,7 @@ import { StoredReplicas } from "./meta/stored-replicas.ts";
 import type { FoundStream } from "./store/stores.ts";
 
 const tendMillis = 1000;
-/** A server that is alone in its cluster decides for itself before it serves; this long at most it is waited for. */
+/** A server that is alone in its cluster waits at most this long to become the meta leader before it reports ready. */
 const readyMillis = 2000;
 
 export interface EngineClusterDeps extends ClusteredEngineDeps {
@@ -39,7 +39,7 @@ export interface EngineClusterDeps extends ClusteredEngineDeps {
   readonly context: () => ApiContext;
   readonly execute: Execute<ApiOperation>;
   readonly wantTurnEnd: () => void;
-  /** Requests that wait. */
+  /** The numbers of queued API requests. */
   readonly waiting: () => { readonly requests: number; readonly infos: number };
 }
 
@@ -210,12 +210,12 @@ export class EngineCluster {
     });
   }
 
-  /** Streams that are not served for a reason of the cluster. */
+  /** Streams that are not served because of a conflict with the cluster. */
   get failures(): readonly AssetFailure[] {
     return this.#replicas.failures;
   }
 
-  /** Gives those that run without a log, to be recovered and adopted. */
+  /** Returns the stored streams that run without a Raft log. The caller recovers and adopts them. */
   found(found: readonly FoundStream[]): readonly FoundStream[] {
     return this.#markers.found(this.#stored.repair(found));
   }
@@ -236,7 +236,7 @@ export class EngineCluster {
     this.#replicas.adopt(account, local);
   }
 
-  /** `onReady` is called when clients may come. */
+  /** Calls `onReady` when the server can accept clients. */
   start(onReady: () => void): void {
     const { timers } = this.#deps.storage;
     this.#onReady = onReady;
@@ -264,7 +264,7 @@ export class EngineCluster {
     this.#lookSoon();
   }
 
-  /** A cluster is founded by all of it, once: else two halves would be two clusters. */
+  /** Logs the servers that the bootstrap waits for. It needs all of them, or two halves could form two separate clusters. */
   #logMissingServers(): void {
     const { storage, unanswered } = this.#deps;
     const missing = this.#service.meta.group === null ? unanswered().join(", ") : "";
@@ -281,7 +281,7 @@ export class EngineCluster {
     onReady?.();
   }
 
-  /** Others lead from now on, as far as they can, and nothing more is written here when it resolves. */
+  /** Transfers this server's leaderships where possible. Nothing more is written once the promise resolves. */
   async stop(): Promise<void> {
     this.#timed.dispose();
     await this.#transfer.all(this.#replicas.replicated(), this.#service.meta.group);
@@ -298,7 +298,7 @@ export class EngineCluster {
     this.#service.replicator.endTurn(() => this.#replicas.turnEnded());
   }
 
-  // --- what the meta group has
+  // --- changes of the meta state
 
   #onChanged(): void {
     this.#replicas.assignmentsChanged(this.#known.changed(this.#service.meta.state));
@@ -306,7 +306,7 @@ export class EngineCluster {
     this.#lookSoon();
   }
 
-  /** Not in the middle of what a group does. */
+  /** Defers the work to the end of the turn, so that it never runs inside a Raft group's callback. */
   #lookSoon(): void {
     if (!this.#isLookDue) {
       this.#isLookDue = true;

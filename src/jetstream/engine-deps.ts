@@ -1,4 +1,4 @@
-// What the engine is given by the server that it runs in.
+// Declares what the server provides to the JetStream engine.
 
 import type { ClientInfo } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -14,7 +14,7 @@ import type { Stores } from "./store/stores.ts";
 import type { RecorderOf } from "./stream/stream-deps.ts";
 import type { Tenant } from "./tenant.ts";
 
-/** Where a turn ends, over the broker's flush list. */
+/** Hooks into the end of a turn, when the broker flushes its output. */
 export interface TurnEnd {
   want(): void;
   beforeFlush(action: (isEnd: boolean) => void): Disposable;
@@ -22,7 +22,7 @@ export interface TurnEnd {
 
 export interface EngineDeps {
   readonly settings: EngineSettings;
-  /** `wake` asks for an end of turn. Throws when the folder cannot be had. */
+  /** `wake` requests an end of turn. Throws if the store directory cannot be opened. */
   readonly openStores: (wake: () => void) => Stores;
   readonly clock: Clock;
   readonly timers: Timers;
@@ -33,21 +33,23 @@ export interface EngineDeps {
   readonly version: string;
   readonly tenants: readonly Tenant[];
   readonly systemClient: AccountClient;
-  /** Somebody is connected to the system account. */
+  /** Whether any client is connected to the system account. */
   readonly hasWatchers: () => boolean;
   readonly turnEnd: TurnEnd;
   readonly hashOf: (name: string) => string;
   readonly sha256: (bytes: Uint8Array) => Uint8Array;
   readonly requester: (message: PassingMessage, account: string) => ClientInfo | null;
-  /** One that is not known here. It may be there when this resolves; null: there is nobody to ask. */
+  /**
+   * Fetches an account that is not loaded. It may exist once the promise resolves. Returns null if there is no resolver to ask.
+   */
   readonly fetchAccount?: ApiContext["fetchAccount"];
   readonly flushLinksTo?: ApiContext["flushLinksTo"];
-  /** The disk is full: JetStream stopped itself. */
+  /** Called when JetStream has disabled itself because the disk is full. */
   readonly onOutOfStorage: () => void;
-  /** Whether the volume of the streams has no room, for whichever of them. */
+  /** Whether the store's volume is out of space for all streams. */
   readonly isStorageFull: () => boolean;
-  /** Left out: nobody keeps entries. */
+  /** If omitted, entries are not recorded. */
   readonly recorderOf?: RecorderOf;
-  /** Asked when the stores are open. Null: the server's streams have no replicas elsewhere. */
+  /** Called once the stores are open. Returns null on a standalone server. */
   readonly openCluster?: () => ClusteredEngineDeps | null;
 }

@@ -1,27 +1,27 @@
-// What the configuration says to the engine, resolved: no value is "automatic" any more.
+// Declares the engine's settings, with all automatic values of the configuration already resolved.
 
 import type { StreamSettings } from "./stream/stream-deps.ts";
 
-/** The API level of the version that is announced. */
+/** The JetStream API level of the nats-server version that this server advertises. */
 export const apiLevel = 5;
 
 export interface EngineSettings {
-  /** Bytes in memory streams of all accounts. */
+  /** The most bytes in the memory streams of all accounts. */
   readonly maxMemory: number;
-  /** Bytes in file streams of all accounts. */
+  /** The most bytes in the file streams of all accounts. */
   readonly maxStore: number;
-  /** "" is none. */
+  /** "" means no domain. */
   readonly domain: string;
-  /** API requests with unknown fields are refused. */
+  /** Whether API requests with unknown fields are rejected. */
   readonly isStrict: boolean;
   readonly requestQueueLimit: number;
   readonly infoQueueLimit: number;
-  /** Acknowledgement subjects carry domain and account. */
+  /** Whether acknowledgement subjects include the domain and the account. */
   readonly namesDomainInAcks: boolean;
-  /** 0 is no limit. */
+  /** 0 means no limit. */
   readonly maxAckPending: number;
   readonly maxRequestBatch: number;
-  /** Consumers of a stream, where neither it nor its account says how many; 0 and below are no limit. */
+  /** The most consumers of a stream if neither the stream nor its account sets a limit; 0 or less means no limit. */
   readonly defaultMaxConsumers: number;
   readonly duplicateWindowNanos: bigint;
   readonly stream: StreamSettings;

@@ -1,5 +1,5 @@
-// JetStream of one server: enables accounts, finds again what is on disk, lets all of a turn's writes leave together,
-// and stops in order. What a stream or a consumer does, and what the API answers, it does not know.
+// Runs JetStream on one server: enables accounts, recovers streams from disk, commits each turn's writes together, and shuts down
+// in order. Streams, consumers and the API are implemented elsewhere.
 
 import type { HistogramView } from "../base/histogram.ts";
 import { newNuid } from "../base/ids.ts";
@@ -26,7 +26,7 @@ import { type FoundStream, replicaFiles, type Stores } from "./store/stores.ts";
 import { FeatureFactory } from "./stream/feature-factory.ts";
 import type { Tenant } from "./tenant.ts";
 
-/** Recovery gives way to other work after so long: monitoring is answered meanwhile. */
+/** Recovery yields to other work after this long, so that monitoring requests are still served. */
 const recoverySliceMillis = 20;
 
 export class Engine {
@@ -44,10 +44,10 @@ export class Engine {
   readonly #router: ApiRouter;
   readonly #cluster: EngineCluster | null;
   readonly #journalTimes: HistogramView | null;
-  /** By account. */
+  /** The subscriptions for domain-prefixed subjects, keyed by account. */
   readonly #domains: Map<string, Disposable> = new Map();
   readonly #recovered: PromiseWithResolvers<void> = Promise.withResolvers();
-  /** Of accounts: one after the other, and when all is found again. */
+  /** Serializes changes to accounts. The first one waits until recovery is complete. */
   #changes: Promise<void> = this.#recovered.promise;
   #settings: EngineSettings;
   #isRecovered = false;
@@ -107,19 +107,19 @@ export class Engine {
     return this.#isRecovered;
   }
 
-  /** Assets that do not acknowledge any more. */
+  /** Streams and consumers that have failed and no longer acknowledge messages. */
   get failures(): readonly AssetFailure[] {
     return [...this.#failures.values(), ...(this.#cluster?.failures ?? [])];
   }
 
-  /** Of the streams' own files, and of the journal that replicas share. */
+  /** Sync latencies of the streams' own files, and of the journal that replicas share. */
   get syncTimes(): readonly (readonly [files: string, times: HistogramView])[] {
     const journal = this.#journalTimes;
     const own = ["streams", this.stores.status.syncTimes] as const;
     return journal === null ? [own] : [own, ["journal", journal]];
   }
 
-  /** Null: the server is alone. */
+  /** Null on a standalone server. */
   get cluster(): ClusterStatus | null {
     return this.#cluster?.status ?? null;
   }
@@ -149,9 +149,9 @@ export class Engine {
     }
   }
 
-  // --- life
+  // --- lifecycle
 
-  /** Finds everything again, then takes messages and requests; `onReady` is called when it does, maybe at once. */
+  /** Recovers all streams, then accepts messages and requests. `onReady` is called at that point, possibly synchronously. */
   start(onReady: () => void): void {
     this.#checkReservations();
     const all = this.stores.find();
@@ -164,14 +164,14 @@ export class Engine {
     this.#recover(found, 0, onReady);
   }
 
-  /** What is in the files of the others is only right with their log. */
+  /** Leaves out replicated streams, whose files are valid only together with their Raft log. */
   #withoutShared(found: readonly FoundStream[]): readonly FoundStream[] {
     const isOwn = ({ place, replica }: FoundStream): boolean =>
       place.account !== replicaFiles && replica?.isShared !== true;
     return this.#cluster?.found(found) ?? found.filter(isOwn);
   }
 
-  /** Consumers say goodbye, what was written becomes durable, files are closed. */
+  /** Stops the consumers, makes all writes durable and closes the files. */
   async stop(): Promise<void> {
     if (this.#isStopped) {
       return;
@@ -191,14 +191,14 @@ export class Engine {
     this.#turnHook[Symbol.dispose]();
   }
 
-  /** Limits of the server may only grow while it runs. */
+  /** Applies reloaded settings. The server's limits may only grow while it runs. */
   applySettings(settings: EngineSettings): void {
     this.#settings = settings;
     this.resources.max.memory = settings.maxMemory;
     this.resources.max.file = settings.maxStore;
   }
 
-  /** Accounts that are gone leave nothing behind in the broker; what is theirs on disk stays. */
+  /** Removes deleted accounts and their subscriptions in the broker. Their files stay on disk. */
   dropAccounts(names: Iterable<string>): Promise<void> {
     const dropped: Promise<void>[] = [];
     for (const name of names) {
@@ -217,8 +217,8 @@ export class Engine {
   }
 
   /**
-   * These accounts as they are when it is their turn: new ones are opened, of the others the limits may differ. Streams
-   * that are being closed are waited for, and those that are found again at the start.
+   * Opens new accounts and updates the limits of existing ones. Runs after startup recovery and earlier account changes,
+   * including the closing of streams; `tenants` is evaluated only then.
    */
   applyTenants(tenants: () => readonly Tenant[]): Promise<void> {
     return this.#inTurn(async () => {
@@ -352,19 +352,19 @@ export class Engine {
     this.#domains.delete(account.name);
   }
 
-  /** A link of the account to other servers stands again. */
+  /** Called when a link of the account to another server is connected again. */
   linked(account: string): void {
     for (const { stream } of this.#accounts.get(account)?.streams() ?? []) {
       stream?.features.origins?.linked();
     }
   }
 
-  /** Its hub cannot be reached from here: other servers are to lead its streams. Said again and again. */
+  /** Called repeatedly while the account's hub is unreachable. Transfers the leadership of its streams to other servers. */
   unlinked(account: string): void {
     this.#cluster?.handOverOf(account);
   }
 
-  // --- what others ask
+  // --- dependencies of the engine's components
 
   #makeAccountDeps(): AccountDeps {
     const { clock, timers, random, log, hashOf, sha256 } = this.#deps;
@@ -448,7 +448,7 @@ export class Engine {
         ? `JetStream stream '${account} > ${stream}' stopped because its storage failed: ${reason}: fix the disk, then restart the server to accept messages again`
         : `JetStream consumer '${account} > ${stream} > ${consumer}' can no longer persist its state: storage failed: ${reason}`,
     );
-    // A quota, or a volume of their own, may be full for some alone.
+    // A quota or a separate volume may be full for some streams only, which does not disable JetStream.
     if (isOutOfSpace(reason) && !this.#isStopped && this.#deps.isStorageFull()) {
       log.error(
         "JetStream out of File resources, will be DISABLED: free disk space, then restart the server",

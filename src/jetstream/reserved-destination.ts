@@ -1,5 +1,5 @@
-// The subjects on which a message is an order to the server. JetStream publishes without permissions, so it sends nothing
-// there that a user addressed: that would be a request in his name which he may not be allowed to make.
+// Recognises subjects on which a message is a command to the server. JetStream publishes without permission checks, so it never
+// sends to such a subject when a user chose it: that would make a request which the user may not be allowed to make.
 
 import {
   gatewayReplyPrefix,
@@ -13,15 +13,15 @@ const replyPrefixes: readonly string[] = [
   oldGatewayReplyPrefix,
 ];
 const ownRoots = /^\$JS\.(?:ACK|FC|SNAPSHOT|EVENT)(?:\.|$)/;
-/** With or without a domain. */
+/** Matches API subjects with or without a domain. */
 const apiRoots = /^\$JS\.(?:[^.]+\.)?API(?:\.|$)/;
 
-/** For deliveries, copies and backups. */
+/** Checks the destination of deliveries, republished messages and backups. */
 export function isReservedDestination(subject: string): boolean {
   return isReservedExceptApi(subject) || apiRoots.test(subject);
 }
 
-/** For mirrors and sources, whose requests are meant for an API. */
+/** Checks the destination for mirrors and sources, which do need to send API requests. */
 export function isReservedExceptApi(subject: string): boolean {
   return ownRoots.test(subject) || replyPrefixes.some((prefix) => subject.startsWith(prefix));
 }

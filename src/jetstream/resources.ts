@@ -1,5 +1,5 @@
-// What streams may take: of the server as a whole, and of each account. It counts what they hold and what they have
-// reserved by `max_bytes`, and says when something would be too much. It knows no stream.
+// Enforces the storage limits of the server and of each account. It counts the bytes that streams hold and the bytes that they
+// reserve with `max_bytes`.
 
 import type { Clock } from "../ports/clock.ts";
 import type { Log } from "../ports/log.ts";
@@ -8,7 +8,7 @@ import { type ApiError, apiErrors } from "./api-error.ts";
 import type { Storage } from "./stream/config/stream-config.ts";
 import type { StorageBudget } from "./stream/stream-deps.ts";
 
-/** That the server is full is said in the log no more often than this. */
+/** The minimum interval between log lines about exceeded server limits. */
 const alertEveryMillis = 10_000;
 
 export const noAccountLimits: AccountUsageLimits = {
@@ -22,7 +22,7 @@ export const noAccountLimits: AccountUsageLimits = {
   maxBytesRequired: false,
 };
 
-/** Where limits are by tier, and none is for streams like those here. */
+/** The limits that apply when an account has tiers but none for a stream's replica count. */
 export const nothing: AccountUsageLimits = {
   maxMemory: 0,
   maxStorage: 0,
@@ -34,10 +34,10 @@ export const nothing: AccountUsageLimits = {
   maxBytesRequired: false,
 };
 
-/** Streams have one replica here. */
+/** The tier of all streams on a standalone server. */
 export const tierHere = "R1";
 
-/** By number of replicas; 0 stands for the default of one. */
+/** Indexed by replica count; 0 stands for the default of one. */
 const tierNames: readonly string[] = ["R1", "R1", "R2", "R3", "R4", "R5"];
 
 export function resourcesExceeded(storage: Storage): ApiError {
@@ -48,7 +48,7 @@ export function resourcesExceeded(storage: Storage): ApiError {
 
 export type Amounts = { [Kind in Storage]: number };
 
-/** The server's own bounds. */
+/** The limits and usage of the whole server. */
 export class ServerResources {
   readonly used: Amounts = { memory: 0, file: 0 };
   readonly reserved: Amounts = { memory: 0, file: 0 };
@@ -78,12 +78,12 @@ export class ServerResources {
   }
 }
 
-/** One account's bounds within the server's. */
+/** The limits and usage of one account, within those of the server. */
 export class AccountResources {
   readonly used: Amounts = { memory: 0, file: 0 };
-  /** The same on the other servers of a cluster, as far as it is known. */
+  /** The account's usage on the other servers of a cluster, as last reported. */
   elsewhere: Readonly<Amounts> = { memory: 0, file: 0 };
-  /** In a cluster, where limits are by tier: what each may still store, by number of replicas. */
+  /** In a cluster with tiered limits: the remaining space of each tier, keyed by replica count. */
   tierRoom: ReadonlyMap<number, Readonly<Amounts>> | null = null;
   readonly server: ServerResources;
   /** As configured, possibly by tier. */
@@ -98,7 +98,7 @@ export class AccountResources {
     return this.granted.tiers !== undefined;
   }
 
-  /** Null: the account may have no streams with so many replicas. */
+  /** Returns null if the account has no tier for this replica count. */
   limitsFor(replicas: number): AccountUsageLimits | null {
     const { tiers } = this.granted;
     return tiers === undefined
@@ -106,18 +106,18 @@ export class AccountResources {
       : (tiers[tierNames[Math.max(replicas, 0)] ?? `R${replicas}`] ?? null);
   }
 
-  /** One for each stream, so that a stream that goes gives back what it held. */
+  /** Each stream has its own budget, so that deleting the stream releases exactly what it held. */
   budgetFor(storage: Storage): StreamBudget {
     return new StreamBudget(this, storage);
   }
 
-  /** Negative is no limit. */
+  /** A negative result means no limit. */
   maxOf(storage: Storage, replicas: number): number {
     const limits = this.limitsFor(replicas) ?? nothing;
     return storage === "memory" ? limits.maxMemory : limits.maxStorage;
   }
 
-  /** What streams with so many replicas may still store, all replicas together. */
+  /** The bytes that streams with this replica count may still store, summed over all replicas. */
   roomFor(storage: Storage, replicas: number): number {
     if (this.tierRoom !== null) {
       return this.tierRoom.get(replicas)?.[storage] ?? 0;
@@ -128,11 +128,11 @@ export class AccountResources {
   }
 }
 
-/** What one stream holds, and has reserved, counted in its account and in the server. */
+/** Counts the bytes that one stream holds and reserves towards the totals of its account and the server. */
 export class StreamBudget implements StorageBudget, Disposable {
   readonly #account: AccountResources;
   readonly #storage: Storage;
-  /** Of the stream. */
+  /** The stream's replica count. */
   replicas = 1;
   #bytes = 0;
   #reserved = 0;
@@ -146,7 +146,7 @@ export class StreamBudget implements StorageBudget, Disposable {
     const storage = this.#storage;
     const account = this.#account;
     const { server } = account;
-    // What is in line makes the stream no larger than its `max_bytes`: older messages go for it.
+    // Pending messages cannot grow the stream beyond its `max_bytes`, because they push out older messages.
     const maxGrowth = this.#reserved > 0 ? Math.max(this.#reserved - this.#bytes, 0) : bytesInLine;
     const growth = Math.min(bytesInLine, maxGrowth);
     if (server.used[storage] + growth > server.max[storage]) {
@@ -179,14 +179,14 @@ export class StreamBudget implements StorageBudget, Disposable {
     this.#reserved = reserved;
   }
 
-  /** Gives all of it back. */
+  /** Releases the stream's usage and its reservation. */
   [Symbol.dispose](): void {
     this.changed(0, -this.#bytes);
     this.reserve(0);
   }
 }
 
-/** What accounts want for themselves, beyond what streams reserved, must fit the server. */
+/** Checks that the accounts' storage limits, or the streams' reservations if those are larger, fit within the server's limits. */
 export class Reservations {
   readonly #server: ServerResources;
   readonly #wanted: Amounts = { memory: 0, file: 0 };
@@ -195,7 +195,7 @@ export class Reservations {
     this.#server = server;
   }
 
-  /** Null when this fits too. */
+  /** Adds an account's limits. Returns null if they fit too. */
   add(limits: AccountUsageLimits): ApiError | null {
     const { reserved, max } = this.#server;
     const wanted = this.#wanted;

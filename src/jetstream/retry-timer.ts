@@ -1,4 +1,4 @@
-// Tries again what failed: soon at first, then later and later, up to a limit. It does not know what that is.
+// Retries a failed action with exponential backoff, up to a maximum delay.
 
 import type { Timers } from "../ports/timers.ts";
 
@@ -18,7 +18,7 @@ export class RetryTimer implements Disposable {
     return this.#timer !== null;
   }
 
-  /** It failed. Does nothing while another try is to come. */
+  /** Schedules a retry. Does nothing if one is already scheduled. */
   again(action: () => void): void {
     if (this.#timer === null) {
       this.#timer = this.#timers.after(this.#waitMillis, () => {
@@ -29,12 +29,12 @@ export class RetryTimer implements Disposable {
     }
   }
 
-  /** What fails next is tried again soon. */
+  /** Resets the delay to its initial value. */
   succeeded(): void {
     this.#waitMillis = firstWaitMillis;
   }
 
-  /** Nothing is tried any more, until it fails again. */
+  /** Cancels the scheduled retry. The timer can be used again afterwards. */
   [Symbol.dispose](): void {
     this.#timer?.[Symbol.dispose]();
     this.#timer = null;

@@ -1,4 +1,4 @@
-// An account as JetStream is told of it: whose it is, how to speak there, and what it may have.
+// Describes an account to the JetStream engine: its name, its internal client and its limits.
 
 import type { AccountUsageLimits } from "./api/api-context.ts";
 import type { AccountClient } from "./client/account-client.ts";
@@ -7,8 +7,8 @@ export interface Tenant {
   readonly name: string;
   readonly isSystem: boolean;
   readonly accountClient: AccountClient;
-  /** Null: JetStream is off for it. */
+  /** Null if JetStream is disabled for the account. */
   readonly limits: AccountUsageLimits | null;
-  /** It takes another account's API in place of its own. */
+  /** The account imports another account's JetStream API instead of having its own. */
   readonly isServedElsewhere: boolean;
 }

@@ -1,5 +1,5 @@
-// One account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates and
-// carries out requests for streams, one after the other for each name; in a cluster the meta leader does that.
+// Holds one account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates
+// and carries out stream requests, one after the other for each name; in a cluster the meta leader does that.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";
@@ -85,7 +85,7 @@ export class AccountAssets implements ApiAccount {
     return this.host.subjects.ownerOf(subject);
   }
 
-  // --- what it takes
+  // --- usage
 
   usage(): AccountUsage {
     const counts = this.host.streams.values().map(({ consumerCount }) => consumerCount);
@@ -114,7 +114,7 @@ export class AccountAssets implements ApiAccount {
     return bytes;
   }
 
-  // --- streams by request
+  // --- stream requests
 
   createStream(wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
     this.#changes.runThen(wanted.name, onDone, (done) => {
@@ -232,7 +232,7 @@ export class AccountAssets implements ApiAccount {
     });
   }
 
-  // --- consumers by request
+  // --- consumer requests
 
   createConsumer(
     stream: ApiStream,
@@ -274,19 +274,19 @@ export class AccountAssets implements ApiAccount {
     }
   }
 
-  // --- life
+  // --- lifecycle
 
-  /** Limits that a reload changed; null switches off: what is there stays on disk. */
+  /** Applies reloaded limits. Null disables JetStream for the account; its files stay on disk. */
   async configure(limits: AccountUsageLimits | null): Promise<void> {
     this.#isEnabled = limits !== null;
     this.resources.granted = limits ?? noAccountLimits;
     if (limits === null) {
-      // Other servers may count on the replicas that are here.
+      // Replicated streams stay open here, because other servers may depend on these replicas.
       await this.#closeStreams((local) => !local.isReplicated);
     }
   }
 
-  /** The server stops, or the account is no more. */
+  /** Called when the server stops or the account is removed. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#closeStreams(() => true);
@@ -306,7 +306,7 @@ export class AccountAssets implements ApiAccount {
       : refused(apiErrors.notEnabledForAccount);
   }
 
-  /** The streams on this server. */
+  /** Gives the validator a view of the account's streams on this server. */
   get validationScope(): ValidationScope {
     return {
       resources: this.resources,

@@ -1,5 +1,5 @@
-// The one validator for creating, restoring and updating a stream, on a standalone server and in a cluster. It checks the
-// configuration, the limits of the account and its tier, and the subjects, and changes nothing.
+// Validates the creation, restore and update of a stream, on a standalone server and in a cluster. It checks the configuration,
+// the limits of the account and its tier, and the subjects, and changes nothing.
 
 import { goJson } from "../../base/go-json.ts";
 import { type Result, refused } from "../../base/result.ts";

@@ -1,5 +1,5 @@
-// The consumers of one stream: made, changed, found again and removed. What is promised is on disk before it is
-// answered. What a consumer does is its own business.
+// Creates, updates, recovers and deletes the consumers of one stream. A change to a durable consumer is on disk before the
+// request gets its reply. Message delivery is implemented by Consumer.
 
 import { messageOf, ServerError } from "../../base/server-error.ts";
 import type {
@@ -50,11 +50,11 @@ export interface ConsumersDeps {
   readonly stream: StreamAccess;
   readonly advisories: Advisories;
   readonly resources: AccountResources;
-  /** The stream's own log has them, and its replicas: nothing is kept here. */
+  /** Set for a replicated stream. Its Raft log then stores the consumers, which have no files of their own. */
   readonly log?: ConsumerLog;
 }
 
-/** Letters and digits of a name that the server gives. */
+/** The length of a consumer name that the server generates. */
 const givenNameLength = 8;
 
 export class AccountConsumers {
@@ -62,7 +62,7 @@ export class AccountConsumers {
   readonly #byName: Map<string, ApiConsumer> = new Map();
   readonly #running: Map<string, Consumer> = new Map();
   readonly #changes: KeyedQueue = new KeyedQueue();
-  /** The stream goes, or the server: nothing more is made. */
+  /** Set when the stream is deleted or stopped. No consumer can be created afterwards. */
   #isClosed = false;
   #hidden = 0;
   #settings: ConsumerSettings | null = null;
@@ -76,7 +76,7 @@ export class AccountConsumers {
     return this.#byName.get(name) ?? null;
   }
 
-  /** Without direct ones. */
+  /** The consumers that clients see, which excludes direct ones. */
   *shown(): Iterable<ApiConsumer> {
     for (const consumer of this.#byName.values()) {
       if (!consumer.config.direct) {
@@ -93,12 +93,12 @@ export class AccountConsumers {
     return this.#byName.values();
   }
 
-  /** Those that are kept: as they stand, also when they were stopped. */
+  /** The current state of all consumers except direct ones, even if they have been stopped. */
   get logged(): readonly LoggedConsumer[] {
     return [...this.#running.values()].flatMap((one) => (one.config.direct ? [] : one.logged));
   }
 
-  // --- by request
+  // --- requests
 
   create(
     wanted: ConsumerConfig,
@@ -112,7 +112,7 @@ export class AccountConsumers {
     );
   }
 
-  /** Takes the configuration as it is. */
+  /** Applies the configuration without validating it. */
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void {
     this.#changes.runThen(name, onDone, (done) => {
       const consumer = this.#running.get(name);
@@ -131,9 +131,12 @@ export class AccountConsumers {
     });
   }
 
-  // --- life
+  // --- lifecycle
 
-  /** One that was found on disk, or led elsewhere and stands as `snapshot` says. It is not judged anew. */
+  /**
+   * Starts an existing consumer without validating it again: one found on disk, or one taken over from another leader with the
+   * state in `snapshot`.
+   */
   adopt(
     { name, config, createdNanos }: ConsumerDescription,
     snapshot: Uint8Array | null = null,
@@ -141,7 +144,7 @@ export class AccountConsumers {
     this.#start(name, withLifetime(config), createdNanos, snapshot, true);
   }
 
-  /** One from a backup. It is checked as a new one is, and goes on where it stood. */
+  /** Restores a consumer from a backup. It is validated like a new one, and resumes from its saved state. */
   restore(
     { name, config: wanted, createdNanos, state }: RestoredConsumer,
     onDone: OnApiDone,
@@ -166,13 +169,13 @@ export class AccountConsumers {
     this.#byName.set(consumer.name, consumer);
   }
 
-  /** All that is known is written when it resolves. */
+  /** Stops all consumers. Their state has been written when the promise resolves. */
   async stop(reason: StopReason): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#running.values()].map((consumer) => consumer.stop(reason)));
   }
 
-  /** With the stream, whose files go: theirs are not removed one by one. */
+  /** Deletes all consumers when the stream is deleted. Their files are removed with the stream's directory. */
   async removeAll(): Promise<void> {
     this.#isClosed = true;
     const running = [...this.#running.values()];
@@ -196,7 +199,7 @@ export class AccountConsumers {
     await Promise.all(ends);
   }
 
-  // --- how
+  // --- implementation
 
   get #accountLimits(): AccountUsageLimits {
     const { resources, stream } = this.#deps;
@@ -255,7 +258,7 @@ export class AccountConsumers {
     }
   }
 
-  /** For one that its client did not name. */
+  /** Generates a name for a consumer whose client gave none. */
   #unusedName(): string {
     for (;;) {
       const name = this.#deps.accountDeps.newId().slice(-givenNameLength);
@@ -282,7 +285,7 @@ export class AccountConsumers {
       : null;
   }
 
-  /** Those that the stream's own mirrors and sources made count for nobody. */
+  /** The number of consumers that count towards limits. Those created for mirrors and sources do not. */
   #counted(): number {
     const all = [...this.#byName.values()];
     return all.filter(({ config }) => !config.direct && !config.sourcing).length;
@@ -296,7 +299,7 @@ export class AccountConsumers {
     return shared ?? this.#running.get(former.name)?.mayBecome(config) ?? null;
   }
 
-  /** `snapshot` is where it stands when it is not new. */
+  /** `snapshot` is the initial state of a restored consumer, and null for a new one. */
   #make(
     name: string,
     config: ConsumerConfig,
@@ -315,7 +318,7 @@ export class AccountConsumers {
       onDone(this.#storeError(name, messageOf(failure)), null);
       return;
     }
-    // Who may be gone in seconds anyway need not survive a loss of power.
+    // An unreplicated ephemeral consumer may expire within seconds anyway, so the reply does not wait until it is durable.
     const isAwaited = config.durable !== "" || this.#deps.log !== undefined;
     this.#describe(consumer, config, (failure) => {
       if (failure !== null) {
@@ -377,7 +380,7 @@ export class AccountConsumers {
     return consumer;
   }
 
-  /** One for all consumers that are made while the server's do not change. */
+  /** All consumers share one settings object until the server's settings change. */
   #consumerSettings(server: EngineSettings): ConsumerSettings {
     let shared = this.#settings;
     if (shared === null || this.#settingsOf !== server) {
@@ -426,7 +429,7 @@ export class AccountConsumers {
     });
   }
 
-  /** The reason is for the log: it names files. */
+  /** The reason is only logged, because it names files. */
   #storeError(name: string, reason: string): ApiError {
     const { accountDeps, place } = this.#deps;
     const where = `'${place.account} > ${place.stream} > ${name}'`;

@@ -1,4 +1,4 @@
-// What the streams of all accounts share: stores, time, the ends of turns, the server's limits.
+// Declares what the streams of all accounts share: stores, clock and timers, end-of-turn work and the server's limits.
 
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -16,10 +16,10 @@ import type { RecorderOf } from "../stream/stream-deps.ts";
 export interface AssetFailure {
   readonly account: string;
   readonly stream: string;
-  /** "" is the stream itself. */
+  /** "" if the stream itself failed. */
   readonly consumer: string;
   readonly reason: string;
-  /** It is not served because another one has its name. */
+  /** The stream is not served because another stream has its name. */
   readonly isOfName?: boolean;
 }
 
@@ -30,19 +30,19 @@ export interface AccountDeps {
   readonly random: Random;
   readonly log: Log;
   readonly turns: TurnQueue;
-  /** Changes of streams that take many turns. */
+  /** Runs stream operations that take many turns. */
   readonly longWork: TurnWork;
   readonly interests: InterestWatch;
   readonly features: FeatureFactory;
   readonly resources: ServerResources;
-  /** As they count now: a reload may change some. */
+  /** The current settings. A reload may change some of them. */
   readonly settings: EngineSettings;
   readonly recorderOf: RecorderOf;
-  /** 22 letters and digits, never the same. */
+  /** Returns a unique ID of 22 letters and digits. */
   newId(): string;
-  /** Eight letters and digits that stand for a name. */
+  /** Returns a hash of the name as eight letters and digits. */
   hashOf(name: string): string;
   sha256(bytes: Uint8Array): Uint8Array;
-  /** An asset cannot write, sync or read its files any more. */
+  /** Called when a stream or consumer can no longer write, sync or read its files. */
   onFailed(failure: AssetFailure): void;
 }

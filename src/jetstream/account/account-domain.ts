@@ -1,12 +1,12 @@
-// The names that a domain gives: what clients of other domains call `$JS.<domain>.API.…` is served here too. The API,
-// streams and consumers listen to theirs themselves; what belongs to key-value and object stores goes on from here.
+// Serves the subjects `$JS.<domain>.API.…` that clients of other JetStream domains use. The API, streams and consumers subscribe
+// to their own prefixed subjects; this file forwards those of key-value and object stores.
 
 import type { PassingMessage } from "../../broker/message.ts";
 import type { AccountClient } from "../client/account-client.ts";
 
 const domainQueue = "_midge_domain_";
 
-/** Behind `$JS.<domain>.API.`; they stand for themselves without it. */
+/** Subjects after `$JS.<domain>.API.` that are republished without that prefix. */
 const ownRoots: readonly string[] = ["$KV.>", "$OBJ.>"];
 const apiRoots: readonly string[] = [
   "INFO",
@@ -23,7 +23,7 @@ export interface DomainName {
   readonly destination: string;
 }
 
-/** For pages. "" is no domain. */
+/** Lists the domain's subject mappings for the monitoring endpoints. "" means no domain. */
 export function domainNames(domain: string, isSystem: boolean): readonly DomainName[] {
   if (domain === "") {
     return [];
@@ -37,7 +37,7 @@ export function domainNames(domain: string, isSystem: boolean): readonly DomainN
       ];
 }
 
-/** Sends on what is published to buckets under the domain's name. Disposing ends that. */
+/** Forwards messages published to buckets under the domain prefix. Dispose of the result to stop. */
 export function serveDomain(domain: string, accountClient: AccountClient): Disposable {
   const subscriptions = new DisposableStack();
   const prefix = `$JS.${domain}.API.`;
@@ -47,7 +47,7 @@ export function serveDomain(domain: string, accountClient: AccountClient): Dispo
     accountClient.publish(subject, message.body, { reply, headers, origin });
   };
   for (const root of ownRoots) {
-    // Each server of a cluster has this subscription, and one is to send it on.
+    // Every server of a cluster subscribes. The queue group ensures that only one forwards each message.
     subscriptions.use(accountClient.subscribe(`${prefix}${root}`, { deliver }, domainQueue));
   }
   return subscriptions;

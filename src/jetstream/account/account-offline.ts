@@ -1,5 +1,5 @@
-// Assets that take no part, because they are damaged or want more than this server can: they keep their names, are
-// told of, and can be deleted. Nothing of theirs on disk is touched.
+// Provides placeholders for offline streams and consumers, which are damaged or need features that this server lacks. They keep
+// their names, are listed by the API and can be deleted. Their files are not touched.
 
 import type { ApiConsumer } from "../api/api-context.ts";
 import type { AccountClient } from "../client/account-client.ts";
@@ -24,7 +24,7 @@ export class OfflineStream implements StreamAccess {
   readonly name: string;
   readonly config: StreamConfig;
   readonly createdNanos: bigint;
-  /** Empty. */
+  /** An empty store. */
   readonly store: MessageStore;
   readonly accountClient: AccountClient;
   readonly visibleSequence = 0;
@@ -97,7 +97,7 @@ export class OfflineConsumer implements ApiConsumer {
     };
   }
 
-  /** Not asked for: backups leave out what takes no part. */
+  /** Never called, because backups leave out offline consumers. */
   backup(_lastSequence: number): ConsumerBackup {
     return {
       deliveredConsumer: 0,

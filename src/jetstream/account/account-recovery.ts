@@ -1,5 +1,5 @@
-// Finds the streams of an account again from what is on disk. What is damaged, or wants more than this server can, is
-// kept offline with the reason; it never hides another, and nothing is removed.
+// Recovers an account's streams from disk. A stream or consumer that is damaged, or needs features that this server lacks, is
+// kept offline with the reason. It never prevents the recovery of other streams, and no files are removed.
 
 import { goDuration } from "../../base/go-time.ts";
 import { messageOf } from "../../base/server-error.ts";
@@ -31,7 +31,7 @@ type Found<T> =
   | { readonly kind: "well"; readonly description: T }
   | { readonly kind: "offline"; readonly description: T; readonly reason: string };
 
-/** Opens it, with its consumers; it takes nothing before start(). */
+/** Opens the stream and its consumers. The stream accepts no messages before `start()`. */
 export function recoverStream(
   assets: AccountAssets,
   found: FoundStream,
@@ -60,7 +60,7 @@ export function recoverStream(
   log.notice(`  Restored ${withCommas(messages)} messages for stream ${where} in ${took}`);
   reportLost(local, where, deps);
   recoverConsumers(local, found, where, deps);
-  // What a consumer that takes no part still needs, nobody else knows.
+  // Not for an offline stream, because it is unknown which messages an offline consumer still needs.
   if (local.offlineReason === "") {
     local.stream?.reconcile();
   }
@@ -111,7 +111,8 @@ function recoverConsumers(
     }
     const { name, config, createdNanos } = description;
     log.warn(`  Detected unsupported consumer ${where.slice(0, -1)} > ${name}': ${read.reason}`);
-    // A damaged one takes its stream along only where that would remove what nobody else wants.
+    // An unsupported consumer takes its stream offline. A damaged one does so only if the retention policy would otherwise remove
+    // messages that it may still need.
     if (consumer.description !== null || local.access.config.retention !== "limits") {
       local.takeOffline(`stopped - unsupported consumer ${JSON.stringify(name)}`);
     }
@@ -192,7 +193,7 @@ function levelReason(level: number): string {
   return `unsupported - required API level: ${level}, current API level: ${apiLevel}`;
 }
 
-/** What a description that says nothing says. */
+/** A default configuration for a stream whose stored configuration is unreadable. */
 function unreadStream(name: string): StreamDescription {
   return { config: { ...lenientStream.zero.config, name }, createdNanos: 0n };
 }

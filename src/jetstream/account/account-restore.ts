@@ -1,5 +1,5 @@
-// A stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all of its
-// messages are durable.
+// Holds a stream while it is restored from a backup. Its name is taken, but it is neither served nor recorded on disk until all
+// of its messages are durable.
 
 import { messageOf } from "../../base/server-error.ts";
 import type { OnStream } from "../api/api-context.ts";
@@ -31,7 +31,7 @@ export class AccountRestore implements StreamRestore {
   readonly #options: RestoreOptions;
   readonly #startNanos: bigint;
   readonly #consumers: RestoredConsumer[] = [];
-  /** Resolves when its store is closed; null: it is not abandoned. */
+  /** Null unless the restore was abandoned; then resolves when the store is closed. */
   #abandoned: Promise<void> | null = null;
   #isLocal = false;
 
@@ -124,7 +124,7 @@ export class AccountRestore implements StreamRestore {
     }
   }
 
-  /** Once it is one of the account's streams it is closed with them. */
+  /** Abandons an unfinished restore. A stream that the account already lists is closed with the account's other streams. */
   async close(): Promise<void> {
     this.abandon();
     await this.#abandoned;
@@ -176,5 +176,5 @@ export class AccountRestore implements StreamRestore {
 }
 
 function ignore(): void {
-  // The stream listens from now on.
+  // The stream installs its own callbacks when it takes over the store.
 }

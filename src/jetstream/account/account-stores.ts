@@ -4,7 +4,7 @@ import type { MessageStore } from "../store/message-store.ts";
 import type { Stores } from "../store/stores.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 
-/** Throws when it cannot be opened. `isNew`: as StreamStoreOptions tells. */
+/** Throws if the store cannot be opened. For `isNew`, see StreamStoreOptions. */
 export function openStore(
   stores: Stores,
   account: string,

@@ -1,5 +1,4 @@
-// One stream as its account hosts it: the stream itself, or what stands for one that cannot be served, and its
-// consumers.
+// Combines one of an account's streams, or its offline placeholder, with the stream's consumers.
 
 import type { ApiConsumer, ApiStream, OnApiDone, SourceStatus } from "../api/api-context.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
@@ -13,17 +12,17 @@ import type { LeaderConsumers } from "./leader-consumers.ts";
 
 export class AccountStream implements ApiStream {
   readonly access: StreamAccess;
-  /** Null: it is offline. */
+  /** Null if the stream could not be opened and is offline. */
   readonly stream: Stream | null;
   readonly budget: StreamBudget;
-  /** Taken in the account's index of subjects. */
+  /** The subjects that the stream holds in the account's subject index. */
   takenSubjects: readonly string[] = [];
   #offlineReason: string;
   /** The update in progress, and the callbacks that wait for it. */
   #update: { readonly config: StreamConfig; readonly waiting: (() => void)[] } | null = null;
   readonly #deps: ConsumersDeps;
   readonly #consumers: AccountConsumers;
-  /** Of a stream with replicas. */
+  /** Null unless the stream has a Raft group. */
   readonly #leaderConsumers: LeaderConsumers | null;
 
   constructor(
@@ -43,17 +42,17 @@ export class AccountStream implements ApiStream {
     this.#offlineReason = offlineReason;
   }
 
-  /** None where the stream is led elsewhere. */
+  /** The consumers running on this server. A follower has none. */
   get local(): AccountConsumers {
     return this.#leaderConsumers?.current ?? this.#consumers;
   }
 
-  /** For one leadership: the log has them. */
+  /** Creates the consumer set for one period of leadership, whose state is stored in `log`. */
   consumersWith(log: ConsumerLog): AccountConsumers {
     return new AccountConsumers({ ...this.#deps, log });
   }
 
-  /** A log of several servers has it. */
+  /** Whether the stream has a Raft group. */
   get isReplicated(): boolean {
     return this.#leaderConsumers !== null;
   }
@@ -66,12 +65,12 @@ export class AccountStream implements ApiStream {
     return this.#offlineReason;
   }
 
-  /** Why it cannot acknowledge; null is well. */
+  /** Why the stream cannot acknowledge messages; null if it is healthy. */
   get failure(): string | null {
     return this.stream?.failure ?? null;
   }
 
-  /** It cannot be served whole: nothing more is served. */
+  /** Stops serving the stream, because part of it cannot be recovered. */
   takeOffline(reason: string): void {
     this.#offlineReason = reason;
     this.stream?.stop();
@@ -148,7 +147,7 @@ export class AccountStream implements ApiStream {
     return this.#leaderConsumers?.followedCount ?? this.local.shownCount;
   }
 
-  /** The server stops: what was written stays. */
+  /** Stops the stream and its consumers, and closes its files without removing them. */
   async close(reason: StopReason): Promise<void> {
     this.stream?.stop();
     await this.local.stop(reason);

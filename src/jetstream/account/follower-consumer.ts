@@ -1,4 +1,4 @@
-// A consumer that is led elsewhere, as pages show it: where it stands by what the log has of it, and nothing can be asked of it.
+// Gives monitoring a read-only view of a consumer on a follower, from the state that the log has replicated.
 
 import { bigNanosPerMilli } from "../../base/time-units.ts";
 import type { ApiConsumer } from "../api/api-context.ts";

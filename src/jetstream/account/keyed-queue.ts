@@ -1,11 +1,14 @@
-// Changes of assets one after the other: what changes one stream on disk waits until the change before it is done, so
-// that a name is not given anew while its files still go. It does not know what the changes are.
+// Serializes changes that have the same name. A change to a stream waits for the previous one, so that, for example, a name is
+// not reused while its files are still being removed.
 
 export class KeyedQueue {
-  /** Who waits, by name; the one under way is not in the list. */
+  /** The waiting changes for each name. The running change is not in the list. */
   readonly #changes: Map<string, (() => void)[]> = new Map();
 
-  /** Calls `change` at once, or when those before it under this name are done. It calls `done` once. */
+  /**
+   * Calls `change` at once, or when the earlier changes for this name have finished. `change` must call `done` when it has
+   * finished.
+   */
   run(name: string, change: (done: () => void) => void): void {
     const waiting = this.#changes.get(name);
     if (waiting !== undefined) {

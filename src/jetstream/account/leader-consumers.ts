@@ -1,5 +1,5 @@
-// The consumers of a stream with replicas, while it is led here. Each leadership has its own: they go on where the replicas have them,
-// and end with it.
+// Runs the consumers of a replicated stream while this server is its leader. Each period of leadership starts new consumers from
+// the replicated state, and stops them when it ends.
 
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import { LeadershipLog } from "../replica/leadership-log.ts";
@@ -9,9 +9,9 @@ import type { AccountConsumers } from "./account-consumers.ts";
 import { FollowerConsumer } from "./follower-consumer.ts";
 
 export interface LeaderConsumersDeps {
-  /** None is in them yet. */
+  /** Creates an empty consumer set. */
   readonly make: (log: ConsumerLog) => AccountConsumers;
-  /** Consumers did something in this turn: it goes into the log at its end. */
+  /** Called when consumers have changes in this turn, which are appended to the log at its end. */
   readonly onTurnEnded: () => void;
 }
 
@@ -23,19 +23,19 @@ interface Leadership {
 export class LeaderConsumers implements ConsumerHost {
   readonly #deps: LeaderConsumersDeps;
   #leadership: Leadership | null = null;
-  /** What follows the log. */
+  /** The replica that follows the log. */
   replica: StreamReplica | null = null;
 
   constructor(deps: LeaderConsumersDeps) {
     this.#deps = deps;
   }
 
-  /** Null: the stream is led elsewhere. */
+  /** Null unless this server is the stream leader. */
   get current(): AccountConsumers | null {
     return this.#leadership?.consumers ?? null;
   }
 
-  /** Those that clients see, as the log has them; null: they run here. */
+  /** On a follower, the consumers that clients see, from the replicated state. Null on the leader. */
   get followed(): readonly FollowerConsumer[] | null {
     const { replica } = this;
     return this.#leadership !== null || replica === null
@@ -48,7 +48,7 @@ export class LeaderConsumers implements ConsumerHost {
         });
   }
 
-  /** How many those are: asked for often. */
+  /** The length of `followed`, without building the list, because it is requested often. */
   get followedCount(): number | null {
     if (this.#leadership !== null || this.replica === null) {
       return null;

@@ -1,4 +1,4 @@
-// A replica of a stream as its account has it: among the others, and in the hands of a group.
+// Opens a replica of a replicated stream: it is listed among its account's streams and driven by a Raft group.
 
 import { assert } from "../../base/assert.ts";
 import type { CopyBytes } from "../../base/bytes.ts";
@@ -13,14 +13,14 @@ import { LeaderConsumers } from "./leader-consumers.ts";
 
 export interface ReplicaToHost {
   readonly description: StreamDescription;
-  /** Where its files are: a replica has its own, whatever its stream is called. */
+  /** The replica's directory, which need not be named after the stream. */
   readonly files: StreamLocation;
-  /** They are to be described next, as the stream is now. */
+  /** The caller is about to write the stream's current configuration to that directory. */
   readonly isNew: boolean;
   readonly openFile: (content: () => Uint8Array) => ReplacedFile;
-  /** It leads from now on, and takes messages at the end of this turn. */
+  /** Called when the replica becomes the leader. It accepts messages from the end of this turn. */
   readonly onLead: () => void;
-  /** Consumers did something in this turn. */
+  /** Called when consumers have changes in this turn. */
   readonly onTurnEnded: () => void;
   readonly onHalted: (reason: string) => void;
   readonly copyBytes: CopyBytes;
@@ -31,7 +31,7 @@ export interface LocalReplica {
   readonly replicated: ReplicatedStream;
 }
 
-/** Throws when its store cannot be opened. */
+/** Throws if the store cannot be opened. */
 export function hostReplica(
   assets: AccountAssets,
   deps: AccountDeps,
@@ -39,8 +39,8 @@ export function hostReplica(
 ): LocalReplica {
   const { config, createdNanos } = description;
   const { storage, compression, firstSequence } = config;
-  // What is replicated is on disk in the journal anyway: replicas of memory streams survive a restart, too, and what is written here
-  // is synced when the journal is to let go of it.
+  // Replicated entries are on disk in the journal anyway. So replicas of memory streams use files and survive a restart too, and
+  // the store is synced only before the journal drops the entries.
   const store = deps.stores.openMessages(files, {
     storage: "file",
     cost: storage,

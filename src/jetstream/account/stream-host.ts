@@ -1,6 +1,6 @@
-// The lifecycle of one account's streams on this server: open, reconfigure, close and erase. Standalone servers and cluster
-// replicas both go through it. It validates nothing, and keeps the subject index and the reservations in step with each stream's
-// configuration.
+// Manages the lifecycle of one account's streams on this server: open, reconfigure, close and erase. Standalone servers and
+// cluster replicas both go through it. It validates nothing, and keeps the subject index and the reservations in step with each
+// stream's configuration.
 
 import { messageOf } from "../../base/server-error.ts";
 import type { OnApiDone } from "../api/api-context.ts";

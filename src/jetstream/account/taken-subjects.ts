@@ -1,4 +1,5 @@
-// The subjects that the streams of one account listen on, and whose each is. What a question costs does not grow with their number.
+// Indexes the subjects of one account's streams and the stream that owns each. The cost of a lookup does not grow with their
+// number.
 
 import { PatternTree } from "../../subjects/pattern-tree.ts";
 import type { AccountStream } from "./account-stream.ts";
@@ -7,7 +8,7 @@ export class TakenSubjects {
   readonly #tree: PatternTree = new PatternTree();
   readonly #owners: Map<string, AccountStream> = new Map();
 
-  /** In place of those that it had. */
+  /** Replaces the stream's subjects. */
   take(local: AccountStream, subjects: readonly string[]): void {
     this.#tree.remove(local.takenSubjects);
     for (const subject of local.takenSubjects) {
@@ -20,7 +21,7 @@ export class TakenSubjects {
     }
   }
 
-  /** `butFor`: its own do not count. */
+  /** Whether these subjects overlap those of any stream other than `butFor`. */
   collides(subjects: readonly string[], butFor: AccountStream | null = null): boolean {
     const own = butFor?.takenSubjects ?? [];
     this.#tree.remove(own);
@@ -29,7 +30,7 @@ export class TakenSubjects {
     return collides;
   }
 
-  /** Who stores what is published on this subject. */
+  /** The stream that stores messages published on this subject. */
   ownerOf(subject: string): AccountStream | null {
     return this.#owners.get(this.#tree.patternFor(subject) ?? "") ?? null;
   }

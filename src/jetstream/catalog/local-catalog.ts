@@ -1,4 +1,5 @@
-// The stream catalog of a standalone server: every stream is on this server, and its account's files are the only record of it.
+// Implements the stream catalog of a standalone server: every stream is on this server, and its account's files are the only
+// record of it.
 
 import { readableText } from "../../base/byte-text.ts";
 import { goJson } from "../../base/go-json.ts";

@@ -1,6 +1,6 @@
-// The stream catalog of a cluster, kept in the meta group's log. The meta leader validates a change against the applied state and
-// its own proposals in flight, proposes it, and after the commit asks the stream's leader for the info to reply with. Changes to
-// one stream run one after the other.
+// Implements the stream catalog of a cluster, which is kept in the meta group's log. The meta leader validates a change against
+// the applied state and its own proposals in flight, proposes it, and after the commit asks the stream's leader for the info to
+// reply with. Changes to one stream run one after the other.
 
 import { readableText } from "../../base/byte-text.ts";
 import { goJson, omitEmpty } from "../../base/go-json.ts";
@@ -72,7 +72,7 @@ export interface MetaCatalogDeps {
   readonly context: () => ApiContext;
   readonly account: (name: string) => AccountAssets | null;
   readonly meta: MetaGroup;
-  /** By account and name, with a space between. */
+  /** Keyed by account and stream name, separated by a space. */
   readonly streams: () => ReadonlyMap<string, KnownStream>;
   readonly streamsOf: (account: string) => AccountStreams;
   readonly local: LocalReplicas;

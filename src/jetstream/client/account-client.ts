@@ -1,5 +1,5 @@
-// What JetStream says to the world of one account: acknowledgements, deliveries, answers, advisories; and what it hears.
-// Implemented over the broker's internal client.
+// Declares how JetStream publishes and subscribes in one account, for acknowledgements, deliveries, replies and advisories. It is
+// implemented on the broker's internal client.
 
 import type { Answers } from "../../base/answers.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";
@@ -10,17 +10,17 @@ export interface AccountClient {
   readonly account: string;
   /** Rises whenever another server may have sent something in this account. */
   readonly linkReads: number;
-  /** The cold way. Gives the number of receivers. */
+  /** Publishes a message off the hot path. Returns the number of receivers. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
   /**
-   * The way of acknowledgements and deliveries: no string, no object. Matches `to`, shows `subject`; all is copied.
-   * Gives the number of receivers.
+   * Publishes on the hot path (acknowledgements and deliveries) without allocating. The message is routed by `to` and shows
+   * `subject`; all bytes are copied. Returns the number of receivers.
    */
   deliver(message: OutgoingMessage): number;
-  /** For what is delivered later, once it is known to be true. */
+  /** Opens a buffer for replies that are held back until what they confirm is certain. */
   openAnswers(): Answers;
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
-  /** The same, of which the other servers of the cluster are not told. */
+  /** Like `subscribe`, but the interest is not advertised to the other servers of the cluster. */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable;
   request(
     subject: string,
@@ -30,13 +30,19 @@ export interface AccountClient {
     headers?: Uint8Array,
   ): Disposable;
   hasInterest(subject: string): boolean;
-  /** Whether somebody subscribed to this very subject, not by a pattern: in that queue group; without, in none. */
+  /**
+   * Whether a subscription has exactly this subject, not a wildcard. It must be in `queue`, or in no queue group if that is
+   * omitted.
+   */
   hasListener(subject: string, queue?: string): boolean;
   /**
-   * Tells at the end of each turn which subjects, as subscribed to, got their first listener or lost their last one, or a group
-   * of another size; null: any may have. Disposing ends that.
+   * At the end of each turn, reports the subscription subjects that gained their first subscriber, lost their last one, or whose
+   * queue group changed size. Null means that any subject may have changed. Dispose of the result to stop.
    */
   watchInterest(onChange: (subject: string | null) => void): Disposable;
-  /** True while a receiver of what was delivered is too full: stop, and go on when `onRoom` is called (once). */
+  /**
+   * True while a receiver of the deliveries has too much buffered output. The caller then pauses until `onWritable` is called,
+   * once.
+   */
   mustWait(onWritable: () => void): boolean;
 }

@@ -1,5 +1,5 @@
-// What JetStream announces in an account: each advisory with its type, a new id and the time, and only when somebody
-// listens. What happened its senders know.
+// Publishes JetStream advisories in one account. Each gets its type, a new ID and a timestamp, and is sent only if there is
+// subscription interest.
 
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -22,7 +22,7 @@ const streamSubjects: Readonly<Record<AssetAction, string>> = {
 export interface AdvisoryDeps {
   readonly accountClient: AccountClient;
   readonly clock: Clock;
-  /** "" is none. */
+  /** "" means no domain. */
   readonly domain: string;
   readonly newId: () => string;
 }
@@ -34,12 +34,12 @@ export class Advisories {
     this.#deps = deps;
   }
 
-  /** For what costs something to say. */
+  /** Lets a caller skip building an expensive advisory that has no subscriber. */
   hasInterest(subject: string): boolean {
     return this.#deps.accountClient.hasInterest(subject);
   }
 
-  /** `event` is what stands between the time and the domain. */
+  /** `event` holds the advisory's fields after its type, ID and timestamp. */
   send(subject: string, type: string, event: Readonly<Record<string, unknown>>): void {
     const { accountClient, clock, newId } = this.#deps;
     if (accountClient.hasInterest(subject)) {
@@ -56,7 +56,10 @@ export class Advisories {
     });
   }
 
-  /** One that is older was there before, and begins anew. */
+  /**
+   * Announces a new stream. One created more than ten seconds ago already existed and is only being reopened, so it is not
+   * announced.
+   */
   created(name: string, createdNanos: bigint): void {
     if (this.#deps.clock.wallNanos() - createdNanos < newNanos) {
       this.stream(name, "create");
@@ -76,7 +79,7 @@ export class Advisories {
     );
   }
 
-  /** In the system account. */
+  /** Published in the system account. */
   outOfStorage(server: string, serverId: string, stream: string): void {
     this.send(`${prefix}.SERVER.OUT_OF_STORAGE`, `${typePrefix}.server_out_of_space`, {
       server,

@@ -1,4 +1,4 @@
-// An account's account client over the broker: what JetStream says leaves by the account's internal client.
+// Implements AccountClient on the broker's internal client for the account.
 
 import type { Answers } from "../../base/answers.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";

@@ -1,4 +1,4 @@
-// The account client that does not exist: nobody listens, nothing is heard.
+// Implements an AccountClient that has no subscribers and receives nothing.
 
 import type { Answers } from "../../base/answers.ts";
 import type { AccountClient } from "./account-client.ts";
@@ -6,7 +6,7 @@ import type { AccountClient } from "./account-client.ts";
 const nothing: Disposable = { [Symbol.dispose]: (): void => undefined };
 
 function ignore(): void {
-  // Nobody would hear it.
+  // There is no receiver.
 }
 
 const noAnswers: Answers = {

@@ -1,7 +1,7 @@
-// JSON text whose integers keep all their digits, in and out, read in order and judged in the words of Go's decoder,
-// which tools show to their users. It knows no message: json-kinds.ts turns values into typed fields.
+// Parses and prints JSON without losing digits of large integers. Key order is preserved, and syntax errors use the wording of
+// Go's decoder, which tools show to their users. json-kinds.ts turns the values into typed fields.
 
-/** Whole numbers are numbers while a double holds them, else bigints; keys stand in the order of the text. */
+/** An integer is a number if a double holds it exactly, otherwise a bigint. Keys keep their order from the text. */
 export type JsonValue =
   | string
   | number
@@ -14,7 +14,7 @@ export type JsonValue =
 
 export type JsonMap = ReadonlyMap<string, JsonValue>;
 
-/** A number with a fraction or an exponent, or one too long to be any integer: as it was written. */
+/** The source text of a number that has a fraction or an exponent, or is too long for a 64-bit integer. */
 export class JsonDecimal {
   readonly text: string;
 
@@ -24,10 +24,10 @@ export class JsonDecimal {
 }
 
 export interface JsonProblem {
-  /** The text ended too early; then `message` says nothing. */
+  /** The text ended prematurely; `message` is then empty. */
   readonly isCutShort: boolean;
   readonly message: string;
-  /** How many characters were read, the one that does not fit included. */
+  /** The number of characters read, including the invalid one. */
   readonly offset: number;
 }
 
@@ -35,10 +35,10 @@ export type JsonTexts =
   | { readonly values: readonly JsonValue[]; readonly error: null }
   | { readonly values: readonly JsonValue[]; readonly error: JsonProblem };
 
-/** Where JSON.parse would lose how numbers were written, digits, or the order of keys. */
+/** Matches texts for which JSON.parse could lose a number's notation, its digits, or the order of keys. */
 const needsCare = /(?:^|"\s*:|[[,])\s*-?\d+[.eE]|"\d+"\s*:|\d{16}/;
 
-/** The one value of a text without faults and without what needs care, many times faster; else undefined. */
+/** The fast path, using JSON.parse. Returns undefined if the text is invalid or matches `needsCare`. */
 function plainValue(text: string): JsonValue | undefined {
   if (needsCare.test(text)) {
     return undefined;
@@ -50,7 +50,7 @@ function plainValue(text: string): JsonValue | undefined {
   }
 }
 
-/** What JSON.parse made, as it stands here. */
+/** Converts a result of JSON.parse to a JsonValue. */
 function exactly(value: unknown, depth: number): JsonValue {
   if (typeof value === "string") {
     return value.toWellFormed();
@@ -74,7 +74,7 @@ function exactly(value: unknown, depth: number): JsonValue {
   return map;
 }
 
-/** All values that stand one behind the other in the text; those before a fault are given too. */
+/** Parses a sequence of JSON values. On an error, the values before it are returned too. */
 export function parseJsonTexts(text: string): JsonTexts {
   const plain = plainValue(text);
   if (plain !== undefined) {
@@ -95,7 +95,7 @@ export function parseJsonTexts(text: string): JsonTexts {
   }
 }
 
-/** Exactly one value; what stands behind it is a fault. */
+/** Parses exactly one value. Trailing text is an error. */
 export function parseJsonText(text: string): JsonTexts {
   const plain = plainValue(text);
   if (plain !== undefined) {
@@ -114,14 +114,14 @@ export function parseJsonText(text: string): JsonTexts {
   }
 }
 
-/** What JSON.stringify prints with all its digits. */
+/** Returns a value that JSON.stringify prints with all its digits. */
 export function exactInteger(value: bigint): number | object {
   return value >= smallestSafe && value <= largestSafe
     ? Number(value)
     : JSON.rawJSON(value.toString());
 }
 
-/** The same, undefined for 0: what `omitempty` leaves out. */
+/** Like `exactInteger`, but returns undefined for 0, like Go's `omitempty`. */
 export function exactNonZero(value: bigint): number | object | undefined {
   return value === 0n ? undefined : exactInteger(value);
 }
@@ -134,13 +134,13 @@ declare global {
 
 const smallestSafe = BigInt(Number.MIN_SAFE_INTEGER);
 const largestSafe = BigInt(Number.MAX_SAFE_INTEGER);
-/** Far above what messages of the API need; each level is a call. */
+/** Limits the parser's recursion. API messages need far less. */
 const maxDepth = 500;
-/** No integer of 64 bits is longer; longer ones are not worth the work. */
+/** No 64-bit integer has more characters, so longer numbers are not converted. */
 const maxIntegerLength = 20;
 
 const whitespace = /[ \t\r\n]*/y;
-/** Neither a quote, nor a backslash, nor a control character. */
+/** Matches any characters except quotes, backslashes and control characters. */
 const plainCharacters = /[ -!\u0023-[\]-\uffff]*/y;
 const numberForm = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;
 const integerForm = /^-?[0-9]+$/;
@@ -157,7 +157,7 @@ const escapes: Readonly<Record<string, string>> = {
   t: "\t",
 };
 
-/** Thrown and caught in this file alone: a parser's way out of its depth. */
+/** A syntax error. It unwinds the parser's recursion and never leaves this file as an exception. */
 class TypeMismatch extends Error implements JsonProblem {
   readonly isCutShort: boolean;
   readonly offset: number;

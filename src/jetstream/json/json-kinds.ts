@@ -1,5 +1,5 @@
-// What a field of a request may hold, and the words in which Go's decoder refuses what it may not. Kinds are put
-// together to the shapes of messages; the first fault in the order of the text counts.
+// Defines typed decoders (kinds) for the fields of API requests, with the error messages of Go's decoder. Kinds combine into the
+// shapes of whole messages. The first error in text order is the one reported.
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { guardedRead } from "../../base/input-guard.ts";
@@ -16,16 +16,16 @@ import {
   parseJsonTexts,
 } from "./exact-json.ts";
 
-/** One way to read a value. */
+/** Decodes a JSON value into one type. */
 export interface Kind<T> {
-  /** What stands for a field that is absent or null. */
+  /** The value of a field that is absent or null. */
   readonly zero: T;
-  /** As Go names the type. */
+  /** The type's name in Go, for error messages. */
   readonly typeName: string;
   read(value: JsonValue, place: Place): T;
 }
 
-/** Where in a message a value stands; remembers the first fault of the whole message. */
+/** Tracks the path to the value being decoded, and remembers the first error in the message. */
 export class Place {
   readonly isStrict: boolean;
   readonly #root: string;
@@ -76,8 +76,8 @@ export interface Strictness {
 }
 
 /**
- * A request as a stream of values, as the API reads it: an empty text is all zeros, what is unknown is refused when
- * strict. The refusal is the reason.
+ * Decodes an API request. An empty text yields zero values. In strict mode the text is read as a sequence of values and unknown
+ * fields are rejected. A refusal is the error text.
  */
 export function decodeRequest<T>(
   text: string,
@@ -90,7 +90,7 @@ export function decodeRequest<T>(
   });
 }
 
-/** One value, unknown fields ignored: what is read without strictness even by a strict server. */
+/** Decodes one value and ignores unknown fields, for texts that even a strict server reads leniently. */
 export function decodeText<T>(text: string, kind: Kind<T>): Result<T, string> {
   return guardedRead(() => decoded(parseJsonText(text), kind, false, textError));
 }
@@ -117,7 +117,7 @@ function textError(error: JsonProblem): string {
   return error.isCutShort ? "unexpected end of JSON input" : error.message;
 }
 
-/** Later values of a stream fill the same message. */
+/** Merges a sequence of objects into one message. Later fields override earlier ones. */
 function merged(values: readonly JsonValue[]): JsonValue {
   const [first = null, ...others] = values;
   if (others.length === 0) {
@@ -135,7 +135,7 @@ export const plainText: Kind<string> = {
   },
 };
 
-/** Text that is part of a subject: one character a byte inside. */
+/** Text that is part of a subject. It is converted to the internal form of one character per byte. */
 export const subjectText: Kind<string> = {
   zero: "",
   typeName: "string",
@@ -152,11 +152,11 @@ export const flag: Kind<boolean> = {
   },
 };
 
-/** 64 bits with a sign; what a double does not hold exactly is taken for the nearest that it does. */
+/** A signed 64-bit integer. Values outside the safe range of a double are clamped to it. */
 export const count: Kind<number> = numberKind("int64", -(1n << 63n), (1n << 63n) - 1n);
 export const integer: Kind<number> = numberKind("int", -(1n << 63n), (1n << 63n) - 1n);
 export const smallCount: Kind<number> = numberKind("int32", -(1n << 31n), (1n << 31n) - 1n);
-/** A sequence of a stream; what is above all that a stream can hold is taken for the largest. */
+/** A stream sequence. Values above the largest possible sequence are clamped to it. */
 export const sequence: Kind<number> = numberKind("uint64", 0n, (1n << 64n) - 1n);
 export const bits64: Kind<bigint> = bigintKind("uint64", 0n, (1n << 64n) - 1n);
 export const durationNanos: Kind<bigint> = bigintKind(
@@ -165,7 +165,7 @@ export const durationNanos: Kind<bigint> = bigintKind(
   (1n << 63n) - 1n,
 );
 
-/** RFC 3339, as nanoseconds since 1970; null is not given. */
+/** An RFC 3339 time, as nanoseconds since 1970; null if absent. */
 export const timeNanos: Kind<bigint | null> = {
   zero: null,
   typeName: "time.Time",
@@ -186,7 +186,7 @@ export const timeNanos: Kind<bigint | null> = {
   },
 };
 
-/** One of some words; `refusal` says what is wrong with any other, given as it stands in the text. */
+/** An enumeration of strings. `refusal` builds the error text from the JSON source of any other value. */
 export function word<T extends string>(
   zero: T,
   words: Readonly<Record<string, T>>,
@@ -241,7 +241,7 @@ export const textMap: Kind<Readonly<Record<string, string>> | null> = {
   },
 };
 
-/** A message inside a message that may be absent. */
+/** An optional nested message, which is null if absent. */
 export function maybe<T>(kind: Kind<T>): Kind<T | null> {
   return {
     zero: null,
@@ -250,7 +250,7 @@ export function maybe<T>(kind: Kind<T>): Kind<T | null> {
   };
 }
 
-/** Read as one thing, kept as another. */
+/** Decodes with `kind`, then converts the result. */
 export function mapped<A, B>(kind: Kind<A>, convert: (value: A) => B): Kind<B> {
   return {
     zero: convert(kind.zero),
@@ -259,7 +259,7 @@ export function mapped<A, B>(kind: Kind<A>, convert: (value: A) => B): Kind<B> {
   };
 }
 
-/** Names of fields match exactly, or else whatever their case. */
+/** Decodes an object. Field names match case-insensitively, as in Go. */
 export function shape<Fields extends KindsOf>(
   typeName: string,
   fields: Fields,
@@ -333,7 +333,7 @@ function refusedType<T>(value: JsonValue, place: Place, kind: Kind<T>): T {
   return kind.zero;
 }
 
-/** Numbers that do not fit are named with their digits, others only as numbers. */
+/** Names a value's type for an error message. A number that does not fit its field includes its digits. */
 function nameOf(value: JsonValue): string {
   if (value instanceof JsonDecimal) {
     return `number ${value.text}`;
@@ -347,7 +347,7 @@ function nameOf(value: JsonValue): string {
   return typeof value === "boolean" ? "bool" : typeof value === "bigint" ? "number" : typeof value;
 }
 
-/** The value as it stood in the text, blanks left out. */
+/** The value's JSON source, without whitespace. */
 function asWritten(value: JsonValue): string {
   if (value instanceof JsonDecimal) {
     return value.text;

@@ -139,7 +139,7 @@ export class MetaBootstrap {
     }
   }
 
-  /** Proposes a group if all other servers are reachable and uncommitted, and this server has the lowest peer ID. */
+  /** Proposes a group if all other servers are reachable and have made no promise, and this server has the lowest peer ID. */
   look(others: readonly PeerId[] | null): void {
     const { group, promised, begun } = this.#saved;
     const isFree = group === "" && promised === null && begun === null;
