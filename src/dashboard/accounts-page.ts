@@ -1,4 +1,4 @@
-// Accounts page by page, those with the most connections first. There may be very many, most of them idle.
+// Lists accounts for the dashboard, paginated and sorted by connection count. There may be very many, most of them idle.
 
 import { FirstInOrder } from "../base/first-in-order.ts";
 import type { Gradual } from "../base/gradual.ts";
@@ -11,7 +11,7 @@ const maxRows = 200;
 const scanBatchSize = 100;
 
 export interface AccountsQuery {
-  /** Part of a name; "" is all. */
+  /** A substring of the name; "" matches all. */
   readonly search: string;
   readonly offset: number;
   readonly limit: number;

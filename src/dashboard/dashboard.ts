@@ -1,5 +1,4 @@
-// What the monitoring port has for browsers beside the pages for tools: the dashboard, and what only it asks. It answers
-// null for whatever is not its own.
+// Serves the dashboard page and its private endpoints on the monitoring port. `answer` returns null for any other request.
 
 import builtPage from "../../web/dashboard.txt" with { type: "text" };
 import { wayFromRoot } from "../monitor/pages/root.ts";
@@ -20,9 +19,9 @@ export interface DashboardDeps {
   readonly view: ServerView;
   readonly host: Host;
   readonly accept: ClientDeps["accept"];
-  /** Whoever is here has shown a password for this port. */
+  /** Whether http_auth is enabled, in which case every request has already been authenticated. */
   readonly isGuarded: () => boolean;
-  /** In front of every path; "" or "/some/where". */
+  /** The prefix of every path: "" or "/some/where". */
   readonly basePath: string;
 }
 
@@ -121,7 +120,7 @@ function loginPolicyOf(view: ServerView, isPortGuarded: boolean): LoginPolicy {
   };
 }
 
-/** What is no number counts as not given. */
+/** A value that is not a valid number is treated as missing. */
 function numberOf(query: URLSearchParams, name: string, otherwise: number): number {
   const number = Number(query.get(name) ?? otherwise);
   return Number.isFinite(number) && number >= 0 ? Math.floor(number) : otherwise;

@@ -1,5 +1,5 @@
-// What the server did in the last hour, as a fixed number of samples. Memory and work stay the same however busy the server
-// is, and whether anybody looks.
+// Records the last hour of server activity as a fixed number of samples. Its memory and CPU cost do not depend on the load or on
+// whether the dashboard is open.
 
 import { Ring } from "../base/ring.ts";
 import type { JetStreamView, ServerView } from "../monitor/server-view.ts";
@@ -8,11 +8,14 @@ import type { Timers } from "../ports/timers.ts";
 
 const sampleMillis = 5000;
 const maxSamples = 720;
-/** How often it is looked whether the event loop is on time. */
+/** Interval at which event loop delay is measured. */
 const tickMillis = 1000;
 const ticksPerSample: number = sampleMillis / tickMillis;
 
-/** Messages, bytes, requests and syncs are counted since the start; the rest is how it was at that moment. Times are milliseconds. */
+/**
+ * Messages, bytes, requests and syncs are totals since startup; the rest are values at the time of the sample. Times are in
+ * milliseconds.
+ */
 const measures: readonly string[] = [
   "in_msgs",
   "out_msgs",
@@ -36,7 +39,7 @@ interface Sample {
 
 export interface HistoryBody {
   readonly measures: readonly string[];
-  /** Oldest first: milliseconds since 1970, then a number for each measure. */
+  /** Oldest first. Each sample is a time in milliseconds since the Unix epoch, then one number per measure. */
   readonly samples: readonly (readonly number[])[];
 }
 
@@ -45,9 +48,9 @@ export class History implements Disposable {
   readonly #clock: Clock;
   readonly #samples: Ring<Sample> = new Ring(maxSamples);
   readonly #timer: Disposable;
-  /** Not known before the first beat: what a start takes, nobody waits for. */
+  /** When the next tick is due. Unset until the first tick, so that startup time does not count as delay. */
   #expectedMillis: number = Number.POSITIVE_INFINITY;
-  /** The longest that the event loop was late since the last sample. */
+  /** The longest event loop delay since the last sample. */
   #delayMillis = 0;
   #ticks = 0;
 
@@ -58,7 +61,7 @@ export class History implements Disposable {
     this.#take();
   }
 
-  /** Those after this time. */
+  /** Returns the samples taken after this time. */
   since(wallMillis: number): HistoryBody {
     const samples = [...this.#samples]
       .filter((sample) => sample.wallMillis > wallMillis)
@@ -106,7 +109,7 @@ export class History implements Disposable {
   }
 }
 
-/** How many there were, and how long they took together. */
+/** Returns the number of syncs and their total duration in milliseconds. */
 function syncsOf(jetStream: JetStreamView | null): readonly [number, number] {
   let count = 0;
   let millis = 0;

@@ -1,4 +1,4 @@
-// An answer that only the dashboard's page is to read: no other site may, and nobody keeps it.
+// Builds JSON responses for the dashboard page only: they are not readable cross-origin and are not cached.
 
 import { goJson } from "../base/go-json.ts";
 import { isGradual, jsonPieces } from "../base/gradual-json.ts";

@@ -1,5 +1,5 @@
-// The page that browsers get, with everything it needs inside, and what it is allowed: nothing from elsewhere, no script
-// and no style but its own.
+// Serves the dashboard's self-contained HTML page, with a content security policy that allows no external resources and only the
+// page's own scripts and styles.
 
 import { utf8Bytes } from "../base/bytes.ts";
 import { escaped } from "../monitor/pages/root.ts";
@@ -7,7 +7,7 @@ import type { Compression } from "../ports/compression.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { HttpRequest, HttpResponse } from "../ports/http.ts";
 
-/** Stands in the built page where the way to the other pages belongs. */
+/** Placeholder in the built page for the relative path to the monitoring endpoints. */
 const rootMark = "{{root}}";
 
 export class DashboardPage {
@@ -16,7 +16,7 @@ export class DashboardPage {
   readonly #compression: Compression;
   #compressed: Uint8Array | null = null;
 
-  /** `root` leads from the page's own address to the others: "./" or "./base/". */
+  /** `root` is the relative path from the page to the endpoints: "./" or "./base/". */
   constructor(page: string, root: string, crypto: Crypto, compression: Compression) {
     this.#body = utf8Bytes(page.replace(rootMark, escaped(root)));
     this.#compression = compression;
@@ -44,8 +44,8 @@ export class DashboardPage {
 }
 
 /**
- * Whether a request is a browser's that wants to show a page: HTML is named, and nothing else is wanted more. Tools name
- * other types, or take any.
+ * Whether a request comes from a browser that wants a page: it lists text/html and prefers no other type. Tools list other types
+ * or accept any.
  */
 export function prefersHtml(accept: string): boolean {
   const types = preferencesIn(accept);
@@ -70,7 +70,7 @@ function contentsOf(page: string, tag: string): readonly string[] {
     .map((part) => part.slice(part.indexOf(">", part.indexOf(`<${tag}`)) + 1));
 }
 
-/** Scripts and styles are named by their digests: the other pages of this port could be called as scripts. */
+/** Scripts and styles are allowed by hash, not by origin, because the port's JSONP endpoints could be loaded as scripts. */
 function policyOf(page: string, crypto: Crypto): string {
   const digestsOf = (tag: string): string =>
     contentsOf(page, tag)

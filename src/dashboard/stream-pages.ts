@@ -1,5 +1,5 @@
-// Streams page by page, and one with its consumers, for people who look at them. It shows numbers and configurations, as
-// /jsz does, and nothing that was stored.
+// Provides the dashboard's paginated stream list, and the details of one stream with its consumers. Like /jsz, it exposes
+// statistics and configurations but no message contents.
 
 import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { FirstInOrder } from "../base/first-in-order.ts";
@@ -12,13 +12,13 @@ import type { JetStreamView } from "../monitor/server-view.ts";
 
 const maxRows = 200;
 const scanBatchSize = 100;
-/** Of a stream with more of them the list does not say how far they are: that would take long. */
+/** For a stream with more consumers than this, the list omits their progress, which would take too long to compute. */
 const maxSummedConsumers = 50;
 
 export interface StreamsQuery {
-  /** "" is all. */
+  /** "" selects all accounts. */
   readonly account: string;
-  /** Part of a name; "" is all. */
+  /** A substring of the name; "" matches all. */
   readonly search: string;
   readonly sort: string;
   readonly offset: number;
@@ -27,7 +27,7 @@ export interface StreamsQuery {
 
 type Key = (stream: ApiStream) => number;
 
-/** Largest first; any other word is by name. */
+/** Sort keys, largest first. Any other value sorts by name. */
 const orders: Readonly<Record<string, Key>> = {
   messages: ({ access }) => access.store.state.messages,
   bytes: ({ access }) => access.store.state.bytes,
@@ -86,7 +86,7 @@ export interface ConsumersQuery {
   readonly limit: number;
 }
 
-/** Null: there is no such stream. */
+/** Returns null if the stream does not exist. */
 export function streamPage(jetStream: JetStreamView, wanted: ConsumersQuery): object | null {
   const stream = jetStream.account(wanted.account)?.stream(byteTextOf(wanted.stream)) ?? null;
   if (stream === null) {
@@ -106,7 +106,7 @@ export function streamPage(jetStream: JetStreamView, wanted: ConsumersQuery): ob
   };
 }
 
-/** "" is every account. */
+/** "" selects all accounts. */
 function* streamsOf(jetStream: JetStreamView, only: string): Iterable<ApiStream> {
   for (const account of jetStream.accounts) {
     if (account.isEnabled && (only === "" || only === account.name)) {
@@ -137,7 +137,7 @@ function row({ context }: JetStreamView, stream: ApiStream): object {
   };
 }
 
-/** Of all its consumers: the one that is farthest behind, and the others together. */
+/** Over all consumers of the stream: the largest pending count, and the totals of unacknowledged and redelivered messages. */
 function sums(stream: ApiStream): object {
   let pending = 0;
   let unacknowledged = 0;

@@ -1,16 +1,16 @@
-// What the doctor says of a store or a server.
+// Defines the diagnostics that the doctor command reports about a store or a server.
 
 export interface Diagnostic {
-  /** "note" is nothing to do anything about. */
+  /** A "note" requires no action. */
   readonly severity: "error" | "warning" | "note";
-  /** What it is about, as people call it: stream 'A > S', connection 7. */
+  /** The affected object, in readable form: stream 'A > S', connection 7. */
   readonly subject: string;
   readonly problem: string;
-  /** "" is nothing. */
+  /** "" if there is no advice. */
   readonly advice: string;
 }
 
-/** Runs of numbers as people write them: 3-5, 9 */
+/** Formats sorted numbers as ranges, such as "3-5, 9". */
 export function formatRanges(numbers: readonly number[], max = 10): string {
   const runs: string[] = [];
   let first = 0;

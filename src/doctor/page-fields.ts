@@ -1,4 +1,4 @@
-// Blocks and lists of blocks in pages of the monitoring port; what is missing is empty.
+// Reads nested objects, arrays and times from monitoring responses. Missing objects and arrays are treated as empty.
 
 import { Fields, isJsonObject } from "../base/decode.ts";
 import { parseGoTime } from "../base/parse-go-time.ts";
@@ -16,7 +16,7 @@ export function inside(fields: Fields, name: string): Fields {
   return new Fields(fields.object(name) ?? {});
 }
 
-/** In milliseconds; null is no time. */
+/** In milliseconds since the Unix epoch; null if the field is missing or invalid. */
 export function timeIn(fields: Fields, name: string): number | null {
   const nanos = parseGoTime(fields.string(name, ""));
   return nanos === null ? null : Number(nanos / bigNanosPerMilli);

@@ -1,4 +1,4 @@
-// Asks the monitoring port of a running server, this one's or a nats-server's, and says what is not as it should be.
+// Queries the monitoring port of a running Midge or nats-server and reports problems.
 
 import { Fields, parseJsonObject } from "../base/decode.ts";
 import { trimEnd } from "../base/trim.ts";
@@ -14,7 +14,7 @@ const nearLimit = 0.9;
 const millisPerDay = 24 * 60 * 60 * 1000;
 const warningDays = 14;
 
-/** Rejects when the server does not answer. */
+/** Rejects if the server does not respond. */
 export async function* examineServer(
   client: HttpClient,
   url: string,

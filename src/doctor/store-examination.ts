@@ -1,5 +1,5 @@
-// Looks at the folder of a store as a start would, on a disk that keeps nothing: what could not be read, what is lost, and what
-// can be done. The files stay as they are.
+// Opens a store directory as the server would at startup, and reports what is unreadable or lost and what to do about it. It uses
+// a disk wrapper that discards writes, so the files are not modified.
 
 import { DiskError, failureOf } from "../base/server-error.ts";
 import type { JetStreamOptions } from "../config/options/options.ts";
@@ -27,11 +27,11 @@ const restoreAdvice =
   "restore them from a backup (nats stream restore), a mirror, or this stream's origin stream";
 
 export interface StoreToExamine {
-  /** That of JetStream. */
+  /** The JetStream store directory. */
   readonly directory: string;
-  /** How its files are encrypted. */
+  /** Provides the encryption settings. */
   readonly options: JetStreamOptions;
-  /** Every message is read, not only what a start reads. */
+  /** Read every message, not only what startup reads. */
   readonly isThorough: boolean;
 }
 
@@ -46,7 +46,7 @@ export function requireOwnStore({ disk }: Host, directory: string): void {
   }
 }
 
-/** Throws DiskError when the folder cannot be used, or a server uses it. */
+/** Throws DiskError if the directory cannot be opened or a server is using it. */
 export async function* examineStore(
   host: Host,
   { directory, options, isThorough }: StoreToExamine,
@@ -67,14 +67,14 @@ export async function* examineStore(
   for (const found of stores.find()) {
     const own = await Array.fromAsync(examineStream(stores, found, isThorough));
     yield* own;
-    // What was said on the way is a detail of what was found.
+    // If the stream already has an error, the lines logged while opening it are only details of that error.
     const isReported = own.some(({ severity }) => severity === "error");
     const { account, stream } = found.place;
     for (const line of said.splice(0)) {
       const severity = isReported ? "note" : line.severity;
       yield { ...line, severity, subject: `stream '${account} > ${stream}'` };
     }
-    // What waits for a sync hears that it is done.
+    // End the turn, so that operations waiting for a sync complete.
     await new Promise<void>((resolve) => timers.endOfTurn(resolve));
   }
   yield* said.splice(0);
@@ -170,7 +170,7 @@ function unreadable(subject: string, reason: string): Diagnostic {
   };
 }
 
-/** Gives the sequences that are in the index and cannot be read. */
+/** Returns the sequences that are in the index but cannot be read. */
 function readAll(store: MessageStore): readonly number[] {
   const view = new MessageView();
   const missing: number[] = [];

@@ -1,4 +1,4 @@
-// What a page says of one stream and its consumers, judged.
+// Checks the /jsz details of one stream and its consumers, and reports problems.
 
 import type { Fields } from "../base/decode.ts";
 import { goDuration } from "../base/go-time.ts";

@@ -1,5 +1,5 @@
-// The feature flags that pages and events show: those that the reference knows, as it has them where the configuration says
-// nothing. `js_ack_fc_v2` is asked for in jetstream-settings.ts; the others concern how the reference works inside.
+// Lists the feature flags reported by monitoring endpoints and events: those of nats-server, with its defaults. `js_ack_fc_v2`
+// takes effect in src/server/jetstream-settings.ts; the others only concern nats-server's internals.
 
 const known: Readonly<Record<string, boolean>> = {
   js_ack_fc_v2: false,
@@ -8,7 +8,7 @@ const known: Readonly<Record<string, boolean>> = {
   js_snapshot_sources: false,
 };
 
-/** Without flags that are not known. */
+/** Unknown flags are omitted. */
 export function reportedFeatureFlags(
   configured: Readonly<Record<string, boolean>>,
 ): Readonly<Record<string, boolean>> {

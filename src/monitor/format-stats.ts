@@ -1,9 +1,9 @@
-// JetStream's figures as the pages show them: its folder under the name that was configured, not where that led.
+// Adjusts JetStream's stats for the monitoring endpoints, which show the store directory as configured, not as an absolute path.
 
 import type { JetStreamStats } from "../system/jetstream-stats.ts";
 import type { ServerView } from "./server-view.ts";
 
-/** Null: JetStream is off. */
+/** Returns null if JetStream is disabled. */
 export function formatStats(view: ServerView): JetStreamStats | null {
   const stats = view.jetStreamStats();
   const { storeDir } = view.options().jetStream;
@@ -15,7 +15,7 @@ export function formatStats(view: ServerView): JetStreamStats | null {
     : { ...stats, storeDirectory: shortest(`${storeDir}/jetstream`) };
 }
 
-/** Without steps that lead nowhere. */
+/** Normalises the path by resolving `.`, `..` and empty segments. */
 function shortest(relativePath: string): string {
   const steps: string[] = [];
   for (const step of relativePath.split("/")) {

@@ -1,4 +1,4 @@
-// What pages show of gateways: the connections in both directions, and what each account wants behind them.
+// Collects gateway status for monitoring: the inbound and outbound connections, and each account's remote interest.
 
 import type { Broker } from "../broker/broker.ts";
 import type { SubscriptionRecord } from "../broker/connection/connection-record.ts";
@@ -7,7 +7,7 @@ import type { Gateways } from "../links/gateways.ts";
 import type { SubscriptionDetail } from "../wasm/fabric.ts";
 import type { AccountInterest, GatewayRecord, GatewaysView } from "./server-view.ts";
 
-/** Subscriptions of one connection read in one go. */
+/** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 4096;
 
 export function gatewayStatus(

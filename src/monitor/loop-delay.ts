@@ -1,4 +1,5 @@
-// How late the server's event loop is: so long a message waited for its turn. One timer, however busy the server is.
+// Measures event loop delay, which is how long a message could have waited to be processed. It costs one timer, whatever the
+// load.
 
 import { Histogram } from "../base/histogram.ts";
 import type { Clock } from "../ports/clock.ts";

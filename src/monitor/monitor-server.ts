@@ -1,5 +1,5 @@
-// Answers monitoring requests over HTTP: path to page, query to options, page to text. What stands on the pages it does
-// not know.
+// Serves HTTP monitoring requests: routes each path to its endpoint, parses the query and serialises the result. The content of
+// the endpoints is defined in pages/.
 
 import { goJson } from "../base/go-json.ts";
 import { isGradual, jsonPieces } from "../base/gradual-json.ts";
@@ -38,28 +38,28 @@ const script = "application/javascript";
 const indent = "  ";
 const anyOrigin = { "Access-Control-Allow-Origin": "*" };
 const noSniffing = { "X-Content-Type-Options": "nosniff" };
-/** A name a script can be called back by; anything else would be a way to inject one. */
+/** A valid JSONP callback name. Anything else would allow script injection. */
 const callbackName = /^[A-Za-z_$][\w$]*(?:\.[A-Za-z_$][\w$]*)*$/;
 
-/** At once, or piece by piece. */
+/** A response body, either complete or in chunks. */
 type PageText = string | Iterable<string>;
 
 type Answer = (query: Query, request: HttpRequestHead) => HttpResponse;
 
 interface Route {
   readonly answer: Answer;
-  /** Under which path its requests are counted; null for those that are not. */
+  /** The path under which its requests are counted; null if they are not counted. */
   readonly countedAs: string | null;
-  /** Whether requests that cannot be read count too. */
+  /** Whether requests with an invalid query are counted too. */
   readonly countsRefused: boolean;
 }
 
 export class MonitorServer {
-  /** How late the event loop was, in milliseconds; null where nobody looks. */
+  /** Event loop delays in milliseconds; null if they are not measured. */
   loopDelays: HistogramView | null = null;
   readonly #view: ServerView;
   readonly #log: Log;
-  /** In front of every path; "" or "/some/where". */
+  /** The prefix of every path: "" or "/some/where". */
   readonly basePath: string;
   readonly #routes: ReadonlyMap<string, Route>;
   readonly #counts: Map<string, number> = new Map();
@@ -73,7 +73,7 @@ export class MonitorServer {
     );
   }
 
-  /** How often each page was asked for. */
+  /** Number of requests for each endpoint. */
   requestCounts(): RequestCounts {
     return Object.fromEntries(this.#counts);
   }
@@ -115,7 +115,7 @@ export class MonitorServer {
     const view = this.#view;
     return [
       counted("/", () => ({ status: ok, contentType: html, body: rootPage(view, this.basePath) })),
-      // Its own request counts already when the page is made.
+      // The current request is already included in the counts.
       counted("/varz", (query) => page(query, varz(view, this.requestCounts()))),
       countedWhenRead("/connz", (query) => resultPage(query, this.#connz(query))),
       countedWhenRead("/routez", (query) => {
@@ -287,7 +287,7 @@ function page(query: Query, body: object): HttpResponse {
   return rendered(query, ok, isGradual(body) ? jsonPieces(body, indent) : goJson(body, indent));
 }
 
-/** As a call of the script function that the query names, if it names one. */
+/** Wraps the body in a JSONP call if the query names a callback. */
 function rendered(query: Query, status: number, body: PageText): HttpResponse {
   const callback = query.text("callback");
   return callbackName.test(callback)
@@ -309,7 +309,7 @@ function text(
   return { status, contentType: plainText, body, headers };
 }
 
-/** The query goes along as it was sent. */
+/** Redirects to the cleaned path, keeping the query. */
 function moved(path: string, query: string): HttpResponse {
   const escapedPath = encodeURI(path.toWellFormed()).replace(/[?#]/g, encodeURIComponent);
   const escapedQuery = query.toWellFormed().replace(/[^!-~]+/g, encodeURIComponent);
@@ -319,7 +319,7 @@ function moved(path: string, query: string): HttpResponse {
   return { status: movedPermanently, contentType: html, body, headers: { Location } };
 }
 
-/** One slash between names, no `.` and `..`; a slash at the end stays. */
+/** Collapses repeated slashes and resolves `.` and `..`. A trailing slash is kept. */
 function cleanPath(path: string): string {
   const names: string[] = [];
   for (const name of path.split("/")) {

@@ -1,4 +1,5 @@
-// Gives the system account the same pages that HTTP shows: reads the options of its requests and renders.
+// Serves the monitoring endpoints to the system account: parses the options of each request and renders the same data as over
+// HTTP.
 
 import { goDuration } from "../base/go-time.ts";
 import { accepted } from "../base/result.ts";
@@ -72,7 +73,7 @@ function of(result: PageResult): PageReply {
   return result.ok ? shown(result.value) : { kind: "refused", description: result.refusal };
 }
 
-/** Of one account always with the list. */
+/** A request about one account always includes the subscription list. */
 function renderSubsz(view: ServerView, options: OptionReader, account: string | null): PageResult {
   const isListWanted = options.flag("subscriptions");
   const named = options.text("account");
@@ -129,7 +130,7 @@ function renderLeafz(view: ServerView, options: OptionReader): PageReply {
   return shown(leafz(view, { subscriptions, account: options.text("account") }));
 }
 
-/** A server that leads nothing leaves questions for leaders to others. */
+/** With leader_only, servers other than the meta leader do not reply. */
 function renderJsz(view: ServerView, options: OptionReader, account: string | null): PageReply {
   const wanted: JszOptions = {
     account: account ?? options.text("account"),
@@ -171,7 +172,7 @@ function renderHealthz(view: ServerView, options: OptionReader): PageReply {
   return shown({ status, status_code: code, ...rest });
 }
 
-/** Profiles of the Go runtime have no counterpart here; the refusals are those of a server that has them. */
+/** Go runtime profiles have no equivalent here, so this always returns one of nats-server's errors. */
 function profilez(options: OptionReader): object {
   const name = options.text("name");
   options.integer("debug");
@@ -186,7 +187,7 @@ function profilez(options: OptionReader): object {
   return { ...none, error: `Profile ${JSON.stringify(name)} not found` };
 }
 
-/** Silent when there is nobody to tell of, unless the unused are asked for. */
+/** Sends no reply if no selected account has connections, unless include_unused is set. */
 function renderStatz(view: ServerView, options: OptionReader, account: string | null): PageReply {
   const named = options.texts("accounts");
   const includesUnused = options.flag("include_unused");

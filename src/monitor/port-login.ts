@@ -1,4 +1,4 @@
-// The login of the monitoring port, where one is configured: HTTP Basic, as browsers, probes and Prometheus know it.
+// Implements optional HTTP Basic authentication for the monitoring port, which browsers, probes and Prometheus all support.
 
 import { isSameText, Password } from "../auth/password.ts";
 import { utf8Text } from "../base/bytes.ts";
@@ -6,7 +6,7 @@ import type { HttpLogin } from "../config/options/options.ts";
 import type { Crypto } from "../ports/crypto.ts";
 import type { HttpRequest, HttpResponse } from "../ports/http.ts";
 
-/** Checks of bcrypt at the same time: each takes a processor for a while. */
+/** Limit on concurrent bcrypt checks, each of which occupies a CPU for a while. */
 const maxConcurrentChecks = 4;
 const unauthorized = 401;
 const tooManyRequests = 429;
@@ -16,11 +16,11 @@ export class PortLogin {
   readonly #configured: () => HttpLogin | null;
   #login: HttpLogin | null = null;
   #password: Password | null = null;
-  /** Given once and right, so that not every page costs a check of bcrypt. */
+  /** A password that has passed the bcrypt check, cached so that later requests avoid that cost. */
   #proven: Password | null = null;
   #checks = 0;
 
-  /** `configured` may give another login after each reload. */
+  /** `configured` may return different credentials after each reload. */
   constructor(crypto: Crypto, configured: () => HttpLogin | null) {
     this.#crypto = crypto;
     this.#configured = configured;
@@ -30,7 +30,7 @@ export class PortLogin {
     return this.#configured() !== null;
   }
 
-  /** Null: the request may be answered. */
+  /** Returns null if the request is authenticated, otherwise the error response. */
   refusalOf(
     request: Pick<HttpRequest, "header">,
   ): Promise<HttpResponse | null> | HttpResponse | null {

@@ -1,4 +1,4 @@
-// Reads the parameters of a page's query, with the refusals of Go's number readers. It does not know what they mean.
+// Parses the query parameters of a monitoring request, with the error messages of Go's strconv package.
 
 const trueValues: ReadonlyMap<string, boolean> = new Map([
   ...["1", "t", "T", "true", "TRUE", "True"].map((text) => [text, true] as const),
@@ -18,12 +18,12 @@ export class Query {
     this.#parameters = parameters;
   }
 
-  /** The first parameter that could not be read; null when all could. */
+  /** The error for the first invalid parameter; null if all were valid. */
   get refusal(): string | null {
     return this.#refusal;
   }
 
-  /** "" when it is missing. */
+  /** Returns "" if the parameter is missing. */
   text(name: string): string {
     return this.#parameters.get(name) ?? "";
   }
@@ -62,7 +62,7 @@ export class Query {
       : Number(value);
   }
 
-  /** A parameter has no meaning, and `text` says so; the first refusal counts. */
+  /** Records `text` as the error for an invalid parameter. Only the first error is kept. */
   refuseBecause(text: string): void {
     this.#refusal ??= text;
   }

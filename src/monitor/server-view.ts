@@ -1,4 +1,4 @@
-// What the pages show, as one interface. The pages are pure functions of it; where it comes from they do not know.
+// Defines the interface through which the monitoring endpoints read the server's state. The endpoints are pure functions of it.
 
 import type { ImportsAndExports } from "../accounts/imports.ts";
 import type { HistogramView } from "../base/histogram.ts";
@@ -29,7 +29,7 @@ export interface BuildInfo {
   readonly executableName: string;
 }
 
-/** Of the interest graph. */
+/** Statistics of the interest graph. */
 export interface SublistStats {
   readonly subscriptions: number;
   readonly cachedSubjects: number;
@@ -48,38 +48,38 @@ export interface AccountDetail {
   readonly updatedNanos: bigint;
   readonly importsAndExports: ImportsAndExports;
   readonly mappings: readonly MappingOptions[];
-  /** Of an account that a token defines. */
+  /** Set for an account defined by a JWT. */
   readonly token?: { readonly name: string; readonly issuer: string } | undefined;
 }
 
-/** JetStream from inside: its accounts with what they have. */
+/** Read access to the JetStream engine and its accounts. */
 export interface JetStreamView {
   readonly isRecovered: boolean;
   readonly context: ApiContext;
   readonly accounts: Iterable<ApiAccount>;
   readonly failures: readonly AssetFailure[];
-  /** How long syncs took, in milliseconds, by which files they were of. */
+  /** Sync durations in milliseconds, by kind of file. */
   readonly syncTimes: readonly (readonly [files: string, times: HistogramView])[];
   readonly stores: Pick<Stores, "status">;
   account(name: string): ApiAccount | null;
-  /** Those of its consumers that clients do not see. */
+  /** The stream's direct consumers, which are hidden from clients. */
   directConsumersOf(stream: ApiStream): Iterable<ApiConsumer>;
 }
 
-/** A connection to another server of the cluster; its name is that server's. */
+/** A connection to another server of the cluster. The connection's name is the remote server's name. */
 export interface RouteRecord {
   readonly connection: ConnectionRecord;
   readonly serverId: string;
-  /** This server made it, or sees to it that it is made again. */
+  /** Whether this server dialled the route, or is responsible for redialling it. */
   readonly isDialled: boolean;
   readonly isConfigured: boolean;
-  /** What the other server lets pass, as it says. */
+  /** The route permissions advertised by the remote server. */
   readonly import: object | null;
   readonly export: object | null;
   readonly compression: string;
 }
 
-/** A link to a leaf node, or to a hub of this server; its name is that server's. */
+/** A connection to a leaf node or to one of this server's hubs. The connection's name is the remote server's name. */
 export interface LeafnodeRecord {
   readonly connection: ConnectionRecord;
   /** This server is the leaf node. */
@@ -88,7 +88,7 @@ export interface LeafnodeRecord {
   readonly compression: string;
 }
 
-/** What an account wants behind a gateway; texts are byte text. */
+/** An account's interest in a remote cluster. Strings are byte text. */
 export interface AccountInterest {
   readonly name: string;
   readonly subscriptions: readonly SubscriptionRecord[];
@@ -100,43 +100,45 @@ export interface GatewayRecord {
   readonly cluster: string;
   readonly serverId: string;
   readonly isConfigured: boolean;
-  /** Of one account, or of all with "". Who dialled here has no say in it: its accounts have no subscriptions. */
+  /**
+   * Interest of one account, or of all with "". Inbound connections carry no interest, so their accounts list no subscriptions.
+   */
   interest(account: string): readonly AccountInterest[];
 }
 
 export interface GatewaysView {
-  /** This cluster. */
+  /** The name of this cluster. */
   readonly name: string;
   readonly host: string;
   readonly port: number;
-  /** Messages leave by them. */
+  /** Connections on which messages are sent. */
   readonly outbound: readonly GatewayRecord[];
-  /** Messages come by them. */
+  /** Connections on which messages are received. */
   readonly inbound: readonly GatewayRecord[];
-  /** Where servers of the cluster are, as far as it is known. */
+  /** The known addresses of that cluster's servers. */
   urlsOf(cluster: string): readonly string[];
 }
 
 export interface ServerView extends SystemView {
-  /** Null: there are none. */
+  /** Null if gateways are not enabled. */
   gateways(): GatewaysView | null;
-  /** Null: it is off. */
+  /** Null if JetStream is disabled. */
   jetStream(): JetStreamView | null;
   options(): Options;
   readonly software: BuildInfo;
   nowNanos(): bigint;
   configLoadNanos(): bigint;
   isAuthRequired(): boolean;
-  /** When what such a listener shows runs out; null without TLS. */
+  /** When the listener's certificate expires; null without TLS. */
   certificateExpiryMillis(listener: "clients" | "websockets"): number | null;
-  /** Where clients are listened for; 0 when they are not. */
+  /** The client port; 0 without a listener. */
   clientPort(): number;
   monitorPort(): number;
-  /** Where websockets are listened for; 0 when they are not. */
+  /** The WebSocket port; 0 without a listener. */
   websocketPort(): number;
-  /** Where routes come in; 0 without a listener. */
+  /** The route port; 0 without a listener. */
   clusterPort(): number;
-  /** Where leaf nodes come in; 0 without a listener. */
+  /** The leaf node port; 0 without a listener. */
   leafnodePort(): number;
   connectUrls(): readonly string[];
   /** Why clients cannot be served now; null when they can. */
@@ -147,16 +149,16 @@ export interface ServerView extends SystemView {
   openConnections(): Iterable<ConnectionRecord>;
   /** Oldest first. */
   routes(): readonly RouteRecord[];
-  /** The same. */
+  /** Oldest first. */
   leafnodes(): readonly LeafnodeRecord[];
   /** Servers and clusters that are known to be up, and that this server has no route or gateway to. */
   missingLinks(): readonly MissingLink[];
-  /** Hubs of this leaf node that it has no link to. */
+  /** Configured leaf node remotes that are not connected. */
   missedHubs(): readonly LeafnodeRemote[];
-  /** Says so when the JWTs of all operators have run out; else null. */
+  /** An error message if all operator JWTs have expired; otherwise null. */
   operatorsExpiry(): string | null;
   closedConnections(): readonly ClosedConnectionRecord[];
-  /** What it is subscribed to, or was when it closed; in byte texts. May be walked over several turns. */
+  /** The connection's subscriptions, or those it had when it closed, as byte text. May be iterated over several turns. */
   subscriptionsOf(
     connection: ConnectionRecord | ClosedConnectionRecord,
   ): Iterable<SubscriptionRecord>;

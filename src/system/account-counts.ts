@@ -1,5 +1,5 @@
-// How many connections an account has, as an event: at every change, again every half minute while there are some, and
-// when asked for. The global account's are not announced.
+// Publishes each account's connection count as a system event: on every change, every 30 seconds while it has connections, and on
+// request. The global account's count is not announced.
 
 import { globalAccountName } from "../accounts/account-registry.ts";
 import { byteTextOf } from "../base/byte-text.ts";
@@ -41,7 +41,7 @@ export class AccountCounts implements Disposable {
     this.#heartbeats.clear();
   }
 
-  /** The account's number of connections changed, or its half minute is over. */
+  /** Called when the account's connection count changes or its heartbeat is due. */
   announceChange(account: string): void {
     if (account !== globalAccountName) {
       this.announce(account, [
@@ -51,7 +51,7 @@ export class AccountCounts implements Disposable {
     }
   }
 
-  /** Old servers of other clusters stop sending more of the account than is wanted. */
+  /** Makes older servers in other clusters switch the account to interest-only mode. */
   announceLeafnode(account: string): void {
     const { channel, stamps } = this.#deps;
     const subject = byteTextOf(`$SYS.ACCOUNT.${account}.LEAFNODE.CONNECT`);
@@ -98,7 +98,7 @@ export interface AccountCountBody {
   readonly slow_consumers: number;
 }
 
-/** The same in events and on the pages about accounts. */
+/** Shared by the events and the account monitoring endpoints. */
 export function accountCountBody(traffic: AccountTraffic): AccountCountBody {
   return {
     acc: traffic.name,

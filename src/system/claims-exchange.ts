@@ -1,5 +1,5 @@
-// Servers tell each other the tokens of accounts: the one that is needed, and all of them to whoever was away. That takes
-// requests in the system account, which servers of other makes answer and ask too.
+// Exchanges account JWTs between servers: single lookups on demand, and a full sync for a server that missed updates. It uses
+// system account requests that nats-server also sends and serves.
 
 import type { PassingMessage } from "../broker/message.ts";
 import type { Timers } from "../ports/timers.ts";
@@ -14,20 +14,20 @@ export interface ClaimsExchangeDeps {
 }
 
 interface PendingLookup {
-  /** Servers that were asked; not known before the request is out. */
+  /** Number of servers that received the request; infinite until it has been published. */
   asked: number;
   /** Servers that do not know the account. */
   notFoundCount: number;
   readonly finish: (token: string | null) => void;
 }
 
-/** A pack of all tokens goes on in the next turn after so many. */
+/** Number of JWTs sent per turn in reply to a PACK request. */
 const packBatchSize = 100;
-/** A new link is told what the other server listens to, which takes a moment. */
+/** Delay before the first sync request, because a new link needs a moment to receive the other server's interest. */
 const firstAskMillis = 100;
-/** At longer distances than this nobody is asked again: the next interval does it. */
+/** Retries stop once their delay reaches this value; the periodic sync takes over. */
 const longestAskMillis = 2000;
-/** However short an interval was configured. */
+/** Lower bound for the configured sync interval. */
 const shortestIntervalMillis = 100;
 const accountToken = 3;
 const allName = "ALL";
@@ -38,7 +38,7 @@ export class ClaimsExchange implements Disposable {
   readonly #lookups: Map<string, PendingLookup> = new Map();
   readonly #resources: DisposableStack = new DisposableStack();
   #last = 0;
-  /** Answers who asks for all tokens. */
+  /** The subscription that serves PACK requests (for all JWTs). */
   #responder: Disposable | null = null;
   #soon: Disposable | null = null;
 
@@ -68,7 +68,7 @@ export class ClaimsExchange implements Disposable {
     }
   }
 
-  /** The token of an account as another server has it. Null when none of them knows it, or none answers in time. */
+  /** Fetches an account's JWT from another server. Resolves with null if no server has it or none replies in time. */
   lookUp(account: string, timeoutMillis: number): Promise<string | null> {
     const { channel, timers } = this.#deps;
     this.#last += 1;
@@ -83,13 +83,13 @@ export class ClaimsExchange implements Disposable {
       const lookup: PendingLookup = { asked: Number.POSITIVE_INFINITY, notFoundCount: 0, finish };
       this.#lookups.set(name, lookup);
       const subject = `$SYS.REQ.ACCOUNT.${account}.CLAIMS.LOOKUP`;
-      // This server is among them, and does not know it either.
+      // The count includes this server, which also replies that it does not know the account.
       lookup.asked = channel.publish(subject, "", { reply: `${this.#inbox}${name}` });
       endIfUnknown(lookup);
     });
   }
 
-  /** A link to another server stands: either may have tokens that the other lacks. */
+  /** Called when a link to another server is established, since either side may have JWTs that the other lacks. */
   catchUpSoon(): void {
     if (this.#deps.store.knowsAll) {
       this.#askAfter(firstAskMillis);
@@ -105,10 +105,10 @@ export class ClaimsExchange implements Disposable {
     });
   }
 
-  /** One of the others answers. Gives how many were asked. */
+  /** Requests all JWTs; one of the other servers replies. Returns the number of receivers. */
   #askForAll(): number {
     const { channel, store } = this.#deps;
-    // Of a queue group any member may be chosen, and this server has nothing to tell itself.
+    // Leave the queue group while publishing, or this server might be chosen to answer its own request.
     this.#responder?.[Symbol.dispose]();
     const reply = `${this.#inbox}${allName}`;
     const asked = channel.publish("$SYS.REQ.CLAIMS.PACK", store.digest(), { reply });
@@ -138,7 +138,7 @@ export class ClaimsExchange implements Disposable {
     }
   }
 
-  /** Lines of an account and its token; the last message has none. */
+  /** Merges a PACK reply, which has one `account|JWT` per line. The final message is empty. */
   #takeOver(pack: string): void {
     for (const line of pack === "" ? [] : pack.split("\n")) {
       const [account = "", token = ""] = line.split("|", 2);
@@ -153,7 +153,7 @@ export class ClaimsExchange implements Disposable {
     }
   }
 
-  /** One message for each account, and an empty one behind them: that alone for who has the same tokens. */
+  /** Replies with one message per account, then an empty one. A requester with the same digest gets only the empty message. */
   #pack({ reply, body }: PassingMessage): void {
     const { channel, store, timers } = this.#deps;
     if (reply === "") {

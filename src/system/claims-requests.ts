@@ -1,36 +1,36 @@
-// Tokens of accounts are pushed, listed and deleted over the system account: which subject asks for what, and the form of
-// the answers. Every server answers for itself. What becomes of a token is its keeper's business.
+// Serves the system account requests that update, list and delete account JWTs. It defines the subjects and the reply format, and
+// leaves the JWTs to the ClaimsStore. Every server sends its own reply.
 
 import { readableText } from "../base/byte-text.ts";
 import type { PassingMessage } from "../broker/message.ts";
 import type { Replies, Request } from "./replies.ts";
 import type { SystemChannel } from "./system-channel.ts";
 
-/** What became of a request. */
+/** The result of a request. */
 export interface ClaimsResponse {
   readonly isDone: boolean;
-  /** "" when it was not about a single one. */
+  /** "" if the request was not about a single account. */
   readonly account: string;
   readonly text: string;
 }
 
 export interface ClaimsStore {
-  /** `account` is the one that the subject names, or null. */
+  /** `account` is the one named in the subject, or null. */
   update(account: string | null, token: string): Promise<ClaimsResponse>;
-  /** The request is itself a token, signed by the operator. */
+  /** The request is itself a JWT, signed by the operator. */
   remove(request: string): Promise<ClaimsResponse>;
-  /** False: tokens are only taken over, and nothing can be asked of them. */
+  /** False if the resolver only accepts updates and cannot list, delete or serve JWTs. */
   readonly storesJwts: boolean;
-  /** Others may ask for any account. */
+  /** Whether the resolver holds all JWTs, so that other servers may request any account from it. */
   readonly knowsAll: boolean;
-  /** Null when it is not known. */
+  /** Returns null for an unknown account. */
   lookup(account: string): string | null;
   list(): readonly string[];
-  /** Of all tokens together: servers with the same tokens have the same. */
+  /** A digest over all JWTs; servers with the same JWTs have the same digest. */
   digest(): Uint8Array;
-  /** How often others are asked for what is newer there. */
+  /** Interval at which newer JWTs are requested from other servers. */
   readonly catchUpMillis: number;
-  /** Another server has this token of the account: taken if it is newer than the one here. */
+  /** Stores a JWT received from another server, if it is newer than the local one. */
   merge(account: string, token: string): void;
 }
 
@@ -82,7 +82,7 @@ export class ClaimsRequests implements Disposable {
     this.#subscriptions.use(this.#deps.channel.subscribe(subject, { deliver }));
   }
 
-  /** Later than the message lives. */
+  /** The reply is sent after the message's buffer is no longer valid, so the request is copied. */
   #answer({ subject, reply }: PassingMessage, answer: Promise<ClaimsResponse>): void {
     const request: Request = {
       subject,

@@ -1,12 +1,12 @@
-// The `server` part of everything this server says in the system account, and the envelope of its replies. It does not
-// know what it carries.
+// Builds the `server` field of every event and reply that this server sends in the system account, and defines the error field of
+// replies.
 
 import { omitEmpty, sortedMap } from "../base/go-json.ts";
 import { goTime } from "../base/go-time.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { SystemView } from "./system-view.ts";
 
-/** What servers of the reference tell each other with JetStream on. */
+/** The capability flags that nats-server advertises when JetStream is enabled. */
 const jetStreamFlags = 7;
 
 export interface ServerStamp {
@@ -31,7 +31,7 @@ export interface ReplyError {
   readonly description?: string;
 }
 
-/** Stamps are numbered: whoever hears all of a server's messages can tell when one is missing. */
+/** Stamps carry a sequence number, so a subscriber to all of a server's messages can detect gaps. */
 export class Stamps {
   readonly #view: Pick<SystemView, "identity" | "jetStreamStats">;
   readonly #clock: Clock;

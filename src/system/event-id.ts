@@ -1,4 +1,4 @@
-// Names for events, unique and 22 characters long: a random beginning and a running end. It knows no event.
+// Generates unique 22-character event ids from a random prefix and a counter.
 
 import type { Random } from "../ports/random.ts";
 

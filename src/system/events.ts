@@ -1,4 +1,5 @@
-// Tells the system account who connected, who left and who was not let in, and that this server is about to go.
+// Publishes system events for client connects, disconnects and authentication failures, and for this server's lame duck mode and
+// shutdown.
 
 import { byteTextOf } from "../base/byte-text.ts";
 import { goJson, omitEmpty } from "../base/go-json.ts";
@@ -35,7 +36,7 @@ export class SystemEvents implements ConnectionListener {
     this.#deps = deps;
   }
 
-  /** A connection was authenticated and counts in its account. */
+  /** Called when a connection has authenticated and is counted in its account. */
   onConnected(connection: ConnectionRecord): void {
     const { channel, counts } = this.#deps;
     counts.announceChange(connection.account);
@@ -46,19 +47,19 @@ export class SystemEvents implements ConnectionListener {
     }
   }
 
-  /** A connection has ended; its account no longer counts it, its subscriptions are gone. */
+  /** Called when a connection has closed, is no longer counted in its account, and its subscriptions are removed. */
   onDisconnected(connection: ClosedConnectionRecord): void {
     this.#deps.counts.announceChange(connection.account);
     this.onRefusedClosed(connection);
   }
 
-  /** A connection was refused. It ends soon, and never was counted. */
+  /** Called when a connection is rejected. It was never counted and will be closed shortly. */
   onAuthenticationFailed(connection: ConnectionRecord, reason: string): void {
     const subject = `$SYS.SERVER.${this.#deps.serverId}.CLIENT.AUTH.ERR`;
     this.#sendDisconnect(subject, connection, this.#deps.clock.wallNanos(), reason);
   }
 
-  /** An ended connection that never was authenticated. */
+  /** Called when a connection that never authenticated has closed. */
   onRefusedClosed(connection: ClosedConnectionRecord): void {
     const subject = byteTextOf(`$SYS.ACCOUNT.${connection.account}.DISCONNECT`);
     this.#sendDisconnect(subject, connection, connection.stopNanos, connection.reason);
@@ -90,7 +91,7 @@ export class SystemEvents implements ConnectionListener {
     const body = {
       ...this.#head(disconnectType, stopNanos),
       client: clientBody(connection, stopNanos),
-      // Seen from the client, unlike everywhere else.
+      // Unlike everywhere else, these are from the client's point of view.
       sent: countOf(connection.received),
       received: countOf(connection.sent),
       reason,

@@ -1,4 +1,4 @@
-// Small questions with small answers: who am I, how many subscribers has this subject.
+// Serves the simple system requests: user info, and the number of subscribers of a subject.
 
 import { byteTextOf, readableText } from "../base/byte-text.ts";
 import { omitEmpty } from "../base/go-json.ts";
@@ -51,7 +51,7 @@ export class Inquiries implements Disposable {
     this.#subscriptions.use(this.#deps.channel.subscribe(subject, { deliver: handle }));
   }
 
-  /** Who asks is known only to the server he is connected to. */
+  /** Subscribes on this server only, because only the server that a client is connected to knows its identity. */
   #onHere(subject: string, handle: (message: PassingMessage) => void): void {
     this.#subscriptions.use(this.#deps.channel.subscribeHere(subject, { deliver: handle }));
   }
@@ -78,8 +78,8 @@ export class Inquiries implements Disposable {
   }
 
   /**
-   * A request through an import comes from inside the server, and its header was written there. In one that a
-   * connection published itself, the header may say anything.
+   * The request info header is only trusted for a request that came through a service import, where this server wrote it. A
+   * client that publishes directly could put anything in it.
    */
   #importedFrom(message: PassingMessage): RequesterDetails | undefined {
     return message.origin === noOrigin
@@ -87,7 +87,7 @@ export class Inquiries implements Disposable {
       : undefined;
   }
 
-  /** The body is a subject, or a subject and a queue. */
+  /** The body is a subject, optionally followed by a queue group. */
   #answerSubscribers(message: PassingMessage): void {
     if (message.reply === "") {
       return;
@@ -131,7 +131,7 @@ function requestInfoOf(message: PassingMessage): OptionReader {
   return new OptionReader("ClientInfo", info);
 }
 
-/** Servers send queue names in base64. Null is none, undefined is no such text. */
+/** Servers send queue names in base64. Returns null for no queue and undefined for invalid base64. */
 function queueOf(text: string): string | null | undefined {
   if (text === "") {
     return null;

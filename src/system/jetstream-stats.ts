@@ -1,34 +1,33 @@
-// JetStream as the server's statistics and pages show it: its configuration, what it holds, its limits. Plain numbers in,
-// the members that tools know out.
+// Converts JetStream's configuration, usage and limits into the JSON fields of the server statistics and monitoring endpoints.
 
 import { omitEmpty } from "../base/go-json.ts";
 import { nanosPerMilli } from "../base/time-units.ts";
 
-/** Shown when everything is synced always: what the reference would use else. */
+/** nats-server's default sync interval, reported when every write is synced. */
 const defaultSyncMillis = 120_000;
 
 export interface JetStreamStats {
   readonly maxMemory: number;
   readonly maxStore: number;
   readonly storeDirectory: string;
-  /** 0 is always. */
+  /** 0 means that every write is synced. */
   readonly syncIntervalMillis: number;
   /** "" is none. */
   readonly domain: string;
   readonly uniqueTag: string;
   readonly isStrict: boolean;
-  /** Some size was left to the server. */
+  /** Whether the memory or storage limit was left for the server to choose. */
   readonly isDynamic: boolean;
   readonly memory: number;
   readonly storage: number;
   readonly reservedMemory: number;
   readonly reservedStorage: number;
   readonly accounts: number;
-  /** Replicas with a log, and the part in the group of all servers. */
+  /** Number of Raft groups on this server, including the meta group. */
   readonly replicated: number;
-  /** That group, as it is shown; null: the server is alone. */
+  /** The meta group's status as JSON; null on a standalone server. */
   readonly metaGroup: object | null;
-  /** Syncs of files that had to wait for others. */
+  /** File syncs that had to wait for other syncs. */
   readonly diskWaits: {
     readonly waiters: number;
     readonly waits: number;
@@ -41,7 +40,7 @@ export interface JetStreamStats {
     readonly errors: number;
     readonly inflight: number;
   };
-  /** 0 is not given. */
+  /** 0 means not configured. */
   readonly limits: {
     readonly maxRequestBatch: number;
     readonly defaultMaxConsumers: number;
@@ -57,7 +56,7 @@ export interface JetStreamStats {
   };
 }
 
-/** As it is written in a configuration. */
+/** "No limit", as written in a configuration file. */
 const unlimited = -1;
 
 export function jetStreamConfigBody(stats: JetStreamStats): object {
@@ -104,7 +103,7 @@ export function jetStreamLimitsBody({ limits }: JetStreamStats): object {
   };
 }
 
-/** Of the general page and the statistics: {} while it is off. */
+/** The `jetstream` field of /varz and STATSZ; {} while JetStream is disabled. */
 export function jetStreamBody(stats: JetStreamStats | null): object {
   return stats === null
     ? {}

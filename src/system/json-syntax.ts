@@ -1,4 +1,4 @@
-// Says what is wrong with a JSON text in the words of Go's decoder, which tools show to their users. It makes no values.
+// Validates JSON syntax and reports errors in the wording of Go's decoder, which tools show to their users. It builds no values.
 
 import { maxJsonDepth } from "../base/decode.ts";
 
@@ -7,7 +7,7 @@ const space = /[ \t\r\n]/;
 const digit = /[0-9]/;
 const hexDigit = /[0-9a-fA-F]/;
 
-/** Null for a valid text. */
+/** Returns null for valid JSON. */
 export function jsonSyntaxError(text: string): string | null {
   const scanner = new Scanner(text);
   const error = scanner.value(0, "looking for beginning of value");

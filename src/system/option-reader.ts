@@ -1,5 +1,4 @@
-// Reads the options of a request from its JSON body, with the refusals of Go's decoder. Keys count in any case. It does
-// not know what the options mean.
+// Reads a system request's options from its JSON body, with the error messages of Go's decoder. Keys are case-insensitive.
 
 import { jsonSyntaxError } from "./json-syntax.ts";
 
@@ -12,7 +11,7 @@ export class OptionReader {
   readonly #values: ReadonlyMap<string, unknown>;
   #error: string | null;
 
-  /** `type` is the name refusals give the whole body. An empty body has no options. */
+  /** `type` is the Go type name used in error messages. An empty body has no options. */
   constructor(type: string, body: Uint8Array) {
     this.#type = type;
     const read = readObject(type, body);
@@ -20,7 +19,7 @@ export class OptionReader {
     this.#error = read.error;
   }
 
-  /** The first refusal, or null. */
+  /** The first error, or null. */
   get error(): string | null {
     return this.#error;
   }
@@ -97,7 +96,7 @@ function isInteger(value: unknown, min: number, bound: number): value is number 
   return Number.isInteger(value) && (value as number) >= min && (value as number) < bound;
 }
 
-/** Numbers that a number field cannot hold are named with their value. */
+/** As in Go, a number that does not fit an integer field is reported with its value. */
 function kindOf(value: unknown, type: string): string {
   if (typeof value === "number") {
     return type.includes("int") ? `number ${value}` : "number";

@@ -1,5 +1,5 @@
-// The other servers of the system, as far as they are heard of: who there is, and how many connections each account has there.
-// One that is silent for long, or says that it goes, counts no more.
+// Tracks the other servers, as learned from their system events, and each account's connection count on them. A server is
+// forgotten when it announces its shutdown or stays silent for too long.
 
 import { Fields, isJsonObject, parseJsonObject } from "../base/decode.ts";
 import { goJson } from "../base/go-json.ts";
@@ -12,10 +12,10 @@ import type { SystemChannel } from "./system-channel.ts";
 
 const sweepMillis = 90_000;
 const maxSilenceMillis = 150_000;
-/** What more servers say is not kept. */
+/** Events from servers beyond this number are ignored. */
 const maxServers = 10_000;
 const idToken = 2;
-/** Published by this server itself. */
+/** The origin of messages published by this server itself. */
 const fromInside = 0;
 
 export interface OtherServer {
@@ -29,14 +29,14 @@ export interface OtherServer {
 interface TrackedServer extends OtherServer {
   sequence: number;
   lastSeenMillis: number;
-  /** Accounts that have connections there. */
+  /** Accounts that have connections on that server. */
   readonly accounts: Set<string>;
 }
 
-/** Who counts the connections of accounts. */
+/** Receives the accounts' connection counts on other servers. */
 export interface AccountsElsewhere {
   isKnown(account: string): boolean;
-  /** So many are connected to that server. */
+  /** Records the account's current counts on that server. */
   count(account: string, serverId: string, clients: number, leafnodes: number): void;
 }
 
@@ -48,7 +48,7 @@ export interface OtherServersDeps {
   readonly log: Log;
   readonly serverId: string;
   readonly accounts: AccountsElsewhere;
-  /** Somebody new was heard of: he should hear of us. */
+  /** Called for a newly discovered server, so that this server can announce itself to it. */
   readonly onNew: (server: OtherServer) => void;
 }
 
@@ -79,12 +79,12 @@ export class OtherServers implements Disposable {
     return this.#servers.values();
   }
 
-  /** Where others answer how many connections they have. */
+  /** The inbox on which other servers reply with their connection counts. */
   get #answers(): string {
     return `$SYS._INBOX_.${this.#deps.serverId}`;
   }
 
-  /** An account is used here for the first time: how many connections has it elsewhere? */
+  /** Requests the account's connection counts from other servers. Called when it gets its first local connection. */
   askFor(account: string): void {
     const body = goJson({ server: this.#deps.stamps.next(), acc: account });
     this.#deps.channel.publish(`$SYS.REQ.ACCOUNT.${account}.CONNS`, body, { reply: this.#answers });
@@ -99,7 +99,7 @@ export class OtherServers implements Disposable {
     this.#resources.use(this.#deps.channel.subscribe(subject, { deliver }));
   }
 
-  /** Null when nothing can be made of it, or it comes late. */
+  /** Returns null if the event is unusable or out of order. */
   #onMessage(server: Fields | null): TrackedServer | null {
     const id = server?.string("id", "") ?? "";
     if (server === null || id === "" || id === this.#deps.serverId) {

@@ -1,4 +1,4 @@
-// The request of system requests: the same pages that monitoring shows. Who renders them is not known here.
+// Defines how system requests obtain the same data as the HTTP monitoring endpoints. It is implemented in src/monitor.
 
 import type { OptionReader } from "./option-reader.ts";
 
@@ -16,17 +16,17 @@ export type PageName =
   | "EXPVARZ"
   | "IPQUEUESZ"
   | "RAFTZ"
-  /** Of one account alone: */
+  /** The following are specific to accounts. */
   | "INFO"
   | "STATZ";
 
 export type PageReply =
   | { readonly kind: "data"; readonly data: unknown }
   | { readonly kind: "refused"; readonly description: string }
-  /** This server has nothing to say and stays silent. */
+  /** This server sends no reply. */
   | { readonly kind: "silent" };
 
 export interface PageSource {
-  /** `account` is null for a page about the whole server. Options that cannot be read are left in options.error. */
+  /** `account` is null for a request about the whole server. Invalid options are reported in `options.error`. */
   render(page: PageName, options: OptionReader, account: string | null): PageReply;
 }

@@ -1,5 +1,5 @@
-// Sends the replies of system requests: stamped, and compressed when the request asks for it. Of the encodings only gzip
-// is spoken; whoever asks for others alone is told that the reply is plain.
+// Sends the replies to system requests, with the server stamp and compressed on request. Only gzip is supported; a request that
+// accepts only other encodings gets a reply marked as `identity`.
 
 import { goJson } from "../base/go-json.ts";
 import { isGradual, jsonPieces } from "../base/gradual-json.ts";
@@ -14,7 +14,7 @@ const encoder = new TextEncoder();
 const noHeaders = new Uint8Array(0);
 const acceptEncoding = "Accept-Encoding";
 
-/** Data may stand beside an error: null then, as from a page that has nothing to show. */
+/** An error may be accompanied by `data: null`, as from an endpoint that has no result. */
 export interface ReplyContent {
   readonly data?: unknown;
   readonly error?: ReplyError;
@@ -53,7 +53,7 @@ export class Replies {
     }
   }
 
-  /** A long page is made over several turns. */
+  /** Serialises a large reply over several turns. */
   #sendGradually(
     reply: string,
     encoding: string,

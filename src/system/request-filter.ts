@@ -1,4 +1,4 @@
-// Whether a request to all servers concerns this one: by name, host, cluster, tags and domain.
+// Decides whether a request sent to all servers applies to this one, by its name, host, cluster, tags and domain filters.
 
 import type { OptionReader } from "./option-reader.ts";
 import type { ServerIdentity } from "./server-stats.ts";

@@ -1,5 +1,5 @@
-// Answers $SYS.REQ.SERVER and $SYS.REQ.ACCOUNT: which subject asks for which page, who is concerned, and in which
-// envelope the answer goes. What stands on the pages is the page source's business.
+// Serves $SYS.REQ.SERVER and $SYS.REQ.ACCOUNT requests: maps subjects to monitoring endpoints, applies the server filters and
+// wraps the replies. The content comes from the PageSource.
 
 import { readableText } from "../base/byte-text.ts";
 import { goJson } from "../base/go-json.ts";
@@ -17,11 +17,11 @@ import type { SystemControls, SystemView } from "./system-view.ts";
 const badRequest = 400;
 const failed = 500;
 const accountToken = 3;
-/** $SYS.REQ.ACCOUNT.PING.STATZ is no account's: it asks for all. */
+/** In $SYS.REQ.ACCOUNT.PING.STATZ, PING is not an account name: it selects all accounts. */
 const everyAccount = "PING";
 const filterType = "EventFilterOptions";
 
-/** Page by the last token of its subject, and what refusals call its options. */
+/** Each endpoint's name, which is the last token of its subject, and the Go type name of its options for error messages. */
 const serverPages: readonly (readonly [PageName, string])[] = [
   ["VARZ", "VarzEventOptions"],
   ["SUBSZ", "SubszEventOptions"],
@@ -145,7 +145,7 @@ export class SystemRequests implements Disposable {
     }
   }
 
-  /** Later than the message lives. */
+  /** The reply is sent after the message's buffer is no longer valid, so the request is copied. */
   #answerReload({ subject, reply, headers, body }: Request): void {
     const request = { subject, reply, headers: headers.slice(), body: body.slice() };
     this.#answer(request, filterType, () => {
@@ -156,7 +156,7 @@ export class SystemRequests implements Disposable {
     });
   }
 
-  /** A request that names no connection is not answered at all. */
+  /** A request with an empty or invalid body gets no reply. */
   #answerForConnection(request: Request, act: (connection: number) => string | null): void {
     const options = new OptionReader("KickClientReq", request.body);
     const connection = options.unsigned("cid");
@@ -194,7 +194,7 @@ function accountOf(request: Request): string {
   return readableText(request.subject.split(".")[accountToken] ?? "");
 }
 
-/** Null for a deed that went well: there is nothing to show. */
+/** Returns null for an action that succeeded, whose reply has no data. */
 function outcomeOf(error: string | null): PageReply | null {
   return error === null ? null : { kind: "refused", description: error };
 }

@@ -1,4 +1,4 @@
-// Round trip times as they are told to people: below a millisecond in whole microseconds.
+// Rounds round-trip times for display: those below a millisecond are truncated to whole microseconds.
 
 const micro = 1000;
 const milli = 1_000_000;

@@ -1,5 +1,5 @@
-// What is told about this server and its accounts: plain records, the same for events, requests and pages. Nothing secret
-// is among them. Connections tell of themselves in the broker's records.
+// Defines the plain records that describe this server and its accounts in events, system requests and monitoring endpoints. They
+// contain no secrets. Connection records are defined by the broker.
 
 import type { MessageCount, SubscriptionRecord } from "../broker/connection/connection-record.ts";
 import type { LinkShare } from "../broker/connection/link-share.ts";
@@ -27,12 +27,12 @@ export interface ProcessStats {
   readonly cpuSeconds: number;
 }
 
-/** With one decimal, as processes are commonly shown. */
+/** Rounds to one decimal, as CPU usage is commonly shown. */
 export function formatPercent(percent: number): number {
   return Math.round(percent * 10) / 10;
 }
 
-/** Received and sent are seen from the server. */
+/** Received and sent are from the server's point of view. */
 export interface TrafficStats {
   readonly connections: number;
   readonly totalConnections: number;
@@ -43,17 +43,17 @@ export interface TrafficStats {
   readonly sent: MessageCount;
   readonly slowConsumers: number;
   readonly staleConnections: number;
-  /** How often a publisher was made to wait. */
+  /** Number of times a publisher was stalled. */
   readonly stalledClients: number;
-  /** What links to other servers have of all that. */
+  /** The part of these totals that belongs to links to other servers. */
   readonly ofLinks?: LinkShare;
-  /** How often somebody came of an account that `resolver_pinned_accounts` does not name. */
+  /** Number of logins rejected because the account is not in `resolver_pinned_accounts`. */
   readonly pinnedFailures?: number;
 }
 
 export interface AccountTraffic {
   readonly name: string;
-  /** Of clients. */
+  /** Client connections only. */
   readonly connections: number;
   readonly leafnodes: number;
   readonly subscriptions: number;
@@ -62,21 +62,21 @@ export interface AccountTraffic {
   readonly slowConsumers: number;
 }
 
-/** A subscription of an account's interest; its texts are byte texts. */
+/** A subscription in an account. Its strings are byte text. */
 export interface InterestStats extends SubscriptionRecord {
-  /** The account of the connection: another than the interest's for a stream import. */
+  /** The connection's account, which for a stream import differs from the account that holds the subscription. */
   readonly account: string;
   /** 0 for a subscription from inside the server. */
   readonly connectionId: number;
 }
 
-/** Who asked, as far as it can be told. */
+/** The identity of the client that sent a request, as far as it is known. */
 export interface RequesterDetails {
   readonly user: string;
   readonly permissions: PermissionOptions | null;
-  /** As its token calls the user and the account; "" without a token. */
+  /** The user and account names from the JWTs; "" without a JWT. */
   readonly userName: string;
   readonly accountName: string;
-  /** Until it must go; 0 is never. */
+  /** Time until the credentials expire; 0 if they never do. */
   readonly secondsLeft: number;
 }

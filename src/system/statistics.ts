@@ -1,4 +1,4 @@
-// The server's own statistics as an event: soon after the start, then at growing distances, and whenever asked for.
+// Publishes the server's statistics (STATSZ): soon after startup, then at growing intervals, and on request.
 
 import { goJson, omitEmpty } from "../base/go-json.ts";
 import { goTime } from "../base/go-time.ts";
@@ -18,7 +18,7 @@ import { formatByKind, trafficOfClients } from "./traffic-by-kind.ts";
 
 const firstMillis = 250;
 const longestMillis = 10_000;
-/** Broadcasts are no closer than this, nor than the present distance. */
+/** Minimum time between broadcasts, unless the current heartbeat interval is shorter. */
 const shortestMillis = 1000;
 const badRequest = 400;
 
@@ -29,7 +29,7 @@ export interface StatisticsDeps {
   readonly view: SystemView;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** How many other servers were heard of. */
+  /** Number of other known servers. */
   readonly othersCount: () => number;
 }
 
@@ -55,7 +55,7 @@ export class ServerStatistics implements Disposable {
     this.#timer = null;
   }
 
-  /** Without a reply subject the answer is a broadcast. */
+  /** A request without a reply subject triggers a broadcast. */
   answer(request: Request): void {
     const { replies, view } = this.#deps;
     const options = new OptionReader("StatszEventOptions", request.body);
@@ -167,13 +167,13 @@ function gatewayBody({ cluster, outbound, inbound }: GatewayStatus): object {
   };
 }
 
-/** Where files are is not told to everybody. */
+/** Omits the store directory, which is not disclosed in these statistics. */
 function formatStats(view: SystemView): JetStreamStats | null {
   const stats = view.jetStreamStats();
   return stats === null ? null : { ...stats, storeDirectory: "" };
 }
 
-/** The message lies in a row; a copy of it with other fields has to name them all. */
+/** The message's fields are getters over a handoff row, so spreading would not copy them. */
 function plain(request: Request): Request {
   return {
     subject: request.subject,

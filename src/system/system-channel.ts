@@ -1,18 +1,20 @@
-// How the system account is spoken to: an internal client in it, and the question whether anybody listens.
+// Defines access to the system account: an internal client in it, and a check for subscription interest.
 
 import type { InternalPublishOptions } from "../broker/internal-client.ts";
 import type { Subscriber } from "../broker/subscriber.ts";
 
-/** Subjects are byte texts, as messages carry them. */
+/** Subjects are byte text, as in messages. */
 export interface SystemChannel {
-  /** Gives the number of receivers; another server is one. */
+  /** Returns the number of receivers; each remote server counts as one. */
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number;
-  /** Whether a receiver was too full for what was published: then `onWritable` is called once when it has room, or is gone. */
+  /**
+   * Whether a receiver was too full for what was published. If so, `onWritable` is called once, when it drains or disconnects.
+   */
   mustWait(onWritable: () => void): boolean;
   /** Disposing ends the subscription. */
   subscribe(subject: string, subscriber: Subscriber, queue?: string): Disposable;
-  /** The same for what only this server may answer: the others are not told of it. */
+  /** Like `subscribe`, but not advertised to other servers. For requests that only this server may answer. */
   subscribeHere(subject: string, subscriber: Subscriber): Disposable;
-  /** Whether somebody would receive a message on this subject: events nobody hears are not even built. */
+  /** Whether the subject has any subscriber. Events without subscribers are not built. */
   hasInterest(subject: string): boolean;
 }

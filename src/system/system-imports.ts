@@ -1,19 +1,19 @@
-// What every ordinary account may ask the system account about itself, and what the system account offers to all. How an
-// import carries a request is not known here.
+// Lists the services that the system account exports, and the implicit imports through which every other account can request
+// information about itself.
 
 export interface SystemImport {
-  /** Where the account asks. */
+  /** The subject in the importing account. */
   readonly local: string;
-  /** Where the system account answers. */
+  /** The subject in the system account. */
   readonly remote: string;
-  /** Whether the request tells who asks. */
+  /** Whether the request carries the requester's identity. */
   readonly sharesRequester: boolean;
 }
 
 export interface SystemExport {
   readonly subject: string;
   readonly responseType: "single" | "stream";
-  /** Of the token that is the importing account's name; 0 is none. */
+  /** Position of the subject token that must be the importing account's name; 0 for none. */
   readonly accountTokenPosition: number;
 }
 
@@ -26,7 +26,7 @@ export const systemExports: readonly SystemExport[] = [
   { subject: "$SYS.REQ.USER.*.INFO", responseType: "single", accountTokenPosition: 0 },
 ];
 
-/** The system account asks itself directly, but for who is asking. */
+/** The system account sends requests directly, and needs an import only for user info, to identify the requester. */
 export function systemImportsOf(account: string, isSystem: boolean): readonly SystemImport[] {
   const own = `$SYS.REQ.USER.${account}.INFO`;
   const user = { local: userInfo, remote: own, sharesRequester: true };
@@ -45,13 +45,13 @@ export function systemImportsOf(account: string, isSystem: boolean): readonly Sy
 
 export interface SystemImportTarget {
   /**
-   * Requests of `account` on `local` go to `remote` in the system account; many replies may come. Whether the request
-   * tells who asks is decided by `sharesRequester`.
+   * Routes requests of `account` on `local` to `remote` in the system account, allowing multiple replies. `sharesRequester` adds
+   * the requester's identity to the request.
    */
   addSystemImport(account: string, local: string, remote: string, sharesRequester: boolean): void;
 }
 
-/** Not for the system account itself, which is answered where it asks. */
+/** Not for the system account itself, whose requests are served directly. */
 export function addSystemImports(target: SystemImportTarget, account: string): void {
   for (const { local, remote, sharesRequester } of systemImportsOf(account, false)) {
     target.addSystemImport(account, local, remote, sharesRequester);

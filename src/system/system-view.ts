@@ -1,4 +1,5 @@
-// What events and requests need to see of the server, and what they may make it do. The server implements both.
+// Defines the server state that system events and requests can read, and the actions they can trigger. The server implements
+// both.
 
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import type { PassingMessage } from "../broker/message.ts";
@@ -12,11 +13,11 @@ import type {
   TrafficStats,
 } from "./server-stats.ts";
 
-/** A cluster that messages go to. */
+/** A remote cluster with an outbound gateway connection. */
 export interface GatewayStatus {
   readonly cluster: string;
   readonly outbound: ConnectionRecord;
-  /** Connections by which its messages come. */
+  /** The connections on which that cluster's messages arrive. */
   readonly inbound: readonly ConnectionRecord[];
 }
 
@@ -27,27 +28,27 @@ export interface SystemView {
   traffic(): TrafficStats;
   /** Connections to the other servers of the cluster. */
   routeConnections(): readonly ConnectionRecord[];
-  /** Those by which messages leave for other clusters. */
+  /** One entry for each outbound gateway connection. */
   gatewayConnections(): readonly GatewayStatus[];
-  /** Null: JetStream is off. */
+  /** Null if JetStream is disabled. */
   jetStreamStats(): JetStreamStats | null;
   /** Undefined when there is no such account. */
   accountTraffic(name: string): AccountTraffic | undefined;
-  /** Who publishes from this slot; undefined for none and for the inside of the server. */
+  /** The client on this slot; undefined if there is none or the message is internal. */
   requester(slot: PassingMessage["origin"]): RequesterDetails | undefined;
-  /** Whose connection this is; undefined when it is not open. */
+  /** The client with this connection id; undefined if the connection is not open. */
   requesterOf(connectionId: number): RequesterDetails | undefined;
-  /** Subscriptions of an account that a message on this byte text would reach, all members of queues included. */
+  /** The account's subscriptions that match this subject (byte text), including all queue group members. */
   matching(account: string, subject: string): readonly InterestStats[];
-  /** Up to `limit` subscriptions of an account, in no order, each as it is when it is asked for. */
+  /** Up to `limit` of an account's subscriptions, in no particular order, each read lazily. */
   interestIn(account: string, limit: number): Iterable<InterestStats>;
 }
 
 export interface SystemControls {
-  /** Reads the configuration again, and tells null when it was taken over, else why not. */
+  /** Reloads the configuration, then calls `respond` with null on success or with the error. */
   reload(respond: (refusal: string | null) => void): void;
-  /** Closes a connection. Null, or why not. */
+  /** Closes a connection. Returns null on success, or the error. */
   kick(connectionId: number): string | null;
-  /** Tells a client that the server is about to go. Null, or why not. */
+  /** Sends a client the lame duck notice. Returns null on success, or the error. */
   sendLameDuck(connectionId: number): string | null;
 }

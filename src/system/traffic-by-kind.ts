@@ -1,9 +1,9 @@
-// Traffic and troubles of clients apart from those of links to other servers, as pages and statistics show them.
+// Splits traffic and error counters between clients and links to other servers, for monitoring endpoints and statistics.
 
 import type { LinkCounts } from "../broker/connection/link-share.ts";
 import type { TrafficStats } from "./server-stats.ts";
 
-/** Of all that are counted, clients have what links have not. */
+/** The clients' count is the total minus the counts of the links. */
 export function formatByKind(total: number, links: LinkCounts | undefined): object {
   const { route = 0, gateway = 0, leafnode = 0 } = links ?? {};
   const clients = total - route - gateway - leafnode;

@@ -1,5 +1,4 @@
-// Which requests may act for somebody: those of the dashboard's own page, not of pages from elsewhere that a browser has
-// open, too. And who may come in without credentials.
+// Protects dashboard sessions against cross-site requests, and decides when a login without credentials is allowed.
 
 import { splitHostPort } from "../../base/http-origin.ts";
 import type { HttpRequest } from "../../ports/http.ts";
@@ -10,8 +9,8 @@ const loopback = /^(?:127\.|::1$|::ffff:127\.|localhost$)/;
 const address = /^[\d.]+$|:/;
 
 /**
- * Why a request may not change anything; null when it may. JSON cannot be sent to others without asking them first, and
- * browsers tell where a page comes from.
+ * Returns why a request is rejected as cross-site, or null if it is allowed. Browsers cannot send JSON cross-origin without a
+ * preflight, and they report the page's origin in headers.
  */
 export function foreignRefusal(request: Asking): string | null {
   if (!request.header("content-type").startsWith("application/json")) {
@@ -27,9 +26,9 @@ export function foreignRefusal(request: Asking): string | null {
 }
 
 /**
- * Why somebody without credentials may not come in this way; null when they may. Where a server asks for none, reaching
- * its port for clients is what counts, so this one must not lead further: not from outside to a server that listens on
- * loopback, not through a proxy, and not from a page whose name was made to lead here.
+ * Returns why a login without credentials is rejected, or null if it is allowed. On a server without authentication, access
+ * depends on reaching the client port, and the dashboard must not widen that: not for remote users of a server that listens on
+ * loopback, not through a proxy, and not through DNS rebinding.
  */
 export function openRefusal(request: Asking, clientHost: string): string | null {
   const host = splitHostPort(request.header("host"), false)?.host ?? "";

@@ -1,5 +1,5 @@
-// A client of this server that acts for somebody at a browser. It connects as every client does, so that users, permissions,
-// limits and accounts count for it exactly as for the user's other connections.
+// Implements the in-process NATS client that acts for a dashboard user. It connects like any other client, so authentication,
+// permissions, limits and accounts apply to it exactly as to the user's other connections.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import { type JsonObject, parseJsonObject } from "../../base/decode.ts";
@@ -10,15 +10,15 @@ import type { Timers } from "../../ports/timers.ts";
 import { headerBlock, headerEntries, statusOf } from "../../protocol/headers.ts";
 import { type ServerLine, WireReader } from "./wire-reader.ts";
 
-/** Of one answer. */
+/** Size limit of one reply. */
 const maxAnswerBytes: number = 16 * 1024 * 1024;
 const maxPending = 32;
 const maxAnswers = 1000;
-/** One behind CONNECT, one behind the subscription for answers. */
+/** One PONG follows CONNECT, and one follows the inbox subscription. */
 const pongsToJoin = 2;
 const tokenBytes = 12;
 const noResponders = 503;
-/** Also while the leader of a stream moves: a later request may find the new one. */
+/** This also happens during a stream leader change, so a retry may reach the new leader. */
 export const unanswered = "the request timed out";
 
 export interface ClientDeps {
@@ -30,7 +30,7 @@ export interface ClientDeps {
 }
 
 export interface Answer {
-  /** 0 is none. */
+  /** The status code in the header block; 0 if there is none. */
   readonly status: number;
   readonly headers: readonly (readonly [string, string])[];
   readonly payload: Uint8Array;
@@ -41,7 +41,7 @@ export interface Request {
   readonly payload: Uint8Array;
   readonly headers?: readonly (readonly [string, string])[];
   readonly timeoutMillis: number;
-  /** Takes all answers that come in time, not only the first. */
+  /** Collect all replies that arrive before the timeout, not only the first. */
   readonly isForAll?: boolean;
 }
 
@@ -60,7 +60,7 @@ interface Pending {
 }
 
 export class SessionClient {
-  /** Undefined until INFO came. */
+  /** Undefined until INFO is received. */
   #info: JsonObject | undefined;
   readonly #deps: ClientDeps;
   readonly #socket: Socket;
@@ -87,18 +87,18 @@ export class SessionClient {
         close: () => this.#closed(),
       }),
       address,
-      // So few requests wait at a time that they need no other limit.
+      // `maxPending` already bounds the buffered data, so the pipe needs no limit of its own.
       capacity: Number.POSITIVE_INFINITY,
     });
   }
 
-  /** What a key signs to log in; "" when the server wants no signatures. */
+  /** The nonce that an nkey signs to log in; "" if the server sent none. */
   async nonce(): Promise<string> {
     await this.#greeted.promise;
     return String(this.#info?.["nonce"] ?? "");
   }
 
-  /** `credentials` are fields of CONNECT. The refusal is what the server said. */
+  /** `credentials` are CONNECT fields. The refusal is the server's error message. */
   async join(
     credentials: JsonObject,
     inboxPrefix: string,
@@ -122,7 +122,7 @@ export class SessionClient {
     };
     const { promise, resolve } = Promise.withResolvers<string | null>();
     this.#joining = resolve;
-    // Answered in a second INFO, which follows the first PONG, is also who this is.
+    // The server reports the user's account in a second INFO after the first PONG, so wait for a second PONG.
     this.#send(`CONNECT ${JSON.stringify(connect)}\r\nPING\r\nSUB ${this.#inbox}* 1\r\nPING\r\n`);
     const refusal = this.#isClosed ? "the server closed the connection" : await promise;
     return refusal === null
@@ -133,7 +133,7 @@ export class SessionClient {
       : refused(refusal);
   }
 
-  /** Also when it has to wait for an answer, others need not wait for it. */
+  /** Requests run concurrently: one that is waiting for its reply does not block others. */
   request(wanted: Request): Promise<Outcome> {
     if (this.#isClosed) {
       return Promise.resolve(refused("the server closed the connection"));
@@ -196,7 +196,7 @@ export class SessionClient {
     this.#socket.write(bytes, 0, bytes.length);
   }
 
-  // --- the server says
+  // --- input from the server
 
   #read(chunk: Uint8Array): void {
     const lines = this.#reader.read(chunk);
@@ -243,7 +243,7 @@ export class SessionClient {
     this.#joining = null;
   }
 
-  /** A refusal names the subject, not the request: the latest one for it was refused. */
+  /** A permissions error names only the subject, so it is attributed to the latest request on that subject. */
   #fail(text: string): void {
     const subject = /^Permissions Violation for Publish to "(.*)"$/s.exec(text)?.[1];
     const isRefused = ({ subject: asked }: Pending): boolean => asked === subject;

@@ -1,5 +1,5 @@
-// What the dashboard's page asks for somebody who logs in: who they are, requests in their name, messages that were stored.
-// Nothing here is answered to GET.
+// Serves the dashboard endpoints for user sessions: login, logout, requests on the user's behalf, and stored messages. All of
+// them require POST.
 
 import { utf8Text } from "../../base/bytes.ts";
 import { Fields, type JsonObject, parseJsonObject } from "../../base/decode.ts";
@@ -13,7 +13,7 @@ import { Sessions, type SessionsDeps, tooMany } from "./sessions.ts";
 import { StoredMessages } from "./stored-messages.ts";
 
 const maxBodyBytes: number = 2 * 1024 * 1024;
-/** Below the time after which the port gives up on who is silent. */
+/** Shorter than the monitoring port's idle timeout. */
 const requestMillis = 8000;
 const gatherMillis = 1000;
 const badRequest = 400;
@@ -23,7 +23,7 @@ const tooLarge = 413;
 const tooManyRequests = 429;
 const badGateway = 502;
 
-/** What a subject or a part of one may be, so that it stays one word of the protocol. */
+/** A subject or subject token must have no whitespace or control characters, so that it stays one protocol argument. */
 const word = /^[^\s\p{Cc}]+$/u;
 const usualPrefix = "$JS.API";
 const usualInbox = "_INBOX";
@@ -64,7 +64,7 @@ export class SessionPages implements Disposable {
     ]);
   }
 
-  /** Null: there is no such page. */
+  /** Returns null if there is no such endpoint. */
   answer(name: string, request: HttpRequest): Promise<HttpResponse> | null {
     const answer = this.#answers.get(name);
     return answer === undefined ? null : this.#validated(answer, request);
@@ -96,7 +96,7 @@ export class SessionPages implements Disposable {
     };
   }
 
-  /** First without credentials, for what a key signs; then with them. */
+  /** A login takes two requests: the first returns the nonce to sign, and the second carries the credentials. */
   async #login(fields: Fields, request: HttpRequest): Promise<HttpResponse> {
     const login = fields.string("login", "");
     if (login === "") {
@@ -185,7 +185,7 @@ function policyError({ notReady, needsCertificate }: LoginPolicy): string | null
   return notReady ?? (needsCertificate ? noCertificate : null);
 }
 
-/** Those that are not given are left out. */
+/** Omits the fields that are missing or empty. */
 function credentialsIn(fields: Fields): JsonObject {
   const names = ["user", "pass", "auth_token", "nkey", "jwt", "sig"];
   return Object.fromEntries(

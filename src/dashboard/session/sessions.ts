@@ -1,5 +1,5 @@
-// Who is logged in by a browser, under a secret that only that browser's page knows. It bounds how many there are, how long
-// they last unused, and how often somebody may try.
+// Tracks dashboard sessions, each identified by a secret that only its browser page knows. Limits the number of sessions, their
+// idle time and the rate of login attempts.
 
 import { utf8Bytes } from "../../base/bytes.ts";
 import type { JsonObject } from "../../base/decode.ts";
@@ -8,13 +8,13 @@ import type { Crypto } from "../../ports/crypto.ts";
 import { type ClientDeps, type Joined, SessionClient } from "./session-client.ts";
 
 const maxSessions = 64;
-/** Logins that were begun, and whose credentials have not come yet: of all, and of one address. */
+/** Limits on logins that were started but have not sent credentials yet: in total, and per address. */
 const maxPendingLogins = 32;
 const maxPendingLoginsPerAddress = 8;
 const begunMillis = 10_000;
 const idleMillis = 900_000;
 const secretBytes = 32;
-/** Of one address in a minute. */
+/** Failed logins allowed per address per minute. */
 const maxFailures = 10;
 const failureMillis = 60_000;
 export const tooMany = "too many login attempts: try again in a minute";
@@ -22,13 +22,13 @@ export const tooMany = "too many login attempts: try again in a minute";
 interface Held {
   readonly client: SessionClient;
   readonly address: string;
-  /** Ends it. */
+  /** Closes the client when the login or session times out. */
   readonly timer: Disposable;
 }
 
 export interface PendingLogin {
   readonly login: string;
-  /** What a key signs; "" when the server wants no signatures. */
+  /** The nonce that an nkey signs; "" if the server sent none. */
   readonly nonce: string;
 }
 
@@ -36,7 +36,7 @@ export interface Credentials {
   readonly login: string;
   /** Fields of CONNECT. */
   readonly fields: JsonObject;
-  /** Under which answers are heard. */
+  /** The prefix of the inbox on which replies are received. */
   readonly inboxPrefix: string;
   /** The server must not accept this login as anonymous. */
   readonly requiresSecret: boolean;
@@ -52,7 +52,7 @@ export interface SessionsDeps extends ClientDeps {
 
 export class Sessions implements Disposable {
   readonly #deps: SessionsDeps;
-  /** By the digest of the secret: how long a search takes tells nothing of it. */
+  /** Keyed by the digest of the secret, so that lookup timing reveals nothing about it. */
   readonly #sessions: Map<string, Held> = new Map();
   readonly #begun: Map<string, Held> = new Map();
   readonly #failures: Map<string, number> = new Map();
@@ -105,7 +105,7 @@ export class Sessions implements Disposable {
     return accepted({ session, ...joined.value });
   }
 
-  /** Null: there is none, or none any more. */
+  /** Returns null if the session does not exist or has ended. Otherwise restarts its idle timeout. */
   find(session: string): SessionClient | null {
     const held = this.#take(this.#sessions, session);
     if (held === null || held.client.isClosed) {
@@ -144,7 +144,7 @@ export class Sessions implements Disposable {
     return held ?? null;
   }
 
-  /** Whoever ended it. */
+  /** Removes a closed client, whichever side closed it. */
   #forget(client: SessionClient): void {
     for (const among of [this.#begun, this.#sessions]) {
       for (const [key, held] of among) {

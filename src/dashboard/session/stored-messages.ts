@@ -1,4 +1,4 @@
-// Messages of a stream for somebody to look at, read one by one by the API that every client has. Long ones are cut.
+// Reads a stream's messages for the dashboard, one at a time through the ordinary JetStream API. Long messages are truncated.
 
 import { utf8Bytes, utf8Text } from "../../base/bytes.ts";
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
@@ -7,31 +7,31 @@ import { trimEnd } from "../../base/trim.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { type SessionClient, unanswered } from "./session-client.ts";
 
-/** So many messages are looked at for one answer, and for so long. */
+/** Limits on the number of reads, and on the time spent, for one response. */
 const maxReads = 1000;
 const readingMillis = 6000;
 const answerMillis = 1000;
 const maxMessages = 100;
 const noMessageFound = 10_037;
-/** Characters of base64: 48 KiB. */
+/** In base64 characters, which is 48 KiB of data. */
 const maxPreviewLength = 65_536;
 
 export interface MessagesQuery {
   readonly stream: string;
-  /** Between the account's prefix and the request: "$JS.API", or that of a domain. */
+  /** The JetStream API prefix: "$JS.API", or that of a domain. */
   readonly prefix: string;
-  /** "" is all. */
+  /** A subject filter; "" matches all. */
   readonly subject: string;
-  /** From this sequence on. 0 is not given. */
+  /** Start at this sequence; 0 if unset. */
   readonly from: number;
-  /** From this time on, as RFC 3339. "" is not given. */
+  /** Start at this RFC 3339 time; "" if unset. */
   readonly since: string;
-  /** Below this sequence, latest first. 0 is not given. */
+  /** Return messages below this sequence, newest first; 0 if unset. */
   readonly before: number;
-  /** The last one of each of these. */
+  /** Return the last message of each of these subjects. */
   readonly lastOf: readonly string[];
   readonly count: number;
-  /** Whole, however long it is. */
+  /** Do not truncate long messages. */
   readonly isWhole: boolean;
 }
 
@@ -39,7 +39,7 @@ interface StoredMessage {
   readonly seq: number;
   readonly subject: string;
   readonly time: string;
-  /** A block as it came, in base64; "" is none. */
+  /** The raw header block in base64; "" if there is none. */
   readonly headers: string;
   readonly data: string;
   readonly size: number;
@@ -119,11 +119,11 @@ export class StoredMessages {
   }
 
   /**
-   * The API finds only what comes next. So ever larger parts below are asked for their first message, and what lies behind
-   * that one is halved until nothing is left there. Where messages lie close together, the first question is enough.
+   * The API can only search forward. So this probes ranges of doubling size below the sequence until one contains a message, then
+   * binary-searches from that message for the last one. If messages are dense, the first request is enough.
    */
   async #lastBelow(below: number): Promise<Found> {
-    /** From here on there is none. */
+    /** There is no matching message between this sequence and `below`. */
     let end = below;
     for (let length = 1; end > 1 && !this.#isOver; length *= 2) {
       const start = Math.max(1, below - length);
@@ -136,7 +136,9 @@ export class StoredMessages {
     return accepted(null);
   }
 
-  /** The last one below `end`, where `first` is one of them. Null when there is no time to be sure. */
+  /**
+   * Finds the last message before `below`, given that `first` is before it. Returns null if the read or time limit is reached.
+   */
   async #lastFrom(first: StoredMessage, below: number): Promise<Found> {
     let last = first;
     let end = below;

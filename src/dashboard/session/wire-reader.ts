@@ -1,4 +1,4 @@
-// Reads what the server says to a client, line by line and message by message, from chunks of any size.
+// Parses the server-to-client side of the NATS protocol into lines and messages, from chunks of any size.
 
 import { concatBytes, utf8Text } from "../../base/bytes.ts";
 
@@ -7,7 +7,7 @@ export type ServerLine =
   | {
       readonly kind: "message";
       readonly subject: string;
-      /** Length 0 is none. */
+      /** Empty if the message has no headers. */
       readonly header: Uint8Array;
       readonly payload: Uint8Array;
     }
@@ -23,7 +23,7 @@ export class WireReader {
   readonly #maxBytes: number;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** Nothing can be read from less. */
+  /** Parsing cannot make progress until this many bytes are buffered. */
   #neededBytes = 1;
 
   /** Messages longer than this are refused. */
@@ -31,7 +31,7 @@ export class WireReader {
     this.#maxBytes = maxBytes;
   }
 
-  /** Null: what comes is too long to be held. */
+  /** Returns null if a message exceeds the size limit. */
   read(chunk: Uint8Array): readonly ServerLine[] | null {
     this.#waiting.push(chunk);
     this.#waitingBytes += chunk.length;
@@ -70,12 +70,12 @@ export class WireReader {
   }
 }
 
-/** Of what follows the line; -1 is nothing. */
+/** The size of the payload that follows the line; -1 if it has none. */
 function sizeOf(words: string): number {
   return /^H?MSG /.test(words) ? Number(words.slice(words.lastIndexOf(" ") + 1)) : -1;
 }
 
-/** Null for what needs no answer. */
+/** Returns null for lines that need no handling, such as +OK. */
 function lineOf(words: string, body: Uint8Array): ServerLine | null {
   const [verb = "", ...parts] = words.split(" ");
   switch (verb) {

@@ -1,4 +1,4 @@
-// Metrics of accounts, clients and links to other servers.
+// Produces the metrics of accounts, clients and links to other servers.
 
 import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMilli, nanosPerMicro, nanosPerSecond } from "../../base/time-units.ts";
@@ -64,7 +64,7 @@ function clientLabels(server: Labels, client: ConnectionRecord): Labels {
   return `${server},${labels}`;
 }
 
-/** Of any connection, under the names that the pages have for them. */
+/** Columns for any kind of connection, named after the fields of the monitoring endpoints. */
 function stats(prefix: string): readonly Column<ConnectionRecord>[] {
   return [
     {
@@ -117,7 +117,7 @@ function times(prefix: string, now: bigint): readonly Column<ConnectionRecord>[]
   ];
 }
 
-/** Those that nobody uses are left out, as on their page. */
+/** Accounts without connections are omitted, as in /accstatz. */
 function* accountMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const column = (
@@ -154,7 +154,7 @@ function* accountMetrics(scrape: Scrape): Generator<string> {
   );
 }
 
-/** All connections to one server are one row: they come and go, it stays. */
+/** All route connections to one server form one row, so that its series stay the same when connections are replaced. */
 function* routeMetrics(scrape: Scrape): Generator<string> {
   const { view, core, exposition, serverLabel } = scrape;
   const routes = view.routes();

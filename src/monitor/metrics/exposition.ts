@@ -1,5 +1,4 @@
-// Metrics as text, in the two formats that collectors read: OpenMetrics 1.0 and the classic one of Prometheus. It knows what a
-// family and a label are, and no metric.
+// Formats metrics as text, in OpenMetrics 1.0 or the classic Prometheus format. It defines no metrics itself.
 
 import type { HistogramView } from "../../base/histogram.ts";
 import { millisPerSecond } from "../../base/time-units.ts";
@@ -11,12 +10,12 @@ export interface Family {
   readonly type?: "gauge" | "counter";
 }
 
-/** A number of each row; null is none. */
+/** A metric with one value per row; a null value omits the sample. */
 export interface Column<Row> extends Family {
   readonly value: (row: Row) => number | null;
 }
 
-/** As they stand between the braces; joined by commas. */
+/** Labels as written between the braces, separated by commas. */
 export type Labels = string;
 
 export interface HistogramRow {
@@ -25,7 +24,7 @@ export interface HistogramRow {
 }
 
 const openMetricsType = "application/openmetrics-text";
-/** Some lines: each piece has its price. */
+/** Lines are yielded in chunks of about this length, because each yield has a cost. */
 const pieceLength = 4096;
 const special = /[\\"\n]/g;
 const escapes: Readonly<Record<string, string>> = { "\\": "\\\\", '"': '\\"', "\n": "\\n" };
@@ -34,7 +33,7 @@ export class Exposition {
   readonly contentType: string;
   readonly #isOpenMetrics: boolean;
 
-  /** As `Accept` of the request asks for it; who names neither gets the classic format. */
+  /** Chooses the format from the request's `Accept` header; the default is the classic format. */
   constructor(accept: string) {
     this.#isOpenMetrics = qualityOf(accept, openMetricsType) > qualityOf(accept, "text/plain");
     this.contentType = this.#isOpenMetrics
@@ -43,8 +42,9 @@ export class Exposition {
   }
 
   /**
-   * A family for each column, with a sample for each row, in pieces of some lines. The rows are read in one walk, before the first
-   * line: what stands in one answer is of about the same time. Null is no row: whoever looks for rows can be interrupted there.
+   * Yields one metric family per column, with one sample per row, in chunks of several lines. All rows are read in one pass
+   * before the first line is written, so that the values are from about the same time. A null row is skipped; it lets a long
+   * search for rows be interrupted.
    */
   *table<Row extends object>(
     columns: readonly Column<Row>[],
@@ -72,14 +72,14 @@ export class Exposition {
           text = "";
         }
       }
-      // A family without samples is not told of.
+      // A family without samples is omitted.
       if (text !== head) {
         yield text;
       }
     }
   }
 
-  /** Of one row. */
+  /** Like `table`, for a single row. */
   *numbers(columns: readonly Column<void>[], labels: Labels): Generator<string> {
     for (const column of columns) {
       const value = column.value();
@@ -89,7 +89,7 @@ export class Exposition {
     }
   }
 
-  /** Buckets count all below them. */
+  /** Buckets are cumulative. */
   *histogram(family: Family, rows: Iterable<HistogramRow>): Generator<string> {
     const { name } = family;
     yield this.#head(family, "histogram");
@@ -117,7 +117,7 @@ function sampleName({ name, type }: Family): string {
   return type === "counter" ? `${name}_total` : name;
 }
 
-/** Of a histogram in milliseconds. */
+/** Converts a histogram from milliseconds to seconds. */
 export function inSeconds({ bounds, counts, sum }: HistogramView): HistogramView {
   const seconds = (millis: number): number => millis / millisPerSecond;
   return { counts, sum: seconds(sum), bounds: bounds.map(seconds) };
@@ -141,12 +141,12 @@ function infinityText(value: number): string {
   return Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
 }
 
-/** With a point always: both formats name the same series then. */
+/** Always includes a decimal point, so that both formats produce the same series names. */
 function boundText(bound: number): string {
   return Number.isInteger(bound) ? bound.toFixed(1) : numberText(bound);
 }
 
-/** How much the request wants this type, from 0 to 1; what it does not name it does not want. */
+/** The Accept header's quality value for this type, from 0 to 1; 0 if the type is not listed. */
 function qualityOf(accept: string, type: string): number {
   let best = 0;
   for (const range of accept.toLowerCase().split(",")) {

@@ -1,4 +1,5 @@
-// Metrics of JetStream: the server's share, accounts, streams with their origins, consumers, replicas, and how long syncs take.
+// Produces the JetStream metrics: server totals, accounts, streams with their mirrors and sources, consumers, replicas and sync
+// times.
 
 import { readableText } from "../../base/byte-text.ts";
 import { nanosPerSecond } from "../../base/time-units.ts";
@@ -17,7 +18,7 @@ import type { JetStreamView } from "../server-view.ts";
 import { type Column, inSeconds, type Labels, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
 
-/** How no limit looks as a number without a sign. */
+/** "No limit" (-1) as an unsigned 64-bit number. */
 const unlimited = 2 ** 64;
 
 interface Total {
@@ -35,7 +36,7 @@ interface StreamRow {
   readonly replicas: readonly ReplicaStatus[];
 }
 
-/** As infos show the others that have the stream. */
+/** Another replica of the stream, as reported in stream info. */
 interface ReplicaStatus {
   readonly name: string;
   readonly current: boolean;
@@ -45,7 +46,7 @@ interface ReplicaStatus {
 }
 
 interface GroupStatus {
-  /** Of the cluster. */
+  /** The cluster's name. */
   readonly name?: string;
   readonly raft_group?: string;
   readonly leader?: string;
@@ -339,7 +340,7 @@ function* originMetrics(
   });
 }
 
-/** What streams have, with a pause behind each of them. */
+/** Yields each stream's items, followed by a null at which the work can be interrupted. */
 function* below<Item>(
   rows: readonly StreamRow[],
   itemsOf: (row: StreamRow) => Iterable<Item>,
@@ -352,7 +353,7 @@ function* below<Item>(
 
 type Replica = readonly [replica: ReplicaStatus, group: Labels];
 
-/** Those of the group that decides for all are apart: they have no stream. */
+/** Meta group replicas have their own metrics, because they belong to no stream. */
 function* groupMetrics(
   scrape: Scrape,
   count: number,
@@ -372,7 +373,7 @@ function* groupMetrics(
   yield* replicaTable(scrape, "midge_raft_meta_replica_", others);
 }
 
-/** Of streams that are led here: who leads knows how far the others are. */
+/** Covers only streams whose leader is this server, because only the leader knows the replicas' progress. */
 function* replicaMetrics(scrape: Scrape, rows: readonly StreamRow[]): Generator<string> {
   const replicas = below(rows, (row) =>
     row.replicas.map((replica): Replica => [replica, row.labels]),

@@ -1,18 +1,19 @@
-// One answer to a collector while it is made: what it asked for, the server it looks at, and what the limit left out.
+// Holds the state of one /metrics response while it is generated: the requested options, the server view, and the number of rows
+// omitted because of the limit.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import type { Query } from "../query.ts";
 import type { ServerView } from "../server-view.ts";
 import { type Exposition, type Labels, labelled } from "./exposition.ts";
 
-/** Accounts, streams, consumers and so on, of each kind. */
+/** Default maximum number of rows of each kind: accounts, streams, consumers and so on. */
 const defaultLimit = 1000;
 const prefixPattern = /^[A-Za-z_:][\w:]*$/;
 
 export interface MetricsOptions {
-  /** In place of `gnatsd` and `jetstream`, as the exporter's flag; "" leaves them. */
+  /** Replaces the `gnatsd` and `jetstream` prefixes, like the Prometheus NATS exporter's flag; "" keeps them. */
   readonly prefix: string;
-  /** Rows of a kind. */
+  /** Maximum number of rows of each kind. */
   readonly limit: number;
   readonly accounts: boolean;
   readonly streams: boolean;
@@ -41,10 +42,10 @@ export class Scrape {
   readonly view: ServerView;
   readonly options: MetricsOptions;
   readonly exposition: Exposition;
-  /** Before names of the server's own metrics, and of those of JetStream. */
+  /** The name prefixes of core metrics and of JetStream metrics. */
   readonly core: string;
   readonly jetStream: string;
-  /** By kind, how many there were beyond the limit. */
+  /** For each kind, the number of rows beyond the limit. */
   readonly leftOut: Map<string, number> = new Map();
   readonly serverLabel: Labels;
   readonly #accountLabels: Map<string, Labels> = new Map();
@@ -55,11 +56,11 @@ export class Scrape {
     this.exposition = exposition;
     this.core = options.prefix || "gnatsd";
     this.jetStream = options.prefix || "jetstream";
-    // The id is another one after each start: every series would begin anew.
+    // Use the name: the server id changes on every start, which would begin a new series for every metric.
     this.serverLabel = labelled({ server_id: view.identity().name });
   }
 
-  /** Of an account, as all metrics name it. */
+  /** The labels that identify an account in all metrics. */
   accountLabels(id: string): Labels {
     let labels = this.#accountLabels.get(id);
     if (labels === undefined) {
@@ -70,7 +71,7 @@ export class Scrape {
     return labels;
   }
 
-  /** Those beyond are null. */
+  /** Rows beyond the limit are counted and replaced by null. */
   *atMost<Row extends object>(kind: string, rows: Iterable<Row | null>): Generator<Row | null> {
     let count = 0;
     for (const row of rows) {

@@ -1,4 +1,4 @@
-// Metrics of the server as a whole. Most are the numbers of /varz and /subsz, under the names that the exporter makes of them.
+// Produces the server-wide metrics. Most are the numbers of /varz and /subsz, named as the Prometheus NATS exporter names them.
 
 import { goJson } from "../../base/go-json.ts";
 import { bigNanosPerMilli, nanosPerSecond } from "../../base/time-units.ts";
@@ -9,7 +9,7 @@ import { type Column, labelled } from "./exposition.ts";
 import type { Scrape } from "./scrape.ts";
 
 const unnameable = /\W/;
-/** Texts that are worth a label. */
+/** String fields that are exported as labels. */
 const labelKeys: ReadonlySet<string> = new Set([
   ...["server_id", "server_name", "version", "domain", "leader", "name"],
 ]);
@@ -64,7 +64,7 @@ function* healthMetrics({ view, core, exposition, serverLabel }: Scrape): Genera
   yield* exposition.numbers([named], `${serverLabel},${labelled({ value: status })}`);
 }
 
-/** Under the names that every collector knows. */
+/** Uses the standard Prometheus process metric names. */
 function* processMetrics({ view, exposition, serverLabel }: Scrape): Generator<string> {
   const { cpuSeconds, residentBytes } = view.process();
   const columns: readonly Column<void>[] = [
@@ -88,7 +88,7 @@ function* processMetrics({ view, exposition, serverLabel }: Scrape): Generator<s
   yield* exposition.numbers(columns, serverLabel);
 }
 
-/** Its numbers, and the texts that are worth it as a label, by the way to them. */
+/** Exports an endpoint's numbers, and the strings in `labelKeys` as labels, each named after its JSON path. */
 function* pageMetrics(
   { exposition, serverLabel }: Scrape,
   prefix: string,
@@ -115,7 +115,7 @@ function* flattened(
   }
   for (const [key, member] of Object.entries(value)) {
     const name = `${prefix}_${key}`.replaceAll("/", "_").replace(/_{2,}/g, "_").replace(/_$/, "");
-    // What users wrote there are no names of metrics.
+    // Keys chosen by users must not become metric names.
     if (key === "metadata" || unnameable.test(name)) {
       continue;
     }

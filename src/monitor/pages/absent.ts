@@ -1,6 +1,6 @@
-// The pages of features that are not built: what a server shows that has them switched off. Tools poll these too.
+// Provides empty responses for endpoints of features that Midge does not have, because tools poll them anyway.
 
-/** Nothing is queued between modules here. */
+/** Midge has no internal queues between modules. */
 export function ipqueuesz(): object {
   return {};
 }

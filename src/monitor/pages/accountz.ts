@@ -1,4 +1,4 @@
-// /accountz: the accounts by name, and one account in detail: what it offers, takes and maps.
+// Renders /accountz: the list of accounts, or the details of one account with its exports, imports and mappings.
 
 import type { ServiceExport, StreamExport } from "../../accounts/exports.ts";
 import type { ImportsAndExports, ServiceImport, StreamImport } from "../../accounts/imports.ts";
@@ -18,10 +18,10 @@ import { withSystemExports } from "./system-exports.ts";
 
 const wholeWeight = 100;
 
-/** The words for how a service answers. */
+/** The names of service response types in the JSON. */
 const responseTypes = { single: "Singleton", stream: "Streamed", chunked: "Chunked" } as const;
 
-/** `account` "" asks for the list. */
+/** An `account` of "" returns the list. */
 export function accountz(view: ServerView, account: string): PageResult {
   const head = {
     server_id: view.identity().id,
@@ -146,7 +146,7 @@ function mappingsBody(mappings: readonly MappingOptions[]): Record<string, reado
   return body;
 }
 
-/** Lightest first, each with the weight of those before it; what is missing to the whole keeps the subject. */
+/** Lists destinations by ascending weight, with cumulative weights. Any remainder up to 100 maps to the original subject. */
 function choicesBody(
   source: string,
   members: readonly MappingDestination[],

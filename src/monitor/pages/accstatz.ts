@@ -1,4 +1,4 @@
-// /accstatz: what each account has now: connections, subscriptions, messages.
+// Renders /accstatz: each account's connections, subscriptions and message counts.
 
 import { goTime } from "../../base/go-time.ts";
 import { GradualList } from "../../base/gradual-json.ts";
@@ -7,9 +7,9 @@ import type { AccountTraffic } from "../../system/server-stats.ts";
 import type { ServerView } from "../server-view.ts";
 
 export interface AccstatzOptions {
-  /** Empty is every account. */
+  /** Empty selects all accounts. */
   readonly accounts: readonly string[];
-  /** Also those without a connection. */
+  /** Include accounts without connections. */
   readonly includesUnused: boolean;
 }
 
@@ -31,7 +31,7 @@ export function accstatz(view: ServerView, options: AccstatzOptions): AccstatzPa
   };
 }
 
-/** Whether the page would tell of any. */
+/** Whether the response would list any account. */
 export function hasAccstatz(view: ServerView, options: AccstatzOptions): boolean {
   return namesOf(view, options).some((name) => {
     const traffic = view.accountTraffic(name);

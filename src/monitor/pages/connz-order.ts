@@ -1,11 +1,11 @@
-// The orders in which connections can be listed. Equal ones are listed oldest first.
+// Defines the sort orders of /connz. Ties are listed oldest first.
 
 import type {
   ClosedConnectionRecord,
   ConnectionRecord,
 } from "../../broker/connection/connection-record.ts";
 
-/** An open connection, or a closed one with its end. */
+/** An open or a closed connection. */
 export type Listed = ConnectionRecord | ClosedConnectionRecord;
 
 export type Compare = (first: Listed, second: Listed) => number;
@@ -50,7 +50,7 @@ const orders: ReadonlyMap<string, OrderAt> = new Map([
   ["rtt", always(falling((one) => one.rttNanos))],
 ]);
 
-/** Whether only closed connections have this order. */
+/** Whether this sort order applies only to closed connections. */
 export function isOfClosed(order: string): boolean {
   return order === "stop" || order === "reason";
 }
@@ -59,7 +59,7 @@ export function isOrder(order: string): boolean {
   return orders.has(order);
 }
 
-/** Any other word leaves connections as they are. */
+/** An unknown sort order leaves the connections unsorted. */
 export function compareBy(order: string, nowNanos: bigint): Compare {
   return orders.get(order)?.(nowNanos) ?? ((): number => 0);
 }

@@ -1,4 +1,4 @@
-// /connz: connections, open and closed, filtered, ordered and page by page.
+// Renders /connz: open and closed connections, filtered, sorted and paginated.
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
 import { readableText } from "../../base/byte-text.ts";
@@ -30,13 +30,13 @@ export type SubscriptionListing = "none" | "names" | "detail";
 export type ConnectionState = "open" | "closed" | "any";
 
 export interface ConnzOptions {
-  /** "" is by connection id. */
+  /** "" sorts by connection id. */
   readonly sort: string;
   readonly auth: boolean;
   readonly subscriptions: SubscriptionListing;
   readonly offset: number;
   readonly limit: number;
-  /** 0 is every connection. */
+  /** 0 selects all connections. */
   readonly connectionId: number;
   readonly mqttClient: string;
   readonly state: ConnectionState;
@@ -58,7 +58,7 @@ export function connz(view: ServerView, options: ConnzOptions): PageResult {
   return accepted(new GradualValue(() => pageOf(view, options, now, window)));
 }
 
-/** There may be so many that others must have a turn in between. */
+/** Yields regularly, because there may be too many connections to scan in one turn. */
 function* pageOf(
   view: ServerView,
   options: ConnzOptions,
@@ -67,7 +67,7 @@ function* pageOf(
 ): Gradual<object> {
   const order = options.sort === "" ? defaultOrder : options.sort;
   const first = new FirstInOrder(compareBy(order, now), offset + limit);
-  /** All that were asked for, on whatever page. */
+  /** Number of matching connections across all pages. */
   let total = 0;
   let looked = 0;
   for (const connection of ofState(view, options.state)) {
@@ -241,7 +241,7 @@ export function subscriptionLists(
   };
 }
 
-/** One connection may have a million: such a list is written in many turns. */
+/** One connection may have a million subscriptions, so a long list is written over many turns. */
 function formatList<Item>(
   list: Iterable<Item>,
   isLong: boolean,

@@ -1,4 +1,4 @@
-// /debug/vars: the process as Go programs show theirs. Of the memory figures those are shown that have a meaning here.
+// Renders /debug/vars in the format of Go's expvar. Only the memory fields that are meaningful for Midge are included.
 
 import { goJson } from "../../base/go-json.ts";
 import type { ServerView } from "../server-view.ts";
@@ -16,7 +16,7 @@ export function expvars(view: ServerView): Expvars {
   };
 }
 
-/** One variable per line, by name. */
+/** One variable per line, sorted by name. */
 export function expvarText(view: ServerView): string {
   const { cmdline, memstats } = expvars(view);
   return `{\n"cmdline": ${goJson(cmdline)},\n"memstats": ${goJson(memstats)}\n}\n`;

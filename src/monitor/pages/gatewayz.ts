@@ -1,4 +1,4 @@
-// /gatewayz: the connections to other clusters, in both directions, and what each account wants there.
+// Renders /gatewayz: the inbound and outbound connections to other clusters, and each account's interest there.
 
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
@@ -6,14 +6,16 @@ import { goDuration, goTime, goUptime } from "../../base/go-time.ts";
 import type { AccountInterest, GatewayRecord, ServerView } from "../server-view.ts";
 import { connectionStats, type SubscriptionListing, subscriptionBody } from "./connz.ts";
 
-/** Servers send no more than is wanted, from the start; tools know this mode, and when it once began. */
+/**
+ * Gateways are always in interest-only mode. Tools expect this mode's name, and the threshold at which it used to be switched on.
+ */
 const interestMode = { interest_mode: "Interest-Only", interest_only_threshold: 1000 };
 
 export interface GatewayzOptions {
-  /** "" is every cluster. */
+  /** "" selects all clusters. */
   readonly cluster: string;
   readonly showsAccounts: boolean;
-  /** "" is every account. */
+  /** "" selects all accounts. */
   readonly account: string;
   readonly subscriptions: SubscriptionListing;
 }

@@ -1,4 +1,4 @@
-// /healthz: whether the server serves, and whether streams and consumers are there and take what they are given.
+// Renders /healthz: whether the server accepts clients, and whether its streams and consumers are available and writable.
 
 import { globalAccountName } from "../../accounts/account-registry.ts";
 import type { LeafnodeRemote } from "../../config/options/leafnode-options.ts";
@@ -19,15 +19,15 @@ export interface HealthzOptions {
   readonly stream: string;
   readonly consumer: string;
   readonly hasDetails: boolean;
-  /** Only that JetStream is on. */
+  /** Check only that JetStream is enabled. */
   readonly isEnabledOnly: boolean;
-  /** Nothing of JetStream. */
+  /** Skip all JetStream checks. */
   readonly isServerOnly: boolean;
-  /** Of the cluster only whether it has a leader that this server knows. */
+  /** In a cluster, check only the meta group, not streams and consumers. */
   readonly isMetaOnly: boolean;
-  /** A leaf node is linked to all its hubs. */
+  /** Require a leaf node to be connected to all its hubs. */
   readonly needsHubs: boolean;
-  /** The JWT of at least one operator has not run out. */
+  /** Require at least one operator JWT that has not expired. */
   readonly needsOperator: boolean;
 }
 
@@ -44,7 +44,7 @@ export interface HealthBody {
   readonly warnings?: readonly object[];
 }
 
-/** What is not well, and whose. */
+/** A failed check, and the account, stream or consumer that it concerns. */
 interface Problem {
   readonly type: string;
   readonly account?: string;
@@ -106,14 +106,14 @@ function localHealth(view: ServerView, options: HealthzOptions): Health {
   return options.isServerOnly ? well : jetStreamHealth(view, options);
 }
 
-/** Without names, passwords and files: anybody may read it. */
+/** Omits user names, passwords and file paths, because /healthz may be public. */
 function missedHub({ account, urls }: LeafnodeRemote): Problem {
   const shown = urls.map((url) => JSON.stringify(`${url.scheme}://${hostAndPort(url)}`)).join(" ");
   const whose = `account ${JSON.stringify(account ?? globalAccountName)} (urls=[${shown}])`;
   return { type: "CONNECTION", error: `leafnode remote for ${whose} is not connected` };
 }
 
-/** Until everything is found again nobody is served. */
+/** No clients are served until JetStream recovery is complete. */
 function recoveryOf(view: ServerView, options: HealthzOptions): Health | null {
   const jetStream = view.jetStream();
   return jetStream === null || jetStream.isRecovered
@@ -198,7 +198,7 @@ function* offlineConsumers(jetStream: JetStreamView, options: HealthzOptions): I
   }
 }
 
-/** What was asked about by name is not there. */
+/** Reports an account, stream or consumer that the request names but that does not exist. */
 function absenceOf(jetStream: JetStreamView, options: HealthzOptions): Problem | null {
   const { account, stream, consumer } = options;
   if (account === "") {
@@ -257,7 +257,7 @@ function failedAsset({ account, stream, consumer, reason, isOfName }: AssetFailu
 }
 
 function* problemsOfAccount(account: ApiAccount, only: string): Iterable<Problem> {
-  // There may be very many, nearly all of them well: no more is looked at than that.
+  // There may be very many streams, nearly all healthy, so only `offlineReason` is read for those.
   for (const one of account.streams()) {
     const { offlineReason } = one;
     const stream = offlineReason === "" ? "" : one.access.name;
@@ -273,7 +273,7 @@ function missing(what: string, checked: string): string {
   return `${JSON.stringify(what)} must not be empty when checking ${checked} health`;
 }
 
-/** Without details only the first trouble is told. */
+/** Without `details`, only the first problem is reported. */
 function unhealthy(
   options: HealthzOptions,
   code: number,

@@ -1,4 +1,4 @@
-// /jsz: JetStream as a whole, and by account, stream and consumer as far as is asked for.
+// Renders /jsz: JetStream totals and, on request, the details of accounts, streams and consumers.
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -21,12 +21,12 @@ import type { JetStreamView, ServerView } from "../server-view.ts";
 import type { PageResult } from "./page-result.ts";
 import { cut, windowOf } from "./window.ts";
 
-/** How no limit looks as a number without a sign. */
+/** "No limit" (-1) as an unsigned 64-bit number. */
 const unlimited = 2n ** 64n - 1n;
 const scanBatchSize = 100;
 
 export interface JszOptions {
-  /** "" is all. */
+  /** "" selects all accounts. */
   readonly account: string;
   readonly accounts: boolean;
   readonly streams: boolean;
@@ -40,7 +40,7 @@ export interface JszOptions {
   readonly streamLeaderOnly: boolean;
 }
 
-/** A server alone decides for itself. */
+/** Whether this server is the meta leader. A standalone server counts as one. */
 export function leadsAll(jetStream: JetStreamView | null): boolean {
   return jetStream !== null && (jetStream.context.cluster?.status.isLeading ?? true);
 }
@@ -73,7 +73,7 @@ export function jsz(view: ServerView, options: JszOptions): PageResult {
   );
 }
 
-/** One account alone, for requests about it. */
+/** Renders a single account, for system requests about that account. */
 export function jszOfAccount(view: ServerView, options: JszOptions): PageResult {
   const jetStream = view.jetStream();
   if (jetStream === null) {
@@ -113,7 +113,7 @@ function head(view: ServerView): object {
   return { server_id: view.identity().id, now: goTime(view.nowNanos()) };
 }
 
-/** A server of its own leads everything it has. */
+/** A standalone server is the leader of all its streams. */
 function isLocalLeader({ context }: JetStreamView, { access }: ApiStream): boolean {
   return context.cluster?.status.leads(access.account, access.name) ?? true;
 }
@@ -199,7 +199,7 @@ function accountBody(
   };
 }
 
-/** By name. */
+/** Sorted by name. */
 function* details(
   streams: readonly ApiStream[],
   body: (stream: ApiStream) => object,

@@ -1,4 +1,4 @@
-// /leafz: the links to leaf nodes, and to the hubs of this server.
+// Renders /leafz: this server's connections to leaf nodes and to its hubs.
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime } from "../../base/go-time.ts";
@@ -7,7 +7,7 @@ import { type SubscriptionListing, subscriptionLists } from "./connz.ts";
 
 export interface LeafzOptions {
   readonly subscriptions: SubscriptionListing;
-  /** "" is every account. */
+  /** "" selects all accounts. */
   readonly account: string;
 }
 

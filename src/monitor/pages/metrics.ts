@@ -1,4 +1,4 @@
-// /metrics: the server for collectors, made while it is sent.
+// Renders /metrics for Prometheus-compatible collectors. The response is generated while it is being sent.
 
 import type { HistogramView } from "../../base/histogram.ts";
 import type { HttpResponse } from "../../ports/http.ts";
@@ -10,7 +10,7 @@ import { serverMetrics } from "../metrics/server-metrics.ts";
 import type { ServerView } from "../server-view.ts";
 import type { RequestCounts } from "./varz.ts";
 
-/** What only the port knows. */
+/** The inputs that come from the monitoring port rather than from the ServerView. */
 export interface MetricsRequest {
   readonly requests: RequestCounts;
   readonly loopDelays: HistogramView | null;

@@ -1,6 +1,6 @@
-// What a page comes to: an object to show, or why there is none.
+// Defines the result of rendering a monitoring endpoint: an object or an error.
 
 import type { Result } from "../../base/result.ts";
 
-/** The refusal is the text for whoever asked. */
+/** The refusal is the error message for the requester. */
 export type PageResult = Result<object, string>;

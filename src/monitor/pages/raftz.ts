@@ -1,11 +1,11 @@
-// /raftz: the groups in which this server decides with others.
+// Renders /raftz: the Raft groups that this server is a member of.
 
 import { sortedMap } from "../../base/go-json.ts";
 import type { ServerView } from "../server-view.ts";
 
 export const noRaftNodes = "No Raft nodes registered";
 
-/** By account, then by name; "" is any group, and the system account. Null: the server is alone. */
+/** Keyed by account, then by group name. "" selects the system account, or all groups. Returns null on a standalone server. */
 export function raftz(view: ServerView, account: string, group: string): object | null {
   const cluster = view.jetStream()?.context.cluster ?? null;
   const owner = account === "" ? (view.systemAccount() ?? "") : account;

@@ -1,4 +1,4 @@
-// The index page: links to the others, and to what explains them.
+// Renders the index page, with links to the monitoring endpoints and their documentation.
 
 import type { ServerView } from "../server-view.ts";
 
@@ -23,7 +23,7 @@ const style =
   "body{font-family:system-ui,sans-serif;margin:2rem}a{display:block;margin:.4rem;color:#223}" +
   "code{color:#999;font-size:12px}";
 
-/** Relative, so that links hold behind a proxy: a browser resolves them against the parent of `basePath`. */
+/** Links are relative so that they work behind a proxy. A browser resolves them against the parent of `basePath`. */
 export function wayFromRoot(basePath: string): string {
   const directory = basePath.slice(basePath.lastIndexOf("/") + 1);
   return directory === "" ? "." : `./${directory}`;

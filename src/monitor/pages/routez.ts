@@ -1,4 +1,4 @@
-// /routez: the connections to the other servers of the cluster.
+// Renders /routez: the connections to the other servers of the cluster.
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { goDuration, goTime, goUptime } from "../../base/go-time.ts";

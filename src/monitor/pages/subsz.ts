@@ -1,4 +1,4 @@
-// /subsz: the interest graph, and the subscriptions in it.
+// Renders /subsz: statistics of the interest graph and, on request, its subscriptions.
 
 import { byteTextOf } from "../../base/byte-text.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -16,9 +16,9 @@ export interface SubszOptions {
   readonly subscriptions: boolean;
   readonly offset: number;
   readonly limit: number;
-  /** "" is every account. */
+  /** "" selects all accounts. */
   readonly account: string;
-  /** Only subscriptions that a message on this subject would reach; "" is all. */
+  /** List only the subscriptions that match this subject; "" lists all. */
   readonly test: string;
 }
 
@@ -55,11 +55,11 @@ function* pageOf(view: ServerView, options: SubszOptions, window: Window): Gradu
 
 interface Found {
   readonly total: number;
-  /** At least as many as are wanted, where there are as many. */
+  /** At least as many as were requested, if that many exist. */
   readonly list: readonly InterestStats[];
 }
 
-/** Without a test subject no more is gathered than is shown: there may be millions. */
+/** Without a test subject, collects only as many as the page needs, because there may be millions. */
 function* subscriptionsFound(
   view: ServerView,
   accounts: readonly string[],
@@ -85,7 +85,7 @@ function* subscriptionsFound(
   return { total, list };
 }
 
-/** Of some accounts no more than the number is known: the other figures are kept for the whole graph. */
+/** Only the subscription count is available per account; the other statistics are kept for the whole graph. */
 function statsOf(view: ServerView, accounts: readonly string[]): SublistStats {
   const counts = accounts.map((name) => view.accountTraffic(name)?.subscriptions ?? 0);
   return { ...noStats, subscriptions: counts.reduce((sum, count) => sum + count, 0) };

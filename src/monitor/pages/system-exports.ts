@@ -1,5 +1,4 @@
-// What stands beside an account's own trade: what every account may ask the system account without importing it, and
-// what the system account offers for that.
+// Adds the implicit system imports and exports to an account's configured ones, for display in /accountz.
 
 import type { ServiceExport } from "../../accounts/exports.ts";
 import type { ImportsAndExports, ServiceImport } from "../../accounts/imports.ts";
@@ -13,8 +12,8 @@ import {
 const thresholdMillis = 120_000;
 
 /**
- * JetStream serves each account in that account, and needs no import. Tools look for the one that others have, of all
- * accounts as soon as the server has JetStream.
+ * Midge serves the JetStream API inside each account and needs no import. Tools expect the one that nats-server has, so it is
+ * shown for all accounts whenever JetStream is enabled.
  */
 const jetStreamApi = "$JS.API.>";
 const jetStreamExport: SystemExport = {

@@ -1,4 +1,4 @@
-// What /varz shows of links between servers: how they are configured, without what is secret.
+// Renders the cluster, gateway and leaf node configuration in /varz, without secrets.
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { millisPerSecond, nanosPerMilli } from "../../base/time-units.ts";

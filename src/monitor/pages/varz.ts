@@ -1,5 +1,4 @@
-// /varz: the server in general. Numbers of features that are not built are shown as of a server that has them switched
-// off.
+// Renders /varz: general server information. Features that Midge does not implement are shown as disabled.
 
 import { omitEmpty, sortedMap } from "../../base/go-json.ts";
 import { goTime, goUptime } from "../../base/go-time.ts";
@@ -13,7 +12,7 @@ import { formatStats } from "../format-stats.ts";
 import type { ServerView } from "../server-view.ts";
 import { clusterJson, gatewayJson, leafnodesJson } from "./varz-links.ts";
 
-/** How often each page was asked for over HTTP, by its path. */
+/** Number of HTTP requests for each endpoint, by path. */
 export type RequestCounts = Readonly<Record<string, number>>;
 
 export function varz(view: ServerView, requests: RequestCounts): object {
@@ -146,7 +145,7 @@ function configured(view: ServerView, requests: RequestCounts): object {
   };
 }
 
-/** Of the certificate shown first. */
+/** The expiry time of the listener's first certificate. */
 function expiry(view: ServerView, listener: "clients" | "websockets"): string | undefined {
   const millis = view.certificateExpiryMillis(listener);
   return millis === null ? undefined : goTime(BigInt(millis) * BigInt(nanosPerMilli));

@@ -1,4 +1,4 @@
-// Which part of a long list a page shows.
+// Implements offset and limit pagination for the monitoring endpoints.
 
 const defaultLimit = 1024;
 
@@ -7,7 +7,7 @@ export interface Window {
   readonly limit: number;
 }
 
-/** Nothing and less than nothing stand for the defaults. */
+/** Zero and negative values select the defaults. */
 export function windowOf(offset: number, limit: number): Window {
   return { offset: Math.max(offset, 0), limit: limit <= 0 ? defaultLimit : limit };
 }
