@@ -1,4 +1,4 @@
-// Requests about an account as a whole: what it uses, and, from the system account, that all of it goes.
+// Handles requests about a whole account: reporting its usage and, for the system account, purging all of its streams.
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -26,13 +26,13 @@ export function accountInfo(call: ApiCall): void {
   call.answer({
     ...usageJson(usage),
     domain: omitEmpty(context.domain),
-    // This very request is no longer in flight when the answer is read.
+    // This request is excluded, because it is no longer in flight when the client reads the reply.
     api: { level: context.apiLevel, total, errors, inflight: omitEmpty(inflight - 1) },
     tiers: tiersJson(usage),
   });
 }
 
-/** `ACCOUNT.PURGE.<account>`, by the system account: all its streams are deleted. */
+/** `ACCOUNT.PURGE.<account>`, from the system account: deletes all streams of the account. */
 export function purgeAccount(call: ApiCall): void {
   const { catalog } = call.context;
   const name = call.token(2);
@@ -68,7 +68,7 @@ function purgeNotice(account: string, streams: number, isThere: boolean): string
   return `Purge request for account ${account} (streams: ${streams}, hasAccount: ${isThere})`;
 }
 
-/** Undefined where limits are those of the account. */
+/** Returns undefined if the account's limits are not tiered. */
 function tiersJson(usage: AccountUsage): object | undefined {
   const { tiers } = usage.limits;
   if (tiers === undefined) {
@@ -86,7 +86,7 @@ function tiersJson(usage: AccountUsage): object | undefined {
     const without = others.map(([name, used]) => [name, usageJson({ ...used, limits: nothing })]);
     return Object.fromEntries([...shown, ...without]);
   }
-  // Streams stay when a token takes their tier away.
+  // Existing streams remain when a new account JWT removes their tier.
   return tiers[tierHere] === undefined && usage.streams > 0
     ? { ...Object.fromEntries(shown), [tierHere]: usageJson({ ...usage, limits: nothing }) }
     : Object.fromEntries(shown);

@@ -1,4 +1,4 @@
-// One API request while it is executed: its content, its client, and its single reply, which is counted and audited.
+// Represents one API request while it is executed: its content, its client, and its single reply, which is counted and audited.
 
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -19,20 +19,20 @@ export const auditSubject = "$JS.EVENT.ADVISORY.API";
 const auditType = "io.nats.jetstream.advisory.v1.api_audit";
 const requiredLevelHeader = "Nats-Required-Api-Level";
 const responsePrefix = "io.nats.jetstream.api.v1.";
-/** A client that meets an asset out of order asks again at once: it is made to wait. */
+/** Errors about an offline stream or consumer are delayed by this long, because clients retry them at once. */
 const offlineDelayMillis = 500;
 const offlineCodes: readonly number[] = [
   apiErrors.streamOffline.errCode,
   apiErrors.streamOfflineReason("").errCode,
 ];
 
-/** What the answers of one kind of request have in common. */
+/** What all replies to one kind of request have in common. */
 export interface AnswerForm {
-  /** "stream_create" and the like. */
+  /** The reply type, for example "stream_create". */
   readonly type: string;
-  /** Fields that stand in a refusal too, since they are never left out. */
+  /** Fields that error replies carry too, because they are never omitted. */
   readonly always?: Readonly<Record<string, unknown>>;
-  /** Advisories of its own name who asked. */
+  /** The request publishes its own advisories, which name the client. */
   readonly isAnnounced?: boolean;
 }
 
@@ -40,9 +40,9 @@ export class ApiCall {
   readonly context: ApiContext;
   readonly account: ApiAccount;
   readonly subject: string;
-  /** Of the subject, behind "API". */
+  /** The subject's tokens after "API". */
   readonly tokens: readonly string[];
-  /** The body. */
+  /** The request body. */
   readonly text: string;
   readonly #form: AnswerForm;
   readonly #operation: ApiOperation;
@@ -76,13 +76,13 @@ export class ApiCall {
     this.#countInflight(1);
   }
 
-  // --- what was asked
+  // --- the request
 
   token(index: number): string {
     return this.tokens[index] ?? "";
   }
 
-  /** Null: it is not there. */
+  /** Returns null if the request has no such header. */
   header(key: string): string | null {
     const { headers } = this.#operation;
     return headers === ""
@@ -93,7 +93,7 @@ export class ApiCall {
         );
   }
 
-  /** Nothing, or an object without fields. */
+  /** Whether the body is empty or an object without fields. */
   get isEmpty(): boolean {
     if (this.text === "" || this.text === "{}") {
       return true;
@@ -102,12 +102,12 @@ export class ApiCall {
     return value instanceof Map && value.size === 0;
   }
 
-  /** Where a body is optional, one that is no object or array says nothing. */
+  /** Whether the body starts like a JSON object or array. An optional body that does not is ignored. */
   get hasJson(): boolean {
     return /^[ \t\r\n]*[{[]/.test(this.text);
   }
 
-  /** Null: it was refused. */
+  /** Decodes the body. If it is invalid, replies with an error and returns null. */
   decode<T>(kind: Kind<T>): T | null {
     const decoded = decodeRequest(this.text, kind, this.context);
     if (decoded.ok) {
@@ -117,12 +117,12 @@ export class ApiCall {
     return null;
   }
 
-  /** The same where the body is optional: zeros stand for none. */
+  /** Like `decode` for an optional body, whose absence yields zero values. */
   decodeOptional<T>(kind: Kind<T>): T | null {
     return this.hasJson ? this.decode(kind) : kind.zero;
   }
 
-  /** False: it was refused, for the level it requires or since the account has no JetStream. */
+  /** Replies with an error and returns false if the request needs a higher API level or the account has no JetStream. */
   isServed(): boolean {
     const level = this.header(requiredLevelHeader);
     if (level !== null && !this.#isLevelMet(level)) {
@@ -140,7 +140,7 @@ export class ApiCall {
     return /^[+-]?\d+$/.test(level) && Number(level) <= this.context.apiLevel;
   }
 
-  /** Null: it was refused. */
+  /** Finds the stream. If it is missing or offline, replies with an error and returns null. */
   stream(name: string): ApiStream | null {
     const stream = this.context.catalog.find(this.account, name);
     if (stream === null) {
@@ -154,20 +154,20 @@ export class ApiCall {
     return stream;
   }
 
-  /** Who asked; null when nobody wanted to know. */
+  /** The requesting client; null if nothing needed that information when the request was accepted. */
   get client(): ClientInfo | null {
     const { client } = this.#operation;
     return client && { ...client, alts: undefined };
   }
 
-  /** Of whoever asked by way of another server, or of this one in a cluster: his own, then the others, the nearest first. */
+  /** For a request relayed through the system account: the client's own cluster, then the others, the nearest first. */
   get nearClusters(): readonly string[] {
     const { client, isRelayed } = this.#operation;
     const { cluster = "", alts = [] } = (isRelayed ? client : null) ?? {};
     return [cluster, ...alts].filter((name) => name !== "");
   }
 
-  // --- the answer
+  // --- the reply
 
   get isEnded(): boolean {
     return this.#isAnswered;
@@ -198,7 +198,7 @@ export class ApiCall {
     this.#send({ type: this.#type, ...fields }, false, headers);
   }
 
-  /** As answer, with lists whose members are made over several turns. */
+  /** Like `answer`, for replies with lists whose items are encoded over several turns. */
   *answerGradually(fields: Readonly<Record<string, unknown>>): Gradual<void> {
     let json = "";
     for (const piece of jsonPieces({ type: this.#type, ...fields })) {
@@ -208,7 +208,7 @@ export class ApiCall {
     this.#sendText(json, false);
   }
 
-  /** An answer that pages and audits do not count. */
+  /** Sends a reply that is neither counted in the API statistics nor audited. */
   answerUncounted(fields: Readonly<Record<string, unknown>>): void {
     if (this.#leave()) {
       this.onAnswered();
@@ -229,7 +229,7 @@ export class ApiCall {
     this.#send(response, true, headers);
   }
 
-  /** The details of an exception that a reader contained are for the log, not for the client. */
+  /** The details of an exception caught during decoding go to the log, not to the client. */
   #reported(error: ApiError): ApiError {
     if (!isContainedError(error.description)) {
       return error;
@@ -280,7 +280,7 @@ export class ApiCall {
     this.#audit(json);
   }
 
-  /** Only of accounts that have JetStream. */
+  /** Called only for accounts that have JetStream enabled. */
   #count(isError: boolean): void {
     for (const counts of [this.context.counts, this.account.counts]) {
       counts.total += 1;
@@ -293,7 +293,7 @@ export class ApiCall {
     this.account.counts.inflight += change;
   }
 
-  /** False: it was answered before. */
+  /** Marks the call as ended. Returns false if it had already ended. */
   #leave(): boolean {
     if (this.#isAnswered) {
       return false;

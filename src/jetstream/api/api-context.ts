@@ -1,8 +1,8 @@
-// What the API asks of those who run JetStream: accounts, their streams and consumers, and the server's own facts. The
-// engine implements it; the API knows no store, no tenancy, no disk.
+// Declares what the API handlers need from the engine: accounts, their streams and consumers, and the server's settings. The API
+// itself has no access to the disk.
 //
-// Nothing here throws for what a client sent. Whatever ends in `onDone` may call it at once or later, once, when what
-// was asked for is durable; a refusal changes nothing.
+// No method here throws on bad client input. Every `onDone` is called once, at once or later, when the change is durable. A
+// rejected request changes nothing.
 
 import type { TurnWork } from "../../base/turn-work.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
@@ -24,43 +24,46 @@ import type { StreamRestore } from "./backup/stream-restore.ts";
 import type { ClusterStatus } from "./cluster-status.ts";
 import type { OnChange, StreamCatalog } from "./stream-catalog.ts";
 
-/** Settings and facts of the server, as they count when they are asked for (a reload may change some). */
+/** The server's identity and current settings. A reload may change some of them. */
 export interface ApiContext {
   readonly serverName: string;
   readonly serverId: string;
-  /** What `_nats.ver` in the metadata of assets says. */
+  /** The version reported as `_nats.ver` in the metadata of streams and consumers. */
   readonly version: string;
   readonly apiLevel: number;
-  /** "" is none. */
+  /** "" means no domain. */
   readonly domain: string;
-  /** `jetstream{strict}`: unknown fields are refused. */
+  /** `jetstream{strict}`: whether unknown fields are rejected. */
   readonly isStrict: boolean;
   readonly requestQueueLimit: number;
   readonly infoQueueLimit: number;
   readonly clock: Clock;
   readonly timers: Timers;
-  /** The share of a turn that all requests have together. */
+  /** The time budget per turn that all requests share. */
   readonly work: TurnWork;
   readonly log: Log;
   readonly catalog: StreamCatalog;
   /** For monitoring; null on a standalone server. */
   readonly cluster?: { readonly status: ClusterStatus } | null;
-  /** All accounts of the server together. */
+  /** The totals of all accounts on this server. */
   readonly counts: ApiCounts;
-  /** For the advisory of dropped requests, in the system account. */
+  /** The system account's client, used for example for the advisory about dropped requests. */
   readonly systemClient: AccountClient;
   readonly watch: ApiWatch;
-  /** Of a name, a few letters and digits. */
+  /** Returns a short hash of the name, in letters and digits. */
   hashOf(name: string): string;
   /** A new unique id of 22 letters and digits, for advisories and the names of ephemeral consumers. */
   newId(): string;
-  /** Also one whose JetStream is off. Null: there is no such account. */
+  /** Also finds an account whose JetStream is disabled. Returns null if there is no such account. */
   account(name: string): ApiAccount | null;
-  /** One that another server knows may be there when this resolves; it never rejects. Null: there is nobody to ask. */
+  /**
+   * Fetches an account that is not loaded. It may exist once the promise resolves, which never rejects. Returns null if there is
+   * no resolver to ask.
+   */
   readonly fetchAccount?: (name: string) => Promise<unknown> | null;
   /** Calls back when the named server has processed everything that was sent to it before. May never call back. */
   readonly flushLinksTo?: ((serverName: string, onFlushed: () => void) => void) | undefined;
-  /** Who sent it, for the audit; null when that cannot be told. */
+  /** The client that sent the message, for the audit advisory; null if it cannot be determined. */
   requester(message: Pick<PassingMessage, "origin">, account: string): ClientInfo | null;
 }
 
@@ -72,26 +75,28 @@ export interface ApiAccount {
   readonly isEnabled: boolean;
   readonly counts: ApiCounts;
   usage(): AccountUsage;
-  /** The part of it that is known however many streams there are. */
+  /** The byte totals of `usage`, which are available without iterating over the streams. */
   bytesUsed(): AccountBytes;
   stream(name: string): ApiStream | null;
-  /** Who stores what is published on this subject, found without a look at the others. */
+  /** Looks up, in an index, the stream that stores messages published on this subject. */
   streamOn?(subject: string): ApiStream | null;
   /** In any order. */
   streams(): Iterable<ApiStream>;
   /**
-   * The configuration as it was asked for: zeros and "" where nothing was said. Checks it, fills in the defaults,
-   * checks the limits of account and server, and that the subjects are free. The same configuration again gives the
-   * stream that is there; another one under the same name is refused with 10058.
+   * `config` is as requested, with zeros and "" for omitted fields. Validates it, fills in the defaults, and checks the account
+   * and server limits and that the subjects are free. Repeating an identical configuration returns the existing stream; a
+   * different one under the same name is rejected with error 10058.
    */
   createStream(config: StreamConfig, isPedantic: boolean, onDone: OnStream): void;
-  /** As createStream; what may not change is refused. */
+  /** Like createStream. Changes to immutable fields are rejected. */
   updateStream(config: StreamConfig, isPedantic: boolean, onDone: OnStream): void;
   deleteStream(name: string, onDone: OnApiDone): void;
-  /** A stream to be filled from a backup; checks what createStream checks. */
+  /** Prepares a stream to be filled from a backup, with the same checks as createStream. */
   restoreStream(config: StreamConfig, onReady: OnChange<StreamRestore>): void;
-  /** As createStream. `name` equals `durable` when that is given; with neither the consumer gets a random name of eight
-   * letters and digits, and its configuration keeps none. */
+  /**
+   * Like createStream. `name` equals `durable` if that is given. With neither, the consumer gets a random name of eight letters
+   * and digits, which is not recorded in its configuration.
+   */
   createConsumer(
     stream: ApiStream,
     config: ConsumerConfig,
@@ -99,7 +104,7 @@ export interface ApiAccount {
     isPedantic: boolean,
     onDone: OnConsumer,
   ): void;
-  /** Only `pauseUntilNanos` (and the metadata that follows from it) differs from what the consumer has. */
+  /** `config` differs from the consumer's only in `pauseUntilNanos` and the metadata derived from it. */
   pauseConsumer(
     stream: ApiStream,
     consumer: ApiConsumer,
@@ -109,39 +114,39 @@ export interface ApiAccount {
   deleteConsumer(stream: ApiStream, consumer: ApiConsumer, onDone: OnApiDone): void;
 }
 
-/** "" is create or update. */
+/** "" means create or update. */
 export type ConsumerAction = "" | "create" | "update";
 
-/** Null is done. */
+/** `failure` is null on success. */
 export type OnApiDone = (failure: ApiError | null) => void;
 export type OnStream = (failure: ApiError | null, stream: ApiStream | null) => void;
 export type OnConsumer = (failure: ApiError | null, consumer: ApiConsumer | null) => void;
 
 export interface ApiStream {
   readonly access: StreamAccess;
-  /** Why it takes no part (damaged, or of a higher API level); "" is online. */
+  /** Why the stream is offline (it is damaged, or needs a higher API level); "" if it is online. */
   readonly offlineReason: string;
-  /** Null is no mirror. */
+  /** Returns null if the stream is not a mirror. */
   mirrorStatus(): SourceStatus | null;
   sourceStatus(): readonly SourceStatus[];
-  /** All that is stored by now is durable, or never will be; at once when that is so already. */
+  /** Calls `onDone` once everything stored so far is durable or has failed; at once if that is already the case. */
   whenDurable(onDone: () => void): void;
-  /** Direct ones, which clients do not see, too. */
+  /** Also finds direct consumers, which clients do not see. */
   consumer(name: string): ApiConsumer | null;
-  /** Without direct ones; in any order. */
+  /** All consumers except direct ones, in any order. */
   consumers(): Iterable<ApiConsumer>;
-  /** Without direct ones. */
+  /** Excludes direct consumers. */
   readonly consumerCount: number;
 }
 
-/** How far a mirror or a source has come. */
+/** The progress of a mirror or source. */
 export interface SourceStatus {
   readonly name: string;
   readonly external: StreamSourceConfig["external"];
   readonly lag: number;
-  /** The origin's, of the last message that a source brought; 0 is none. */
+  /** The origin stream's sequence of the last message received from a source; 0 if there is none. */
   readonly sequence: number;
-  /** Since something was heard of it; null is never. */
+  /** The time since the last contact with the origin; null if there has been none. */
   readonly activeNanos: bigint | null;
   readonly error: ApiError | null;
   readonly filterSubject: string;
@@ -152,21 +157,21 @@ export interface ApiConsumer {
   readonly name: string;
   readonly config: ConsumerConfig;
   readonly createdNanos: bigint;
-  /** "" is online. */
+  /** "" if the consumer is online. */
   readonly offlineReason: string;
   status(): ConsumerStatus;
-  /** Its state as a backup holds it, up to this sequence of the stream. */
+  /** The consumer's state for a backup, up to this stream sequence. */
   backup(lastSequence: number): ConsumerBackup;
-  /** The client that is pinned to this group is so no longer; the advisory is the consumer's. False: no such group. */
+  /** Unpins the group's pinned client; the consumer publishes the advisory. Returns false if there is no such group. */
   unpin(group: string): boolean;
   /**
-   * Starts again: from this sequence of the stream, 0 is behind the ack floor. A text says why it cannot; a number is
-   * the sequence it starts from. onDone when it is durable.
+   * Restarts delivery from this stream sequence, or after the ack floor if it is 0. Once that is durable, `onDone` receives the
+   * sequence that delivery starts from; on failure it receives the reason.
    */
   reset(sequence: bigint, onDone: (failure: string | null, startsFrom: number) => void): void;
 }
 
-/** -1 is no limit. */
+/** -1 means no limit. */
 export interface AccountUsageLimits {
   readonly maxMemory: number;
   readonly maxStorage: number;
@@ -176,7 +181,7 @@ export interface AccountUsageLimits {
   readonly memoryMaxStreamBytes: number;
   readonly storageMaxStreamBytes: number;
   readonly maxBytesRequired: boolean;
-  /** Streams of one replica have the limits of "R1" and so on, and these are 0. */
+  /** Limits by tier: "R1" for streams with one replica, and so on. If set, the limits above are 0. */
   readonly tiers?: Readonly<Record<string, AccountUsageLimits>>;
 }
 
@@ -191,6 +196,6 @@ export interface AccountUsage extends AccountBytes {
   readonly reservedStorage: number;
   readonly streams: number;
   readonly consumers: number;
-  /** In a cluster, by the names of tiers. */
+  /** In a cluster, the usage by tier name. */
   readonly byTier?: ReadonlyMap<string, Omit<AccountUsage, "limits">>;
 }

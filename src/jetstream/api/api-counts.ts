@@ -1,10 +1,10 @@
-// How many API requests were answered, and how. Pages and answers read it.
+// Counts API requests, for the monitoring endpoints and the account information reply.
 
 export class ApiCounts {
-  /** Answered, refusals included. */
+  /** Requests that got a reply, including errors. */
   total = 0;
-  /** Refused. */
+  /** Requests that got an error reply. */
   errors = 0;
-  /** Taken and not yet answered. */
+  /** Requests that were accepted and have no reply yet. */
   inflight = 0;
 }

@@ -30,9 +30,9 @@ import type {
 import { type Serve, SlowRequests } from "./slow-requests.ts";
 
 /**
- * What the API listens to, behind "API.": as near to everything as patterns come that leave out pulls and direct reads.
- * Consumers and streams listen to those themselves, and where none does, clients are told that nobody responds. No two
- * may match the same subject: it would be served twice.
+ * The API's subscriptions, after "API.". They cover as much as wildcards can while leaving out pull requests and direct gets.
+ * Consumers and streams subscribe to those themselves, so that clients get "no responders" when none exists. No two patterns may
+ * match the same subject, or a request would be executed twice.
  */
 const consumerSubjects: readonly string[] = [
   "CONSUMER.*.*",
@@ -49,7 +49,7 @@ const ownSubjects: readonly string[] = [
   "ACCOUNT.*.>",
   ...consumerSubjects,
 ];
-/** Under the name of the domain only what is known by its first token is taken. */
+/** Under the domain prefix, only subjects with a known first token are accepted. */
 const domainSubjects: readonly string[] = [
   "INFO",
   "STREAM.>",
@@ -59,18 +59,18 @@ const domainSubjects: readonly string[] = [
   "CONSUMER.*",
   ...consumerSubjects,
 ];
-/** What a server without JetStream has the others of its cluster asked, by way of the system account. */
+/** The requests that a server without JetStream relays to the other servers of its cluster, through the system account. */
 export const relayedRequests: readonly string[] = ownSubjects.map(
   (subject) => `$JS.API.${subject}`,
 );
-/** The system account has no streams, and no consumers. */
+/** The system account has no streams or consumers, so the API can subscribe to everything there. */
 const systemSubjects: readonly string[] = [">"];
 const apiPrefix = "$JS.API.";
 /** Picks one server of a cluster for a request that its client's own server does not accept. */
 const acceptQueue = "_midge_api_";
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const domainQueue = "_midge_domain_";
-/** Written once for all accounts. */
+/** Built once and shared by all accounts. */
 const ownPatterns: readonly string[] = ownSubjects.map((subject) => apiPrefix + subject);
 const systemPatterns: readonly string[] = systemSubjects.map((subject) => apiPrefix + subject);
 
@@ -94,7 +94,7 @@ export class ApiRouter {
   readonly #open: Map<ApiAccount, readonly Disposable[]> = new Map();
   #waiting: Waiting[] = [];
   #waitingInfos: Waiting[] = [];
-  /** Requests beyond a turn's budget wait for the next, behind everybody's messages. */
+  /** Requests that exceed a turn's budget wait for the next turn, after all clients' messages. */
   readonly #work: TurnWork;
   readonly #slow: SlowRequests;
   readonly #held: HeldReplies;
@@ -115,7 +115,7 @@ export class ApiRouter {
     }
   }
 
-  /** Listens to an account's requests, under the name of the domain too. */
+  /** Subscribes to an account's API requests, including those under the domain prefix. */
   open(account: ApiAccount): void {
     this.close(account);
     const { domain } = this.#context;
@@ -140,7 +140,7 @@ export class ApiRouter {
     this.#open.set(account, subscriptions);
   }
 
-  /** `skipped` tokens stand before what is asked for. */
+  /** `skipped` is the number of subject tokens up to and including "API". */
   #listen(account: ApiAccount, skipped: number, patterns: readonly string[]): Disposable[] {
     const inCluster: readonly Delivery[] = account.isSystem ? ["broadcast", "queue"] : ["queue"];
     const deliveries: readonly Delivery[] = this.#dispatch === null ? ["only"] : inCluster;
@@ -154,7 +154,7 @@ export class ApiRouter {
     });
   }
 
-  /** What was taken already is still served. */
+  /** Unsubscribes. Requests that were already accepted are still executed. */
   close(account: ApiAccount): void {
     for (const subscription of this.#open.get(account) ?? []) {
       subscription[Symbol.dispose]();
@@ -339,7 +339,7 @@ export class ApiRouter {
     return found === undefined || found.isSystem === true ? unknownRequest : found;
   }
 
-  /** What waits, as far as the turn has time. Gives whether more does. */
+  /** Executes queued requests until the turn's budget is spent. Returns whether any remain. */
   #goOn(): boolean {
     do {
       const next = this.#waiting.shift() ?? this.#waitingInfos.shift();
@@ -397,8 +397,8 @@ export class ApiRouter {
 }
 
 /**
- * Pulls under the name of the domain go on to where consumers hear them, in the name of who sent them. One subscription
- * for all: consumers, which may be many, have none of their own for it.
+ * Forwards pull requests under the domain prefix to the consumers' plain subjects, keeping the original sender. One subscription
+ * serves all consumers, so that they need no second one each.
  */
 function forwardPulls(account: ApiAccount, prefix: string): Disposable {
   const { accountClient } = account;
@@ -408,11 +408,11 @@ function forwardPulls(account: ApiAccount, prefix: string): Disposable {
     const to = `$JS.API.CONSUMER.MSG.NEXT.${subject.slice(prefix.length)}`;
     accountClient.publish(to, message.body.slice(), { reply, headers, origin });
   };
-  // Each server of a cluster has this subscription, and one is to send it on.
+  // Every server of a cluster subscribes. The queue group ensures that only one forwards each request.
   return accountClient.subscribe(`${prefix}>`, { deliver }, domainQueue);
 }
 
-/** Who asks at another server, if it was there. */
+/** The original client of a relayed request, from its request info header; null if it has none. */
 function relayedFor(message: PassingMessage): ClientInfo | null {
   const info = message.headerLength === 0 ? null : headerValue(message.headers, requestInfoHeader);
   const client = info === null ? null : readClientInfo(info);

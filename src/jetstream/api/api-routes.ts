@@ -1,4 +1,4 @@
-// Which request is served by whom: one table of subjects. How requests come it does not know.
+// Maps API subjects to their handlers in one table.
 
 import { apiErrors } from "../api-error.ts";
 import { accountInfo, purgeAccount } from "./account.ts";
@@ -35,12 +35,12 @@ import { restoreStream, snapshotStream } from "./stream-snapshots.ts";
 import { createStream, deleteStream, purgeStream, streamInfo, updateStream } from "./streams.ts";
 
 export interface Route extends AnswerForm {
-  /** Behind "API."; "*" is one token, ">" at least one. */
+  /** The subject after "API."; "*" matches one token and ">" one or more. */
   readonly pattern: string;
   readonly serve: Serve;
-  /** Asks only: served when nothing else waits. */
+  /** A read-only request. It is executed only when no other requests are queued. */
   readonly isInfo?: boolean;
-  /** Served in the system account alone, or there too. */
+  /** True: served only in the system account. "too": served there as well as in other accounts. */
   readonly isSystem?: boolean | "too";
   /** The default is "stream". */
   readonly scope?: ApiScope;
@@ -172,7 +172,7 @@ export const routes: readonly Route[] = [
     { pattern: "ACCOUNT.STREAM.MOVE.*.*", type: "stream_update", serve: moveStream },
     { pattern: "ACCOUNT.STREAM.CANCEL_MOVE.*.*", type: "stream_cancel_move", serve: cancelMoveOf },
   ].map((route): Route => ({ ...route, isSystem: "too", scope: "meta" })),
-  // Of clusters.
+  // Only for clusters.
   {
     pattern: "META.RESCUE",
     type: "meta_rescue",
@@ -183,10 +183,10 @@ export const routes: readonly Route[] = [
   { pattern: "ACCOUNT.>", type: "system", serve: ignore, isSystem: true, scope: "each" },
 ];
 
-/** Whoever asks what no route knows waits in vain: newer servers may know it. */
+/** A request that matches no route gets no reply, because a newer server may support it. */
 export const unknownRequest: Route = { pattern: ">", type: "system", serve: ignore, scope: "each" };
 
-/** In the system account, a request that belongs to some other one. */
+/** Rejects a request that arrives in the system account but is served only in accounts with JetStream. */
 export const foreignRequest: Route = {
   pattern: ">",
   type: "system",

@@ -1,5 +1,5 @@
-// Lets tools of the system account look on: there the requests of all accounts and their answers pass by, as if the API
-// were a service of that account. Nobody there answers them.
+// Publishes copies of all accounts' API requests and replies in the system account, so that tools can watch them as if the API
+// were a service of that account. The copies are never executed.
 
 import { goJson } from "../../base/go-json.ts";
 import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request-info.ts";
@@ -11,11 +11,11 @@ const shownReply = /^_R_\.\w{22}\.\d+$/;
 export class ApiWatch {
   readonly #accountClient: AccountClient;
   readonly #hasWatchers: () => boolean;
-  /** Of the subjects under which answers are shown. */
+  /** The prefix of the subjects on which replies are shown. */
   readonly #prefix: string;
   #shown = 0;
 
-  /** `id` is this server's alone. */
+  /** `id` must be unique to this server. */
   constructor(accountClient: AccountClient, hasWatchers: () => boolean, id: string) {
     this.#accountClient = accountClient;
     this.#hasWatchers = hasWatchers;
@@ -26,7 +26,7 @@ export class ApiWatch {
     return this.#hasWatchers();
   }
 
-  /** Gives the subject under which to show the answer. */
+  /** Publishes a copy of the request. Returns the subject on which to show its reply. */
   showRequest(subject: string, body: string, client: ClientInfo | null): string {
     this.#shown++;
     const reply = `${this.#prefix}${this.#shown}`;

@@ -1,42 +1,42 @@
-// What the API asks of those who lead groups of servers, for administrators: who leads, and where the replicas of streams are.
+// Declares the cluster administration that API handlers call: changing leaders, moving replicas and removing servers.
 
 import type { Result } from "../../base/result.ts";
 import type { ApiError } from "../api-error.ts";
 import type { RescuedQuorum } from "../meta/rescue.ts";
 import type { Placement } from "../stream/config/stream-config.ts";
 
-/** By its name, or by the short one that infos show; "" is not given. */
+/** Identifies a server by its name, or by the short peer ID that info replies show. "" means not given. */
 export interface NamedServer {
   readonly name: string;
   readonly peer: string;
 }
 
 export interface StreamMove {
-  /** Away from this one; "" is any. */
+  /** The server to move a replica away from; "" means any. */
   readonly server: string;
-  /** Of that server, if it matters. */
+  /** The cluster of that server; "" means any. */
   readonly cluster: string;
   readonly domain: string;
-  /** Of the one that it goes to. */
+  /** Tags that the destination server must have. */
   readonly tags: readonly string[];
 }
 
-/** A failure is an answer; null is done, or will be. */
+/** An error result is sent as the reply. Null means that the operation has succeeded or has been started. */
 export interface ClusterAdmin {
-  /** Of all servers: somebody else decides. */
+  /** Transfers the meta leadership to another server. */
   stepDown(placement: Placement | null): ApiError | null;
-  /** Of one stream that is led here. */
+  /** Transfers the leadership of a stream that this server leads. */
   stepDownStream(account: string, stream: string, placement: Placement | null): ApiError | null;
-  /** The replica there goes to another server. */
+  /** Moves the stream's replica on this server to another server. */
   removePeer(account: string, stream: string, server: string): ApiError | null;
-  /** One replica goes elsewhere. */
+  /** Moves one of the stream's replicas to another server. */
   moveStream(account: string, stream: string, move: StreamMove): ApiError | null;
-  /** What is under way is undone. */
+  /** Reverts the move or scaling in progress. */
   cancelMove(account: string, stream: string): ApiError | null;
-  /** It does not belong to the cluster any more; `onDone` when that is decided. */
+  /** Removes a server from the cluster. Calls `onDone` once the removal is committed. */
   removeServer(server: NamedServer, onDone: (failure: ApiError | null) => void): void;
-  /** It stays, and its replicas go elsewhere. */
+  /** Moves all replicas off a server, which stays in the cluster. */
   evacuateServer(server: NamedServer): ApiError | null;
-  /** Without a majority that will ever come back: so many servers decide for a while. */
+  /** Temporarily lowers the meta quorum after most servers are permanently lost. */
   rescue(quorum: number): Result<RescuedQuorum, ApiError>;
 }

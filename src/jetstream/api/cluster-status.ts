@@ -1,4 +1,4 @@
-// What pages and infos show of a cluster whose servers have streams together.
+// Declares the JetStream cluster status that monitoring endpoints and info replies report.
 
 export interface LaggingReplica {
   readonly account: string;
@@ -6,36 +6,36 @@ export interface LaggingReplica {
   readonly reason: string;
 }
 
-/** What servers tell each other before they are linked. */
+/** The identity that servers exchange before they establish a link. */
 export interface ClusterIdentity {
-  /** How others know this server. */
+  /** This server's peer ID. */
   readonly peer: string;
-  /** The group of all servers; "" is none yet, or one that this server would give up for another. */
+  /** The meta group's name; "" if there is none yet, or if this server would abandon it for another. */
   readonly group: string;
-  /** The same, whether or not it would give it up. */
+  /** The meta group's name, even if this server would abandon it. */
   readonly presentGroup: string;
 }
 
 export interface ClusterStatus {
   readonly identity: ClusterIdentity;
-  /** This server decides for all. */
+  /** Whether this server is the meta leader. */
   readonly isLeading: boolean;
-  /** Of this server, with a log each. */
+  /** The number of Raft groups on this server. */
   readonly groupCount: number;
-  /** The `cluster` block of infos; undefined: this server has nothing of the stream. */
+  /** The `cluster` block of a stream's info; undefined if this server has no replica of the stream. */
   shown(account: string, stream: string): object | undefined;
-  /** The same for a consumer of the stream that has so many replicas: with one there is no more to say than where it is. */
+  /** The `cluster` block for a consumer with this many replicas. With one replica, it names only the cluster and the leader. */
   consumerClusterInfo(account: string, stream: string, replicas: number): object | undefined;
-  /** The name of the stream's group; undefined: the same. */
+  /** The name of the stream's Raft group; undefined if the meta state has no such stream. */
   groupOf(account: string, stream: string): string | undefined;
-  /** Whether this server answers for the stream. */
+  /** Whether this server is the stream's leader. */
   leads(account: string, stream: string): boolean;
-  /** The group of all servers, as `meta_cluster` has it. */
+  /** The meta group, in the format of `meta_cluster`. */
   meta(): object;
-  /** Those of an account by name, as /raftz has them; the group of all servers is the system account's. */
+  /** An account's Raft groups by name, in the format of /raftz. The meta group belongs to the system account. */
   groups(account: string): Readonly<Record<string, object>>;
-  /** Why this server may not know what the cluster decided; null: it does. */
+  /** Why this server may not be current with the meta leader; null if it is. */
   problem(): string | null;
-  /** Replicas here that are not up to date. */
+  /** The replicas on this server that are not up to date. */
   lagging(): readonly LaggingReplica[];
 }

@@ -1,5 +1,5 @@
-// Requests of administrators that only servers in a cluster can carry out: who leads, which servers there are, and where streams are. A
-// server alone says so.
+// Handles the administrative requests that need a cluster: leader step-downs, server removal and stream moves. A standalone
+// server rejects or ignores them.
 
 import { type ApiError, apiErrors } from "../api-error.ts";
 import {
@@ -54,7 +54,7 @@ export function stepDownStream(call: ApiCall): void {
   }
 }
 
-/** `CONSUMER.LEADER.STEPDOWN.<stream>.<consumer>`: a consumer is led with its stream. */
+/** `CONSUMER.LEADER.STEPDOWN.<stream>.<consumer>`: a consumer's leader is its stream's leader, so the stream steps down. */
 export function stepDownConsumer(call: ApiCall): void {
   const stream = adminOf(call) === null ? null : call.stream(call.token(3));
   if (stream !== null && stream.consumer(call.token(4)) === null) {
@@ -64,7 +64,7 @@ export function stepDownConsumer(call: ApiCall): void {
   }
 }
 
-/** `STREAM.PEER.REMOVE.<stream>`, and `EVACUATE`: data leaves a server that is alive only when others have it. */
+/** `STREAM.PEER.REMOVE.<stream>` and `EVACUATE`: a running server keeps its replica until the others have the data. */
 export function removePeer(call: ApiCall): void {
   const admin = adminOf(call);
   const wanted = admin !== null && isFilled(call) ? call.decode(peerKind) : null;
@@ -78,7 +78,9 @@ export function removePeer(call: ApiCall): void {
   answerDone(call, failure);
 }
 
-/** `CONSUMER.PEER.REMOVE.<stream>.<consumer>`, and `EVACUATE`: a consumer is where its stream is, and goes with it. */
+/**
+ * `CONSUMER.PEER.REMOVE.<stream>.<consumer>` and `EVACUATE`: a consumer is placed with its stream, so the stream's replica moves.
+ */
 export function removeConsumerPeer(call: ApiCall): void {
   const [stream, consumer] = [call.token(3), call.token(4)];
   if (adminOf(call) === null || !isFilled(call)) {
@@ -110,7 +112,7 @@ export function evacuateServer(call: ApiCall): void {
   withServer(call, (admin, server) => answerDone(call, admin.evacuateServer(server)));
 }
 
-/** `META.RESCUE`: every server answers for itself. */
+/** `META.RESCUE`: every server executes it and replies. */
 export function rescueMeta(call: ApiCall): void {
   const admin = leaderOf(call);
   if (admin === null) {
@@ -168,7 +170,7 @@ export function cancelMove(call: ApiCall): void {
   }
 }
 
-/** Null: it was refused. */
+/** On a standalone server, replies with an error and returns null. */
 function adminOf(call: ApiCall): ClusterAdmin | null {
   const { admin } = call.context.catalog;
   if (admin === null) {
@@ -177,7 +179,7 @@ function adminOf(call: ApiCall): ClusterAdmin | null {
   return admin;
 }
 
-/** Null: a server alone does not answer this. */
+/** On a standalone server, drops the request without a reply and returns null. */
 function leaderOf(call: ApiCall): ClusterAdmin | null {
   const { admin } = call.context.catalog;
   if (admin === null) {
@@ -186,7 +188,7 @@ function leaderOf(call: ApiCall): ClusterAdmin | null {
   return admin;
 }
 
-/** False: it was refused. */
+/** Replies with an error and returns false if the body is empty or the account cannot be served. */
 function isFilled(call: ApiCall): boolean {
   const isSystem = call.account.isSystem;
   if (!isSystem && !call.isServed()) {
@@ -206,7 +208,10 @@ function withServer(call: ApiCall, act: (admin: ClusterAdmin, server: NamedServe
   }
 }
 
-/** Of whom the request tells: its own, or any for the system account. Null: it was refused, or is nobody's business. */
+/**
+ * The account named in the subject, which must be the caller's own unless the caller is the system account. Returns null if the
+ * request was rejected or dropped.
+ */
 function accountOf(call: ApiCall): string | null {
   const name = call.token(3);
   if (name !== call.account.name && !call.account.isSystem) {
@@ -228,7 +233,7 @@ function answerDone(call: ApiCall, failure: ApiError | null): void {
   }
 }
 
-/** The stream as it is now, on its way. */
+/** Replies with the stream's current info, while its move is still in progress. */
 function answerStream(
   call: ApiCall,
   account: string,

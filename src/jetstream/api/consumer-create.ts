@@ -1,4 +1,4 @@
-// Requests that make or change a consumer, under all three subjects by which clients ask for it.
+// Handles requests to create or update a consumer, on all three subject forms that clients use.
 
 import { type ApiError, apiErrors } from "../api-error.ts";
 import { keptMetadata, levelOfConsumer } from "../asset-level.ts";
@@ -17,16 +17,16 @@ import { consumerInfoJson } from "./consumer-info.ts";
 import { identityOf } from "./stream-info.ts";
 
 const pathSeparators = /[\\/]/;
-/** Of a random name. */
+/** The length of a generated name suffix. */
 const nameLength = 8;
 
-/** What the subject says. */
+/** The parts of the request subject. */
 interface Named {
   readonly form: "unnamed" | "named" | "durable";
   readonly stream: string;
-  /** "" is none. */
+  /** "" if the subject names no consumer. */
   readonly consumer: string;
-  /** "" is none. */
+  /** "" if the subject has no filter. */
   readonly filter: string;
 }
 
@@ -78,7 +78,7 @@ function create(call: ApiCall, named: Named): void {
     return;
   }
   const wanted = former === null ? config : keeping(config, former.config);
-  // Not among the checks of a configuration: what a backup holds is taken, and delivers nothing.
+  // Checked here rather than with the configuration, so that such a consumer in a backup is restored, though it delivers nothing.
   const error = isReservedDestination(wanted.deliverSubject)
     ? apiErrors.consumerInvalidDeliverSubject
     : deadLetterError(call, stream, wanted, former?.config ?? null);
@@ -101,8 +101,8 @@ function create(call: ApiCall, named: Named): void {
 }
 
 /**
- * Who asks again for what is there is not refused, whatever became of the streams. There may be thousands: they are looked at only
- * where there are to be dead letters.
+ * Validates the dead letter subject. An unchanged one is accepted, whatever has happened to the streams since. The account may
+ * have thousands of streams, so they are examined only for consumers that use dead letters.
  */
 function deadLetterError(
   call: ApiCall,
@@ -121,7 +121,7 @@ function deadLetterError(
   return checkDeadLetters(config, stream.access.config, context.catalog.configs(account.name));
 }
 
-/** False: the sequences of the mirror or source that asks are of another stream, or of what this one lost. */
+/** False if the requesting mirror or source has sequences of a different stream, or sequences that this stream has lost. */
 function hasFollowed(call: ApiCall, stream: ApiStream): boolean {
   const identity = call.header(identityHeader) ?? "";
   const lastSequence = Number(call.header(lastSequenceHeader) ?? 0);
@@ -129,7 +129,7 @@ function hasFollowed(call: ApiCall, stream: ApiStream): boolean {
   return isSame && !(lastSequence > stream.access.store.state.lastSequence);
 }
 
-/** Who says what it has is told what is here. */
+/** A mirror or source that sent its last sequence gets this stream's identity and last sequence with the error. */
 function refuseFollower(call: ApiCall, stream: ApiStream): void {
   const identity = identityOf(call, stream);
   const lastSequence = String(stream.access.store.state.lastSequence);
@@ -141,7 +141,7 @@ function refuseFollower(call: ApiCall, stream: ApiStream): void {
   call.refuse(apiErrors.consumerStreamIdentityMismatch(identity), hasHeader ? headers : []);
 }
 
-/** Null: subject and request agree. */
+/** Returns null if the subject and the request body agree. */
 function refusalOf(
   named: Named,
   { stream, config }: ConsumerRequest,
@@ -173,8 +173,8 @@ function refusalOf(
 }
 
 /**
- * A mirror or source elsewhere asks for a consumer of its own, under a prefix of a name. Where messages stay until all
- * are done with them it must outlive a broken link; else each attempt gets another name.
+ * Adapts the consumer that a mirror or source requests, with a name prefix. On interest and work queue streams it becomes
+ * durable, so that it survives a broken link. Otherwise each attempt gets a new name.
  */
 function forSourcing(call: ApiCall, stream: ApiStream, config: ConsumerConfig): ConsumerConfig {
   if (!(config.direct && config.sourcing && config.name !== "")) {
@@ -194,7 +194,7 @@ function forSourcing(call: ApiCall, stream: ApiStream, config: ConsumerConfig): 
   };
 }
 
-/** What a request to create does not change about a consumer that is there. */
+/** Keeps the fields of an existing consumer that a create request must not change. */
 function keeping(config: ConsumerConfig, former: ConsumerConfig): ConsumerConfig {
   const { pauseUntilNanos, deliverPolicy, optStartSequence, optStartTimeNanos } = former;
   return config.sourcing && config.durable !== ""

@@ -1,4 +1,4 @@
-// A consumer as answers show it: its configuration, and where it stands.
+// Builds the consumer info of API replies: the consumer's configuration and its delivery state.
 
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
@@ -44,7 +44,9 @@ export function consumerInfoJson(
   };
 }
 
-/** An ephemeral one has one replica as a rule; where messages wait for it, it has as many as its stream. */
+/**
+ * By default an ephemeral consumer has one replica, except on interest and work queue streams, where it has the stream's count.
+ */
 function clusterOf(
   { catalog }: ApiContext,
   { account, name, config: { replicas: max, retention } }: StreamAccess,

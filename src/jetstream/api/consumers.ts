@@ -1,4 +1,4 @@
-// Requests that show, list, pause, reset, unpin and delete consumers.
+// Handles the requests that show, list, pause, reset, unpin and delete consumers.
 
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
@@ -77,7 +77,7 @@ function* answerList(call: ApiCall, stream: ApiStream, from: number): Gradual<vo
     offset,
     limit: listLimit,
     consumers: new GradualList(online, (consumer) =>
-      // It may have gone while others had a turn.
+      // The reply is built over several turns, during which the consumer may be deleted.
       stream.consumer(consumer.name) === consumer
         ? consumerInfoJson(call.context, stream, consumer, true)
         : undefined,
@@ -104,7 +104,7 @@ export function deleteConsumer(call: ApiCall): void {
   if (stream === null) {
     return;
   }
-  // One that is offline may be deleted too.
+  // An offline consumer may be deleted too.
   const consumer = stream.consumer(call.token(3));
   if (consumer === null) {
     call.refuse(apiErrors.consumerNotFound);
@@ -120,7 +120,7 @@ export function deleteConsumer(call: ApiCall): void {
   });
 }
 
-/** `CONSUMER.PAUSE.<stream>.<consumer>`; without a time, or with one that is past, it goes on. */
+/** `CONSUMER.PAUSE.<stream>.<consumer>`; without a time, or with one in the past, the consumer resumes. */
 export function pauseConsumer(call: ApiCall): void {
   const wanted = call.decodeOptional(pauseKind);
   const found = wanted !== null && call.isServed() ? consumerOf(call) : null;
@@ -175,7 +175,7 @@ export function unpinConsumer(call: ApiCall): void {
   }
 }
 
-/** `CONSUMER.RESET.<stream>.<consumer>`; without a sequence it goes back to its ack floor. */
+/** `CONSUMER.RESET.<stream>.<consumer>`; without a sequence, the consumer goes back to its ack floor. */
 export function resetConsumer(call: ApiCall): void {
   if (!call.isServed()) {
     return;
@@ -202,7 +202,7 @@ export function resetConsumer(call: ApiCall): void {
   });
 }
 
-/** Null: it was refused. */
+/** Finds the consumer. If it or its stream is missing or offline, replies with an error and returns null. */
 function consumerOf(call: ApiCall): { stream: ApiStream; consumer: ApiConsumer } | null {
   const stream = call.stream(call.token(2));
   const consumer = stream?.consumer(call.token(3)) ?? null;

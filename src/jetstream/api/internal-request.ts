@@ -1,4 +1,4 @@
-// Requests that a clustered server makes to the API on behalf of an account. Leaders of any release reply to them.
+// Sends the API requests that a clustered server makes on behalf of an account. Leaders of any release reply to them.
 
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { goJson } from "../../base/go-json.ts";

@@ -1,5 +1,5 @@
-// How a request gets from the server that accepted it to the server that executes it. On a standalone server these are the
-// same; the implementation for clusters is cluster-dispatch.ts.
+// Declares how a request gets from the server that accepted it to the server that executes it. On a standalone server these are
+// the same; the implementation for clusters is cluster-dispatch.ts.
 
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 

@@ -1,5 +1,5 @@
-// Tells the log of requests whose answer came late, and where the time went: behind others, in the work itself, or until it was
-// durable. It changes nothing about how they are served.
+// Logs API requests that took long, and where the time went: in the queue, in processing, or waiting for the disk or other
+// servers. It does not affect how requests are executed.
 
 import { goDuration } from "../../base/go-time.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
@@ -7,9 +7,9 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Log } from "../../ports/log.ts";
 import type { ApiCall } from "./api-call.ts";
 
-/** A client's own patience is five seconds, as a rule. */
+/** Requests are logged from this duration on. Clients usually time out after five seconds. */
 const slowMillis = 1000;
-/** The next one is told after so long; those between are counted. */
+/** The minimum interval between log lines. Slow requests in between are only counted. */
 const quietMillis = 1000;
 
 export type Serve = (call: ApiCall) => void;
@@ -25,7 +25,7 @@ export class SlowRequests {
     this.#log = log;
   }
 
-  /** Gives what serves the request in place of `serve`. */
+  /** Returns a wrapper of `serve` that times the request. */
   watch(call: ApiCall, serve: Serve): Serve {
     const made = this.#clock.monotonicMillis();
     let begun = made;

@@ -1,5 +1,5 @@
-// The API's view of an account's streams as a set: creating, changing, deleting and listing them. A standalone server and a
-// cluster each implement it, so request handlers do not need to know which one they run on.
+// Declares the API's view of an account's streams as a set: creating, changing, deleting and listing them. A standalone server
+// and a cluster each implement it, so request handlers do not need to know which one they run on.
 
 import type { Gradual } from "../../base/gradual.ts";
 import type { GradualList } from "../../base/gradual-json.ts";

@@ -1,4 +1,4 @@
-// A stream as answers show it: its configuration, its state, where its mirror and sources stand.
+// Builds the stream info of API replies: the stream's configuration, its state and the progress of its mirror and sources.
 
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
@@ -15,22 +15,22 @@ import { streamIdentity } from "../stream/source/stream-identity.ts";
 import { type ApiCall, errorJson } from "./api-call.ts";
 import type { ApiContext, ApiStream, SourceStatus } from "./api-context.ts";
 
-/** Subjects in one answer. */
+/** The most subjects in one reply. */
 export const maxSubjectDetails = 100_000;
-/** Subjects counted in one step: a millisecond. */
+/** The number of subjects counted in one step, which takes about a millisecond. */
 const subjectBatchSize = 1000;
-/** Sequences of deleted messages in one answer: more would take too much memory to say. */
+/** The most deleted sequences in one reply. Listing more would take too much memory. */
 const maxDeletedDetails = 1_000_000;
 
-/** How Go shows a time that is not set. */
+/** The JSON form of Go's zero time. */
 export const zeroTime = "0001-01-01T00:00:00Z";
 
 export interface StreamInfoRequest {
-  /** Lists and answers to a creation leave out some of what an info says. */
+  /** Lists and replies to a create request omit some fields of the full info. */
   readonly form: "create" | "update" | "info" | "list";
   readonly hasDeletedDetails?: boolean;
   readonly subjects?: Readonly<Record<string, number>> | undefined;
-  /** Whose alternates come first, in this order. */
+  /** Alternates in these clusters are listed first, in this order. */
   readonly nearClusters?: readonly string[];
 }
 
@@ -96,7 +96,7 @@ export function firstSequenceOf({
     : 0;
 }
 
-/** Also what a backup says of the stream. */
+/** The `state` block of a stream's info. Backups contain it too. */
 export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "form"> = {}): object {
   const { store } = stream.access;
   const { state, lost } = store;
@@ -117,14 +117,14 @@ export function stateJson(stream: ApiStream, wanted: Omit<StreamInfoRequest, "fo
 }
 
 export interface SubjectPage {
-  /** Undefined: no message has such a subject. */
+  /** Undefined if the page has no subjects. */
   readonly subjects: Readonly<Record<string, number>> | undefined;
   readonly total: number;
 }
 
 /**
- * How many messages each subject has, in order of subject, so many subjects from `offset` on. Very many are counted over several
- * turns; a stream that goes meanwhile is not found.
+ * Counts the messages of each matching subject and returns one page, in subject order, starting at `offset`. Counting may take
+ * several turns; if the stream is deleted meanwhile, the reply is "stream not found".
  */
 export function countSubjects(
   call: ApiCall,
@@ -154,7 +154,7 @@ class SubjectCount {
   readonly #store: ApiStream["access"]["store"];
   readonly #wanted: SubjectFilter;
   readonly #offset: number;
-  /** Any name may be a subject. */
+  /** Has no prototype, because any property name can be a subject. */
   readonly #subjects: Record<string, number> = Object.create(null);
   #listed = 0;
   #total = 0;
@@ -166,7 +166,7 @@ class SubjectCount {
     this.#offset = offset;
   }
 
-  /** Gives whether all are counted. */
+  /** Counts one batch. Returns whether all subjects have been counted. */
   goOn(): boolean {
     const end = this.#total + subjectBatchSize;
     const visit = (subject: string, { messages }: SubjectTotals): boolean => {
@@ -201,7 +201,7 @@ export function sourceStatusJson(status: SourceStatus): object {
   };
 }
 
-/** Micros and nanos as stores keep them, as text; 0 is never. */
+/** Formats a stored timestamp (microseconds and remaining nanoseconds). 0 becomes Go's zero time. */
 export function timeOf(micros: number, restNanos: number): string {
   return micros === 0 && restNanos === 0
     ? zeroTime

@@ -62,7 +62,7 @@ export interface Page<T> {
   readonly offline: readonly T[];
 }
 
-/** Those that are offline do not count for the limit. */
+/** Offline items do not count towards the limit. */
 export function pageOf<T extends { readonly offlineReason: string }>(
   all: readonly T[],
   offset: number,

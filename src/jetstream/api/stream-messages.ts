@@ -1,4 +1,5 @@
-// Requests for one stored message: reading it, and removing it. Direct reads, without JSON, are the stream's own.
+// Handles the requests to get or delete one stored message. Direct gets, which do not use JSON replies, are served by the stream
+// itself.
 
 import { readableText } from "../../base/byte-text.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -112,7 +113,10 @@ export function deleteMessage(call: ApiCall): void {
   }
 }
 
-/** Files tell before, behind and between apart, memory does not: tools know both. */
+/**
+ * As in nats-server, file streams have different errors for sequences before, after and within the stream, and memory streams
+ * have one. Tools expect both behaviours.
+ */
 function missingFailure({ config, store }: StreamAccess, wanted: number): ApiError {
   const { firstSequence, lastSequence } = store.state;
   if (config.storage === "file" && wanted > lastSequence) {
@@ -123,7 +127,7 @@ function missingFailure({ config, store }: StreamAccess, wanted: number): ApiErr
     : apiErrors.sequenceNotFound(wanted);
 }
 
-/** One way to name a message, and only one. */
+/** Whether the request selects a message in exactly one way. */
 function isConsistent(wanted: GetRequest): boolean {
   const hasSequence = wanted.seq > 0;
   const hasStart = wanted.start_time !== null;
@@ -134,7 +138,7 @@ function isConsistent(wanted: GetRequest): boolean {
   return !(namesNone || namesTwo || (hasSequence && hasStart));
 }
 
-/** Only what is durable is shown. */
+/** Only durable messages are visible. */
 function find(access: StreamAccess, wanted: GetRequest, view: MessageView): ReadResult {
   const { store, visibleSequence } = access;
   const { start_time: time, next_by_subj: filter } = wanted;

@@ -1,5 +1,5 @@
-// Requests to back a stream up and to restore it: they are checked, announced and begun here; what a backup is made of
-// backup/ knows.
+// Handles the requests to back up and restore a stream: validates them, publishes the advisories and starts the transfer. The
+// backup formats are implemented in backup/.
 
 import { goJson } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
@@ -42,7 +42,7 @@ const snapshotKind = shape("server.JSApiStreamSnapshotRequest", {
   jsck: flag,
 });
 
-/** Taken as it is, and not looked at. */
+/** Accepts any JSON value without checking it. */
 const anything: Kind<JsonValue> = { zero: null, typeName: "any", read: (value) => value };
 
 const restoreKind = shape("server.JSApiStreamRestoreRequest", {

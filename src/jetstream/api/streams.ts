@@ -1,4 +1,4 @@
-// Requests that make, change, show, empty and remove one stream.
+// Handles the requests that create, update, show, purge and delete one stream.
 
 import { apiErrors } from "../api-error.ts";
 import { keptMetadata, levelOfStream } from "../asset-level.ts";
@@ -80,7 +80,7 @@ export function streamInfo(call: ApiCall): void {
         subjects,
       }),
     };
-    // What an info counts can be read from then on, and is not lost any more.
+    // The reply waits for the sync, so that every message it counts is readable and cannot be lost.
     stream.whenDurable(() => call.answer(fields));
   };
   if (wanted.subjects_filter === "") {
@@ -134,7 +134,7 @@ export function purgeStream(call: ApiCall): void {
   }
 }
 
-/** Null: it was refused. */
+/** Decodes a create or update request. If it is invalid, replies with an error and returns null. */
 function streamRequest(call: ApiCall): StreamRequest | null {
   if (!call.isServed()) {
     return null;

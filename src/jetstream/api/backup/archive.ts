@@ -1,7 +1,7 @@
-// The archive that a backup is (its second version): entries with a name, a time, a sequence and their bytes, one behind
-// the other. It knows what an entry looks like, not which ones a backup needs.
+// Reads and writes the archive format of version 2 backups: a sequence of entries, each with a name, a time, a sequence number
+// and content. Which entries a backup contains is decided by the caller.
 //
-// entry  length of name | time, zigzag | sequence | length of headers | length of body | name | headers | body
+//   entry  name length | time, zigzag | sequence | header length | body length | name | headers | body
 
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
@@ -12,7 +12,7 @@ export const archiveMagic: Uint8Array = new TextEncoder().encode("NATSARC1");
 const headFields = 5;
 const maxHeadBytes = headFields * 10;
 const maxNameBytes = 1 << 20;
-/** More than any message may have. */
+/** Larger than any valid message. */
 const maxContentBytes = 2 ** 30;
 
 export interface ArchiveHead {
@@ -23,13 +23,13 @@ export interface ArchiveHead {
 }
 
 export interface ArchiveEntry extends ArchiveHead {
-  /** As bytes: a subject need not be UTF-8. */
+  /** Raw bytes, because a subject need not be UTF-8. */
   readonly name: Uint8Array;
-  /** Headers and body. */
+  /** The headers followed by the body. */
   readonly content: Uint8Array;
 }
 
-/** All of an entry but its content. */
+/** Encodes an entry up to, but not including, its content. */
 export function archiveHead(name: Uint8Array, head: ArchiveHead): Uint8Array {
   const bytes: number[] = [];
   writeVarint(bytes, BigInt(name.length));
@@ -57,7 +57,7 @@ export class ArchiveReader {
     return this.#queue.length === 0 && this.#head === null;
   }
 
-  /** Gives the entries that are whole with these bytes, which are kept. Throws BackupError. */
+  /** Adds bytes and calls `onEntry` for each completed entry. The bytes are retained, not copied. Throws BackupError. */
   write(bytes: Uint8Array): void {
     this.#queue.add(bytes);
     if (!this.#hasMagic) {
@@ -71,7 +71,7 @@ export class ArchiveReader {
       this.#hasMagic = true;
     }
     while (this.#readHead() && this.#readContent()) {
-      // Until the bytes end within an entry.
+      // Repeats until the next entry is incomplete.
     }
   }
 

@@ -1,4 +1,4 @@
-// What is wrong with a backup, as the one who restores it is told.
+// Defines the error for an invalid backup. Its message is sent to the client that requested the restore.
 
 export class BackupError extends Error {
   override name = "BackupError";

@@ -1,4 +1,4 @@
-// Reads a backup, of either version, into a stream that is being restored. It takes bytes as they come.
+// Reads a backup of either version, incrementally, into a stream that is being restored.
 
 import { byteTextAt, byteTextOf } from "../../../base/byte-text.ts";
 import { utf8Text } from "../../../base/bytes.ts";
@@ -16,10 +16,10 @@ import type { BackupRequest, StreamRestore } from "./stream-restore.ts";
 const stateName = "state.json";
 const consumerPrefix = "consumers/";
 
-/** What both versions are read with. */
+/** The interface of the readers for both backup versions. */
 interface Form {
   write(bytes: Uint8Array): void;
-  /** Throws BackupError when something is missing. */
+  /** Throws BackupError if the backup is incomplete. */
   end(): void;
 }
 
@@ -35,14 +35,14 @@ export class BackupReader {
     this.#wanted = wanted;
   }
 
-  /** The bytes are kept. Throws BackupError. */
+  /** The bytes are retained, not copied. Throws BackupError. */
   write(bytes: Uint8Array): void {
     this.#check();
     asBackupError(() => this.#stream.write(bytes));
     this.#check();
   }
 
-  /** All has come. Throws BackupError when that is not a whole backup. */
+  /** Called after the last chunk. Throws BackupError if the backup is incomplete. */
   end(): void {
     this.#check();
     asBackupError(() => this.#stream.end());
@@ -92,12 +92,12 @@ const stateKind = shape("server.StreamState", {
   consumer_count: integer,
 });
 
-/** The second version: state, consumers, messages, an entry that ends it. */
+/** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
 class ArchiveBackup implements Form {
   readonly #restore: StreamRestore;
   readonly #reader: ArchiveReader = new ArchiveReader((entry) => this.#take(entry));
   readonly #messages: RestoredMessages;
-  /** Null: the state is still to come. */
+  /** Null until the state entry has been read. */
   #consumersLeft: number | null = null;
   #lastSequence = 0;
   #hasEnded = false;

@@ -1,5 +1,5 @@
-// Makes a backup of a stream, as much at a time as is asked for: state, consumers, messages, the entry that ends it, all
-// through S2. What is stored meanwhile is left out; what is removed meanwhile may be missing.
+// Produces a stream's backup on demand, compressed with S2: the state, the consumers, the messages and an end entry. Messages
+// stored after the backup began are left out; messages removed meanwhile may be missing.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
@@ -29,7 +29,7 @@ export class BackupWriter {
   #next = 0;
   #hasEnded = false;
 
-  /** `state` is what the stream's state was when the backup was asked for; its count of consumers is set here. */
+  /** `state` is the stream's state when the backup was requested. Its consumer count is overwritten here. */
   constructor(stream: ApiStream, state: object, hasConsumers: boolean, nowNanos: bigint) {
     this.#stream = stream;
     this.#nowNanos = nowNanos;
@@ -42,7 +42,7 @@ export class BackupWriter {
     this.#writeText("state.json", utf8Bytes(goJson(counted)));
   }
 
-  /** So many bytes, or fewer when that is the end; makes what is missing. */
+  /** Returns the next `length` bytes, producing them as needed. Fewer bytes mean the end of the backup. */
   take(length: number): Uint8Array {
     while (this.#ready.length < length && !this.#hasEnded) {
       this.#makeMore();
@@ -50,7 +50,7 @@ export class BackupWriter {
     return this.#ready.take(Math.min(length, this.#ready.length));
   }
 
-  /** Nothing more comes. */
+  /** Whether the whole backup has been taken. */
   get isAtEnd(): boolean {
     return this.#hasEnded && this.#ready.length === 0;
   }
@@ -70,7 +70,7 @@ export class BackupWriter {
   #writeConsumer(consumer: ApiConsumer): void {
     const { name, config } = consumer;
     const state = consumer.backup(this.#lastSequence);
-    // Ephemeral ones have no name in what they were asked to be.
+    // The configuration of an ephemeral consumer may have no name.
     const named = config.name === "" ? { ...config, name } : config;
     this.#writeText(
       `consumers/${readableText(name)}`,
@@ -84,7 +84,7 @@ export class BackupWriter {
     this.#out.write(content);
   }
 
-  /** False: there are no more. Throws ServerError when the next one cannot be read. */
+  /** Returns false if there are no more messages. Throws ServerError if the next one cannot be read. */
   #writeMessage(): boolean {
     const view = this.#view;
     const { store } = this.#stream.access;

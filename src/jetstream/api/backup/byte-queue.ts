@@ -1,4 +1,5 @@
-// Bytes that come in pieces and are taken in others. A piece is copied only when what is taken spans several.
+// Buffers bytes that arrive in chunks and are read in chunks of other sizes. Bytes are copied only when a read spans several
+// chunks.
 
 export class ByteQueue {
   #parts: Uint8Array[] = [];
@@ -8,7 +9,7 @@ export class ByteQueue {
     return this.#length;
   }
 
-  /** The bytes are kept as they are. */
+  /** The bytes are retained, not copied. */
   add(bytes: Uint8Array): void {
     if (bytes.length > 0) {
       this.#parts.push(bytes);
@@ -16,7 +17,7 @@ export class ByteQueue {
     }
   }
 
-  /** The first bytes, which stay; at most so many as there are. */
+  /** Returns up to `length` bytes from the front without removing them. */
   peek(length: number): Uint8Array {
     const wanted = Math.min(length, this.#length);
     const [first] = this.#parts;
@@ -26,7 +27,7 @@ export class ByteQueue {
     return this.#parts[0]?.subarray(0, wanted) ?? new Uint8Array(0);
   }
 
-  /** There must be so many. */
+  /** Removes and returns `length` bytes. The queue must hold at least that many. */
   take(length: number): Uint8Array {
     const taken = this.peek(length);
     const [first, ...others] = this.#parts;

@@ -1,5 +1,5 @@
-// A consumer as it stands in a backup: its configuration and its state, as JSON in archives, as files of the reference in
-// older backups.
+// Converts a consumer's configuration and state to and from their backup formats: JSON in version 2 archives, and nats-server's
+// own files in version 1 backups.
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
@@ -58,7 +58,7 @@ function pairJson(consumer: number, stream: number): object {
   return { consumer_seq: consumer, stream_seq: stream };
 }
 
-/** An object whose keys are sequences. */
+/** Decodes an object whose keys are sequences. */
 function bySequence<T>(kind: Kind<T>): Kind<readonly (readonly [number, T])[]> {
   return {
     zero: [],
@@ -125,7 +125,7 @@ const metaKind = shape("server.FileConsumerInfo", {
   created: timeNanos,
 });
 
-/** `meta.inf` of a consumer. Throws BackupError. */
+/** Decodes a consumer's `meta.inf` file. Throws BackupError. */
 export function readConsumerMeta(
   name: string,
   bytes: Uint8Array,
@@ -139,7 +139,7 @@ export function readConsumerMeta(
   return { config: config.value, createdNanos: meta.value.created };
 }
 
-/** `o.dat` of a consumer. Throws BackupError. */
+/** Decodes a consumer's `o.dat` file. Throws BackupError. */
 export function readConsumerState(name: string, bytes: Uint8Array): ConsumerBackup {
   return new StateReader(name, bytes).read();
 }
@@ -163,7 +163,7 @@ class StateReader {
     const floorStream = this.#number();
     const consumer = this.#number();
     const stream = this.#number();
-    // The first version wrote what is delivered next, counted from the floor.
+    // Version 1 of the file stores the next sequences to deliver, relative to the ack floor.
     const isOld = version === 1;
     const pending = this.#pending(isOld, floorConsumer, floorStream);
     const redelivered = new Map<number, number>();

@@ -1,5 +1,5 @@
-// Reads a backup of the first version: a tar of the reference's own files, of the stream, its message blocks and its
-// consumers. Blocks come in order; a deletion may stand in a later block than its message.
+// Reads a version 1 backup: a tar archive of nats-server's own files for the stream, its message blocks and its consumers. Blocks
+// arrive in order; a message's tombstone may be in a later block.
 
 import { byteTextAt, byteTextOf } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
@@ -22,7 +22,7 @@ export class FileBackup {
   readonly #wanted: BackupRequest;
   readonly #reader: TarReader = new TarReader((name, content) => this.#take(name, content));
   readonly #messages: RestoredMessages;
-  /** Descriptions whose state is still to come. */
+  /** Consumers whose configuration has been read and whose state has not. */
   readonly #consumers: Map<string, Omit<RestoredConsumer, "state" | "name">> = new Map();
   #hasMeta = false;
 
@@ -115,7 +115,7 @@ export class FileBackup {
   }
 }
 
-/** As Go has it: the name's bytes as text. */
+/** Decodes a name held as one character per byte as UTF-8, which is how Go sees it. */
 function utf8Name(name: string): string {
   return utf8Text(Uint8Array.from(name, (character) => character.charCodeAt(0)));
 }

@@ -1,10 +1,10 @@
-// HighwayHash of 64 bits, which stands behind every record in a message block of the reference. Numbers of 64 bits are
-// two of 32, low before high.
+// Computes the 64-bit HighwayHash that follows every record in a nats-server message block. Each 64-bit number is held as two
+// 32-bit words, low word first.
 
 const packetBytes = 32;
 const rounds = 4;
 
-/** Lanes of four numbers each. */
+/** The initial state: four 64-bit lanes each. */
 const start0: readonly number[] = [
   0xfe4cce2f, 0xdbe6d5d5, 0x299f31d0, 0xa4093822, 0x03707344, 0x13198a2e, 0x85a308d3, 0x243f6a88,
 ];
@@ -23,7 +23,7 @@ export class HighwayHash {
   readonly #mul1: Lanes = new Uint32Array(8);
   readonly #packet: DataView = new DataView(new ArrayBuffer(packetBytes));
 
-  /** The key has 32 bytes. */
+  /** The key must be 32 bytes long. */
   constructor(key: Uint8Array) {
     const view = new DataView(key.buffer, key.byteOffset, key.byteLength);
     for (let lane = 0; lane < 4; lane++) {
@@ -34,7 +34,7 @@ export class HighwayHash {
     }
   }
 
-  /** The eight bytes of the hash. */
+  /** Returns the eight bytes of the hash. */
   of(bytes: Uint8Array): Uint8Array {
     this.#v0.set(this.#start0);
     this.#v1.set(this.#start1);
@@ -137,7 +137,7 @@ function xor(lanes: Uint32Array, lane: number, low: number, high: number): void 
   lanes[lane * 2 + 1] = (lanes[lane * 2 + 1] ?? 0) ^ high;
 }
 
-/** With all 64 bits of the product. */
+/** XORs the full 64-bit product of two 32-bit numbers into a lane. */
 function xorProduct(lanes: Uint32Array, lane: number, one: number, other: number): void {
   const oneLow = one & 0xffff;
   const oneHigh = one >>> 16;
@@ -149,7 +149,7 @@ function xorProduct(lanes: Uint32Array, lane: number, one: number, other: number
   xor(lanes, lane, Math.imul(one, other), high);
 }
 
-/** Adds two lanes to two others, their bytes shuffled. */
+/** Shuffles the bytes of two lanes of `from` and adds the result to the same lanes of `to`. */
 function zipperAdd(from: Uint32Array, to: Uint32Array, lane: number): void {
   const aLow = from[lane * 2] ?? 0;
   const aHigh = from[lane * 2 + 1] ?? 0;

@@ -1,8 +1,8 @@
-// Reads a message block as the reference writes it and older backups hold it: records one behind the other, each with its
-// checksum. It tells what each record says; which messages are left, its caller finds out.
+// Reads a nats-server message block from a version 1 backup: a sequence of checksummed records. It reports each record, and the
+// caller works out which messages remain. Field sizes are in bytes:
 //
-// record  length 4, top bit: has headers | sequence 8, top bits: erased, deletion | time 8 | length of subject 2
-//         subject | [length of headers 4 | headers] | body | checksum 8
+//   record  length 4, top bit: has headers | sequence 8, top bits: erased, tombstone | time 8 | subject length 2
+//           subject | [header length 4 | headers] | body | checksum 8
 
 import { HighwayHash } from "./highway-hash.ts";
 
@@ -14,7 +14,7 @@ const deletionMark = 0x4000_0000;
 const sequenceMask = 0x3fff_ffff;
 const twoTo32 = 2 ** 32;
 const subjectLengthAt = 20;
-/** What the checksum covers of the head: sequence and time. */
+/** The part of the record head that the checksum covers: the sequence and the time. */
 const hashedFrom = 4;
 const hashedBytes = 16;
 
@@ -32,11 +32,11 @@ export interface BlockRecord {
 
 export interface BlockVisitor {
   message(record: BlockRecord): void;
-  /** The message is deleted; it may stand in this block, or in one that came before. */
+  /** The message is deleted. It may be in this block or in an earlier one. */
   deleted(sequence: number): void;
 }
 
-/** `key` is the digest of the stream's name and the block's number. Gives how many bytes at the end make no sense. */
+/** `key` is the digest of the stream's name and the block's number. Returns the number of invalid bytes at the end. */
 export function readMessageBlock(
   block: Uint8Array,
   key: Uint8Array,

@@ -1,5 +1,5 @@
-// Receives a backup chunk by chunk, acknowledges each, and ends with the restored stream or with what was wrong. Nothing
-// is left of what does not end well.
+// Receives a backup chunk by chunk and acknowledges each. The last reply is the restored stream's info or an error. A failed
+// restore leaves nothing behind.
 
 import { containedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
@@ -12,7 +12,7 @@ import { BackupError } from "./backup-error.ts";
 import { BackupReader } from "./backup-reader.ts";
 import type { BackupRequest, StreamRestore } from "./stream-restore.ts";
 
-/** Nothing heard for so long: whoever sends is gone. */
+/** The restore fails if no chunk arrives for this long. */
 const stallMillis = 5000;
 
 export interface RestoreReceiving {
@@ -20,9 +20,9 @@ export interface RestoreReceiving {
   readonly timers: Timers;
   readonly restore: StreamRestore;
   readonly wanted: BackupRequest;
-  /** Where chunks come. */
+  /** The subject on which chunks arrive. */
   readonly subject: string;
-  /** The last answer, as JSON, for the stream or the error. */
+  /** Builds the final reply, as JSON, from the stream or the error. */
   readonly answerOf: (error: ApiError | null, stream: ApiStream | null) => string;
   readonly onEnd: (failure: string | null, bytes: number) => void;
 }
@@ -80,7 +80,7 @@ export class RestoreReceiver {
     });
   }
 
-  /** False: the backup is no good, and that was said. */
+  /** Returns false if the backup is invalid. The error reply has then been sent. */
   #attempt(action: () => void, reply: string): boolean {
     try {
       action();

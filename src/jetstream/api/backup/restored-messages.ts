@@ -1,5 +1,5 @@
-// Stores messages as a backup has them: with their sequences and times, and with what the stream must find again in their
-// headers. No rule of the stream is asked.
+// Stores the messages of a backup with their original sequences and times, and derives their tags and expiry from their headers.
+// The stream's admission rules and limits are not applied.
 
 import { bigNanosPerMicro } from "../../../base/time-units.ts";
 import { maxSubjectLength } from "../../../storage/log/record.ts";
@@ -14,11 +14,11 @@ import { NatsHeaders, natsHeader } from "../../stream/publish/nats-headers.ts";
 import { maxHeaderBytes } from "../../stream/publish/rules/headers.ts";
 import { BackupError } from "./backup-error.ts";
 
-/** Where a message's parts lie. */
+/** A message, with the positions of its headers and body in `bytes`. */
 export interface MessageParts {
   readonly sequence: number;
   readonly timeNanos: bigint;
-  /** Byte text. */
+  /** One character per byte. */
   readonly subject: string;
   readonly bytes: Uint8Array;
   readonly headerStart: number;

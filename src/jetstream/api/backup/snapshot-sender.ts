@@ -1,5 +1,5 @@
-// Sends a backup to whoever asked for it, in chunks of which only so many are under way unacknowledged, and says at the
-// end whether that was all.
+// Sends a backup to the requesting client in chunks, with a limited window of unacknowledged chunks, and ends with a message that
+// says whether it is complete.
 
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { messageOf } from "../../../base/server-error.ts";
@@ -7,13 +7,13 @@ import type { Timers } from "../../../ports/timers.ts";
 import type { AccountClient } from "../../client/account-client.ts";
 import type { BackupWriter } from "./backup-writer.ts";
 
-/** Without an acknowledgement for so long the receiver is given up. */
+/** The backup fails if no acknowledgement arrives for this long. */
 const ackTimeoutMillis = 5000;
-/** So long somebody may take to listen. */
+/** How long the sender waits for the client to subscribe. */
 const interestTimeoutMillis = 2000;
-/** Clients subscribe as soon as they have the answer; so looks are close together first, and then rarer and rarer. */
+/** Clients subscribe as soon as they have the reply, so the checks are frequent at first and then back off. */
 const interestCheckMillis = { first: 1, max: 100 };
-/** Bytes made and sent before others get their turn. */
+/** The bytes produced and sent in one turn before yielding to other work. */
 const turnBytes = 1 << 20;
 
 const statusHeaders = {
@@ -27,11 +27,11 @@ export interface SnapshotSending {
   readonly timers: Timers;
   readonly writer: Pick<BackupWriter, "take">;
   readonly deliverSubject: string;
-  /** Where acknowledgements go, with more tokens behind it. */
+  /** The prefix of the subjects on which acknowledgements arrive. */
   readonly ackSubject: string;
   readonly chunkBytes: number;
   readonly windowBytes: number;
-  /** Null: all was sent. */
+  /** `failure` is null if the whole backup was sent. */
   readonly onEnd: (failure: string | null) => void;
 }
 
@@ -43,7 +43,7 @@ export class SnapshotSender {
   #underWay = 0;
   #sent = 0;
   #isWaiting = false;
-  /** Somebody subscribed to the very subject: a client's pattern over all its inboxes does not count. */
+  /** The client subscribed to exactly the deliver subject. A wildcard subscription over its inboxes does not count. */
   #wasSubscribed = false;
   #hasEnded = false;
 
@@ -113,7 +113,7 @@ export class SnapshotSender {
     this.#pump();
   }
 
-  /** False: that was the last one. */
+  /** Returns false if the transfer has ended. */
   #sendChunk(): boolean {
     const { accountClient, writer, deliverSubject, ackSubject, chunkBytes } = this.#parts;
     let chunk: Uint8Array;
@@ -128,7 +128,7 @@ export class SnapshotSender {
       if (chunk.length > 0) {
         accountClient.publish(deliverSubject, chunk);
       }
-      // A backup of less than one chunk ends without a status, as it does in the reference.
+      // A backup of less than one chunk ends without a status, as it does in nats-server.
       this.#end(null, this.#sent > 0 ? statusHeaders.complete : "");
       return false;
     }

@@ -1,4 +1,4 @@
-// What a backup is written to: a stream that nobody sees before it is finished. The engine makes it.
+// Declares the target of a restore: a stream that stays invisible until the restore has finished. The engine implements it.
 
 import type { ApiError } from "../../api-error.ts";
 import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
@@ -17,22 +17,22 @@ export interface RestoredConsumer {
 export interface StreamRestore {
   readonly config: StreamConfig;
   readonly store: MessageStore;
-  /** Headers and body of one message together. */
+  /** The limit on a message's headers and body together. */
   readonly maxPayload: number;
-  /** When the stream was made, if the backup tells. */
+  /** The stream's creation time, if the backup records it. */
   createdNanos: bigint | null;
   addConsumer(consumer: RestoredConsumer): void;
-  /** Whether the account may hold no more; asked now and then while messages are stored. */
+  /** Returns an error if the restore must stop, for example at a storage limit. Called periodically while messages are stored. */
   refusal(): ApiError | null;
   sha256(bytes: Uint8Array): Uint8Array;
-  /** Starts the stream. Called back when all of it is durable; after a failure nothing of it is left. */
+  /** Starts the stream and calls `onDone` once all of it is durable. A failure leaves nothing behind. */
   finish(onDone: OnStream): void;
-  /** Nothing of it is left. */
+  /** Cancels the restore and removes everything stored so far. */
   abandon(): void;
 }
 
 export interface BackupRequest {
-  /** As the request says, which is as the backup was described when it was taken. */
+  /** The sequence range from the restore request, which is the stream's state when the backup was taken. */
   readonly firstSequence: number;
   readonly lastSequence: number;
   readonly nowMicros: number;

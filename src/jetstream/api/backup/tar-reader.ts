@@ -1,12 +1,12 @@
-// Reads plain files out of a tar stream, as older backups are. It takes names and contents; what else a tar can hold it
-// passes over.
+// Reads the regular files of a tar stream, the format of version 1 backups. It reports their names and contents, skips
+// directories and global headers, and rejects other entries.
 
 import { utf8Text } from "../../../base/bytes.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
 
 const blockBytes = 512;
-/** A message block of the reference is 8 MiB; a message larger than that makes it larger. */
+/** A nats-server message block is normally at most 8 MiB, but a larger message makes it larger. */
 const maxFileBytes = 2 ** 30;
 const nameField = { start: 0, length: 100 };
 const sizeField = { start: 124, length: 12 };
@@ -15,7 +15,7 @@ const kindAt = 156;
 const prefixField = { start: 345, length: 155 };
 const space = 0x20;
 
-/** Kinds of entries, as their letters. */
+/** The type flags of tar entries. */
 const plainFile: readonly string[] = ["0", "\0"];
 const extendedHeader = "x";
 const globalHeader = "g";
@@ -25,7 +25,7 @@ export class TarReader {
   readonly #queue: ByteQueue = new ByteQueue();
   readonly #onFile: (name: string, content: Uint8Array) => void;
   #head: { readonly name: string; readonly kind: string; readonly size: number } | null = null;
-  /** What an extended header says of the next file. */
+  /** The records of the extended (PAX) header that applies to the next file. */
   #extended: ReadonlyMap<string, string> = new Map();
   #hasEnded = false;
 
@@ -33,19 +33,19 @@ export class TarReader {
     this.#onFile = onFile;
   }
 
-  /** The blocks that end an archive have come. */
+  /** Whether the end-of-archive marker has been read. */
   get hasEnded(): boolean {
     return this.#hasEnded;
   }
 
-  /** Gives the files that are whole with these bytes, which are kept. Throws BackupError. */
+  /** Adds bytes and calls `onFile` for each completed file. The bytes are retained, not copied. Throws BackupError. */
   write(bytes: Uint8Array): void {
     if (this.#hasEnded) {
       return;
     }
     this.#queue.add(bytes);
     while (this.#readHead() && this.#readContent()) {
-      // Until the bytes end within a file.
+      // Repeats until the next file is incomplete.
     }
   }
 
@@ -98,7 +98,7 @@ export class TarReader {
   }
 }
 
-/** "27 path=some/long/name\n", one behind the other. */
+/** Parses the records of an extended header. Each has the form "<length> <key>=<value>" and ends with a newline. */
 function recordsOf(content: Uint8Array): ReadonlyMap<string, string> {
   const records = new Map<string, string>();
   let at = 0;
@@ -132,7 +132,7 @@ function octal(block: Uint8Array, field: Field): number {
   return digits === "" ? 0 : Number.parseInt(digits, 8);
 }
 
-/** All bytes added up, those of the checksum itself as blanks. */
+/** The sum of all header bytes, with the checksum field itself counted as spaces. */
 function checksumOf(block: Uint8Array): number {
   const { start, length } = checksumField;
   return block.reduce(

@@ -1,15 +1,15 @@
-// Varints of 64 bits, as Go writes them: unsigned, and signed in zigzag.
+// Reads and writes 64-bit varints in Go's format: unsigned, or signed with zigzag encoding.
 
 const low7 = 0x7fn;
 const maxBits = 64n;
 
 export interface ReadVarint {
   readonly value: bigint;
-  /** Behind the last byte of it. */
+  /** The offset after the varint's last byte. */
   readonly end: number;
 }
 
-/** "short": the bytes end before it does. "wrong": it has more than 64 bits. */
+/** Returns "short" if the bytes end inside the varint, and "wrong" if it has more than 64 bits. */
 export function readVarint(bytes: Uint8Array, start: number): ReadVarint | "short" | "wrong" {
   let value = 0n;
   let shift = 0n;
@@ -35,7 +35,7 @@ export function toZigzag(value: bigint): bigint {
   return value < 0n ? -value * 2n - 1n : value * 2n;
 }
 
-/** Appends to a list of bytes. */
+/** Appends the varint to `target`. */
 export function writeVarint(target: number[], value: bigint): void {
   let rest = value;
   if (rest <= 0xffff_ffffn) {
