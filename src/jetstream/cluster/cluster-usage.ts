@@ -106,11 +106,11 @@ export class ClusterUsage implements Disposable {
       const { storage, replicas } = access.config;
       budget.replicas = replicas;
       const { bytes } = access.store.state;
-      const hasLeader = consumerCount > 0 && isLocalLeader(access.account, access.name);
+      const isLeader = consumerCount > 0 && isLocalLeader(access.account, access.name);
       const own = {
         memory: storage === "memory" ? bytes : 0,
         storage: storage === "file" ? bytes : 0,
-        consumers: hasLeader ? consumerCount : 0,
+        consumers: isLeader ? consumerCount : 0,
       };
       tiers[replicas] = added(tiers[replicas], own);
     }

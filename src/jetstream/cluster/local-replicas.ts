@@ -124,8 +124,8 @@ export class LocalReplicas implements ReplicaHost {
     if (state?.kind === "standalone") {
       return state.description === stream.description ? state.local : null;
     }
-    const hasLeader = state?.kind === "replicated" && state.replicated.isLeading;
-    return hasLeader && sameStreamConfig(state.local.access.config, config) ? state.local : null;
+    const isLeader = state?.kind === "replicated" && state.replicated.isLeading;
+    return isLeader && sameStreamConfig(state.local.access.config, config) ? state.local : null;
   }
 
   /** No stream has this name here, and no files of one are left. */

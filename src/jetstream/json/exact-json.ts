@@ -62,7 +62,7 @@ function exactly(value: unknown, depth: number): JsonValue {
     return value;
   }
   if (depth > maxDepth || typeof value !== "object") {
-    throw new TypeMismatch("", 0, false);
+    throw new JsonSyntaxError("", 0, false);
   }
   if (Array.isArray(value)) {
     return value.map((entry: unknown) => exactly(entry, depth + 1));
@@ -88,7 +88,7 @@ export function parseJsonTexts(text: string): JsonTexts {
     }
     return { values, error: null };
   } catch (error) {
-    if (error instanceof TypeMismatch) {
+    if (error instanceof JsonSyntaxError) {
       return { values, error };
     }
     throw error;
@@ -107,7 +107,7 @@ export function parseJsonText(text: string): JsonTexts {
     parser.end();
     return { values: [value], error: null };
   } catch (error) {
-    if (error instanceof TypeMismatch) {
+    if (error instanceof JsonSyntaxError) {
       return { values: [], error };
     }
     throw error;
@@ -158,7 +158,7 @@ const escapes: Readonly<Record<string, string>> = {
 };
 
 /** A syntax error. It unwinds the parser's recursion and never leaves this file as an exception. */
-class TypeMismatch extends Error implements JsonProblem {
+class JsonSyntaxError extends Error implements JsonProblem {
   readonly isCutShort: boolean;
   readonly offset: number;
 
@@ -191,7 +191,7 @@ class Parser {
   value(depth: number): JsonValue {
     this.#take(whitespace);
     if (depth > maxDepth) {
-      throw new TypeMismatch("exceeded max depth", this.#at + 1, false);
+      throw new JsonSyntaxError("exceeded max depth", this.#at + 1, false);
     }
     switch (this.#text.charAt(this.#at)) {
       case "{":
@@ -337,11 +337,11 @@ class Parser {
     return true;
   }
 
-  #mismatch(context: string): TypeMismatch {
+  #mismatch(context: string): JsonSyntaxError {
     const point = this.#text.codePointAt(this.#at);
     return point === undefined
-      ? new TypeMismatch("", this.#at, true)
-      : new TypeMismatch(`invalid character ${quoted(point)} ${context}`, this.#at + 1, false);
+      ? new JsonSyntaxError("", this.#at, true)
+      : new JsonSyntaxError(`invalid character ${quoted(point)} ${context}`, this.#at + 1, false);
   }
 }
 

@@ -131,9 +131,9 @@ function* sums(
   for (const account of accounts) {
     for (const stream of account.streams()) {
       const { access, consumerCount } = stream;
-      const hasLeader = areLeadersShown && isLocalLeader(jetStream, stream);
-      led.streams += hasLeader ? 1 : 0;
-      led.consumers += hasLeader ? consumerCount : 0;
+      const isLeader = areLeadersShown && isLocalLeader(jetStream, stream);
+      led.streams += isLeader ? 1 : 0;
+      led.consumers += isLeader ? consumerCount : 0;
       streams += 1;
       consumers += consumerCount;
       messages += access.store.state.messages;
