@@ -3,7 +3,7 @@
 import { generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 
 export interface CertificateRequest {
-  /** Self-signed without one. */
+  /** The issuing CA. If omitted, the certificate is self-signed. */
   readonly issuer?: Issued;
   /** The common name; null gives an empty subject. Bytes are taken as the DER of the whole subject. */
   readonly subject: string | Uint8Array | null;
@@ -12,9 +12,9 @@ export interface CertificateRequest {
   readonly isCa?: boolean;
   readonly maxPathLength?: number;
   readonly usages?: readonly (keyof typeof usageIds)[];
-  /** From now; the default is a day. */
+  /** The validity period, starting now. The default is one day. */
   readonly validForMillis?: number;
-  /** Further ones, from `extension`. */
+  /** Additional extensions, built with `extension`. */
   readonly extensions?: readonly Uint8Array[];
 }
 

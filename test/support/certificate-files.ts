@@ -1,4 +1,4 @@
-// The certificates for tests as files of a server: an authority, a server's and a client's that it signed, and another one's.
+// Provides the test certificates as server files: a CA, a server and a client certificate signed by it, and an unrelated one.
 
 import { authority, client, server, stranger } from "../contract/host/certificates.ts";
 
@@ -12,5 +12,5 @@ export const certificateFiles: Readonly<Record<string, string>> = {
   "stranger.key": stranger.key,
 };
 
-/** Of a tls block. */
+/** The settings for a `tls` block. */
 export const serverFiles = 'cert_file: "server.pem", key_file: "server.key", ca_file: "ca.pem"';

@@ -1,12 +1,12 @@
-// All test files run in one process, and the collector takes the addresses that WASM memories reserve for memory in use: it
-// would let gigabytes of garbage lie before it comes. Here it is called when the process has really grown.
+// Forces a garbage collection when the test process has grown. All test files run in one process, and the collector counts the
+// address space reserved by WASM memories as used, so it would let gigabytes of garbage accumulate.
 
 import { afterEach } from "bun:test";
 
 const growthBytes = 512 * 1024 * 1024;
 let smallestBytes: number = process.memoryUsage.rss();
 
-/** After each test; one that plays many runs also asks for it between them. */
+/** Called after each test. A test with many simulation runs also calls it between runs. */
 export function collectWhenGrown(): void {
   const bytes = process.memoryUsage.rss();
   smallestBytes = Math.min(smallestBytes, bytes);

@@ -1,4 +1,4 @@
-// A socket of the machine that takes datagrams, as the system's log does.
+// Provides a local socket that receives datagrams, as the syslog daemon does.
 
 import { dlopen, FFIType, ptr } from "bun:ffi";
 import { closeSync, rmSync } from "node:fs";
@@ -26,7 +26,7 @@ export class DatagramReceiver implements Disposable {
     }
   }
 
-  /** What was sent, oldest first; null when there is nothing. */
+  /** Returns the oldest unread datagram, or null if there is none. */
   next(): string | null {
     const bytes = Buffer.alloc(4096);
     const length = calls.recv(this.#descriptor, ptr(bytes), bytes.length, isDarwin ? 0x80 : 0x40);

@@ -1,5 +1,5 @@
-// A port on loopback that nobody accepts from: the system answers the first connections, then none. Bun's own listeners
-// always accept, so this one is the C library's.
+// Opens a loopback port that never accepts. The kernel completes the first connections and ignores later ones. Bun's own
+// listeners always accept, so this one uses the C library.
 
 import { dlopen, FFIType, ptr } from "bun:ffi";
 

@@ -1,6 +1,7 @@
-// The debug builds of the WASM modules: they assert where the shipped ones do not. Made here when assembly/ changed.
+// Locates the debug builds of the WASM modules, which contain assertions that the shipped builds omit. They are rebuilt if
+// assembly/ has changed.
 
 import { debugModulesDirectory } from "../../.ci/modules.ts";
 
-/** Takes some seconds the first time: called when a file of tests is loaded, not within a test. */
+/** The first build takes several seconds, so it runs when the test file is loaded and not within a test. */
 export const debugModules: string = debugModulesDirectory();

@@ -1,4 +1,4 @@
-// Finds Node.js itself: `bun run` puts another `node` first in the path, which is Bun.
+// Finds the real Node.js. `bun run` puts its own `node`, which is Bun, first in the PATH.
 
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +15,7 @@ function findNode(): string | null {
   return found ?? null;
 }
 
-/** Null on a machine that has only Bun: tests that need Node.js are left out there. */
+/** Null if Node.js is not installed. Tests that need it are then skipped. */
 export const foundNode: string | null = findNode();
-/** The same for tests that are not. */
+/** The same path as a plain string, for use in tests that are skipped without Node.js. */
 export const node: string = foundNode ?? "";

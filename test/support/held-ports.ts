@@ -1,5 +1,5 @@
-// Free ports for servers that must know each other's before they start. They are held until all are drawn: the system gives a port
-// that was given back to the next who asks, about once in some thousand times.
+// Reserves free ports for servers that must know each other's ports before they start. The ports are held until all are chosen,
+// because the kernel reuses a released port for the next request about once in a few thousand times.
 
 export class HeldPorts implements Disposable {
   readonly #listeners: Bun.TCPSocketListener[] = [];

@@ -1,5 +1,5 @@
-// JetStream by hand over a raw client: requests by subject and JSON, one answer each. For tests that count bytes, stop
-// reading, or ask more than a client library would.
+// Sends JetStream API requests over a raw client, with one reply each. It serves tests that count bytes, stop reading, or request
+// more than a client library would.
 
 import { RawClient } from "./raw-client.ts";
 
@@ -17,7 +17,7 @@ export class RawJetStream implements Disposable {
     return new RawJetStream(client);
   }
 
-  /** The decoded answer; throws when it is an error. */
+  /** Returns the decoded response. Throws if it is an error. */
   async ask(
     subject: string,
     body: object | string = "",

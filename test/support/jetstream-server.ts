@@ -1,4 +1,4 @@
-// A server with JetStream in a folder of its own, and one connection to it.
+// Starts a JetStream server in its own directory and opens one connection to it.
 
 import { connect, type NatsConnection } from "@nats-io/transport-node";
 import { ServerProcess } from "./server-process.ts";
@@ -8,7 +8,7 @@ export interface JetStreamServer extends AsyncDisposable {
   readonly connection: NatsConnection;
 }
 
-/** `more` stands inside the `jetstream` block. */
+/** `more` is added to the `jetstream` block. */
 export async function startJetStream(more = ""): Promise<JetStreamServer> {
   const server = await ServerProcess.start({ config: `jetstream { store_dir: "js"\n${more} }\n` });
   const connection = await connect({ servers: server.url });

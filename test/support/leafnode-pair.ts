@@ -1,4 +1,4 @@
-// A hub and its leaf node as processes, each of any program, with the link between them standing.
+// Starts a hub and a leaf node as processes and waits until they are connected. Each can run any server executable.
 
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";
 import { Relay } from "./relay.ts";
@@ -8,21 +8,21 @@ import { waitUntil } from "./wait-until.ts";
 export interface PairOptions {
   readonly hubCommand?: readonly string[];
   readonly leafCommand?: readonly string[];
-  /** Beside the listener of leaf nodes. */
+  /** Additional configuration for the hub. */
   readonly hubConfig?: string;
-  /** In its leafnodes block, beside the listener. */
+  /** Additional settings for the hub's `leafnodes` block. */
   readonly hubLeafnodes?: string;
   readonly leafConfig?: string;
-  /** Of the one remote, beside its url. */
+  /** Additional settings for the leaf node's only remote. */
   readonly remote?: string;
-  /** By a websocket; the hub's configuration has to have a listener for them. */
+  /** Connects over WebSocket. The hub's configuration must define a WebSocket listener. */
   readonly scheme?: "ws";
-  /** Before the `@` of the remote's url. */
+  /** The credentials before the `@` in the remote's URL. */
   readonly login?: string;
-  /** Of a user, on both sides; the leaf node finds them in "leaf.creds". */
+  /** A user's credentials, used on both sides. The leaf node reads them from "leaf.creds". */
   readonly credentials?: string;
   readonly hubUser?: { readonly user: string; readonly pass: string };
-  /** Beside the configuration of both, by name. */
+  /** Files to create next to both configuration files, by name. */
   readonly files?: Readonly<Record<string, string>>;
   readonly leafUser?: { readonly user: string; readonly pass: string };
 }
@@ -32,7 +32,7 @@ export interface LeafnodePair extends AsyncDisposable {
   readonly leaf: ServerProcess;
   readonly atHub: NatsConnection;
   readonly atLeaf: NatsConnection;
-  /** Between the two. */
+  /** The relay that carries the connection between the two. */
   readonly line: Relay;
 }
 
@@ -44,7 +44,7 @@ export async function leafnodePortOf(server: ServerProcess): Promise<number> {
   );
 }
 
-/** A request from one side is answered on the other: interest has crossed. */
+/** Waits until a request from one side is answered on the other, which shows that interest has propagated. */
 export async function untilLinked(from: NatsConnection, to: NatsConnection): Promise<void> {
   const subject = `linked.${crypto.randomUUID()}`;
   const answering = to.subscribe(subject, {

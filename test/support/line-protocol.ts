@@ -1,5 +1,5 @@
-// A session kind that only tests speak: lines "sub SUBJECT" and "pub SUBJECT TEXT", the same in both directions, so that two
-// brokers can speak it with each other. Its bytes never pass the parser of clients.
+// Implements a test-only session protocol with the lines "sub SUBJECT" and "pub SUBJECT TEXT". It is symmetric, so two brokers
+// can use it with each other. Its bytes never pass through the client parser.
 
 import type { Account } from "../../src/accounts/account.ts";
 import type { Broker } from "../../src/broker/broker.ts";
@@ -61,7 +61,7 @@ class LineSession implements Link, Decoder, Subscriber {
   }
 
   awaitPeer(): void {
-    // It may be silent for as long as it likes.
+    // This protocol has no idle timeout.
   }
 
   onDue(): void {
@@ -74,7 +74,7 @@ class LineSession implements Link, Decoder, Subscriber {
     }
   }
 
-  // --- what the peer says
+  // --- input from the peer
 
   ingest(_slot: number, chunk: Uint8Array): Outcome {
     this.#unread = this.#unread.length === 0 ? chunk : Buffer.concat([this.#unread, chunk]);
@@ -102,10 +102,10 @@ class LineSession implements Link, Decoder, Subscriber {
   }
 
   hold(): void {
-    // What was not read yet stays where it is.
+    // Unread input stays in the buffer.
   }
 
-  // --- what others publish
+  // --- messages from other publishers
 
   deliver(message: PassingMessage): void {
     const line = `pub ${message.subject} ${decoder.decode(message.body)}\n`;
@@ -113,7 +113,7 @@ class LineSession implements Link, Decoder, Subscriber {
   }
 }
 
-/** What a listener, or who dials, brings to the broker. */
+/** Creates the session factory that a listener or dialler passes to the broker. */
 export function lineSessions(
   broker: Broker,
   account: Account,

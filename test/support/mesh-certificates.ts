@@ -1,7 +1,8 @@
-// Certificates of servers that come in and are dialled alike, made by openssl for the years 2020 to 2119: an authority, a
-// member for localhost and 127.0.0.1, and one for other.example. Their keys open nothing.
+// Provides certificates that are valid for both inbound and outbound server connections: a CA, a member for localhost and
+// 127.0.0.1, and one for other.example. They were created with openssl for the years 2020 to 2119. The keys are used only in
+// tests.
 
-/** As files beside a configuration. */
+/** The files to create next to a configuration file. */
 export const meshFiles: Readonly<Record<string, string>> = {
   "mesh-ca.pem": `-----BEGIN CERTIFICATE-----
 MIIBVzCB/qADAgECAgIQATAKBggqhkjOPQQDAjAaMRgwFgYDVQQDDA9NaWRnZSB0
@@ -52,7 +53,7 @@ wkWdbfqBnm1975XX1pAF4CofFfmiHPMZYVMZ4bFSt+avG6GYKTDFGpGu
 `,
 };
 
-/** Of a tls block. */
+/** The settings for a `tls` block. */
 export const memberTls = 'cert_file: "member.pem", key_file: "member.key", ca_file: "mesh-ca.pem"';
-/** The same with a certificate for another name. */
+/** The same settings with a certificate for a different host name. */
 export const otherTls = 'cert_file: "other.pem", key_file: "other.key", ca_file: "mesh-ca.pem"';

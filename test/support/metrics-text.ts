@@ -1,5 +1,5 @@
-// Reads metrics strictly, in either format: names, types, escapes, one block a family, no sample twice. Throws for what a
-// collector would not take.
+// Parses metrics strictly, in either text format. It checks names, types and escapes, that each family is one block, and that no
+// sample is repeated. It throws on anything that a scraper would reject.
 
 export interface Sample {
   readonly name: string;

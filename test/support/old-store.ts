@@ -1,5 +1,5 @@
-// A store as it was written before streams had an identity: the stream O with five messages and the consumer D, which acknowledged
-// two; its mirror M; Q and P, which source it, P purged. A tar archive.
+// Contains a tar archive of a store written before streams had an identity. It holds the stream O with five messages, its
+// consumer D with two acknowledged, its mirror M, and the streams Q and P, which source from O. P has been purged.
 
 const archive = `
 H4sIAAAAAAAAA+1cC1ATZx4PCOow1UrxffYaI45WIewrWQlXRUSxJxB8XJ0pYozJGgIhi5tEHg4K45yvalvt6d1Y6vlg0FPP
@@ -42,7 +42,7 @@ b292tkxAMvoQ/2+avPg/Y5+23hET/79ya+HI2M76CX2I/6/bLP+BipcViYn/r9xsaGla1z2/D/H/Te/q
 P0rxf8D/SgLP+D/f2g3i/8Hkwx//fydv41drpk+/xqSj/TtBAAAAAAAAAAAAAAD9H/8DKbdhUAB4AAA=
 `;
 
-/** Unpacks it into the folder, which is a `store_dir` then. */
+/** Unpacks the store into the directory, which can then be used as a `store_dir`. */
 export async function unpackOldStore(directory: string): Promise<void> {
   await new Bun.Archive(Buffer.from(archive, "base64")).extract(directory);
 }

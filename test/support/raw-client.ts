@@ -1,11 +1,11 @@
-// A client that sends exactly the bytes it is told and keeps what comes back: for input that no client library would send.
-// It knows no more of the protocol than the one handshake that `open` can do.
+// Implements a client that sends exact bytes and records what it receives, for input that no client library would send. The only
+// protocol that it knows is the handshake in `open`.
 
 import { waitUntil } from "./wait-until.ts";
 
 const decoder: TextDecoder = new TextDecoder("latin1");
 
-/** Everything above ASCII is sent as one byte, so "\xff" is one byte on the wire. */
+/** Encodes each character as one byte, so "\xff" is one byte on the wire. */
 function bytesOf(text: string): Uint8Array {
   return Uint8Array.from(text, (character) => character.charCodeAt(0) & 0xff);
 }
@@ -64,12 +64,12 @@ export class RawClient implements Disposable {
     return this.#receivedBytes;
   }
 
-  /** What came since the last `forget`, one character per byte. */
+  /** The data received since the last `forget`, one character per byte. */
   get received(): string {
     return this.#text;
   }
 
-  /** Bytes given to `send` that the system has not taken yet. */
+  /** Bytes passed to `send` that the kernel has not accepted yet. */
   get unsentBytes(): number {
     return this.#waiting.reduce((sum, chunk) => sum + chunk.length, 0);
   }
@@ -78,7 +78,7 @@ export class RawClient implements Disposable {
     this.#text = "";
   }
 
-  /** From here on bytes are counted, from zero, and not kept. */
+  /** Resets the byte count, then counts received bytes without storing them. */
   countOnly(): void {
     this.#keeps = false;
     this.#receivedBytes = 0;
@@ -110,7 +110,7 @@ export class RawClient implements Disposable {
     }
   }
 
-  /** Stops reading: what the server sends stays in the system's buffers, then with the server. */
+  /** Stops reading, so that data backs up in the kernel's buffers and then in the server. */
   stopReading(): void {
     this.#socket?.pause();
   }
@@ -119,7 +119,7 @@ export class RawClient implements Disposable {
     this.#socket?.resume();
   }
 
-  /** Waits until all that came contains this text, and gives all of it. */
+  /** Waits until the received data contains this text, and returns all of the data. */
   async until(text: string, limitMillis = 5000): Promise<string> {
     try {
       return await waitUntil(
@@ -142,7 +142,7 @@ export class RawClient implements Disposable {
     }
   }
 
-  /** Sends PING and waits for its PONG: all that was sent before has been handled. */
+  /** Sends PING and waits for its PONG, which shows that the server has processed everything sent before. */
   async roundTrip(limitMillis = 5000): Promise<string> {
     const pongs = this.#text.split("PONG\r\n").length;
     this.send("PING\r\n");
@@ -161,13 +161,13 @@ export class RawClient implements Disposable {
     );
   }
 
-  /** Waits for the server to close, and gives all that came before. */
+  /** Waits for the server to close the connection, and returns the data received. */
   async untilClosed(limitMillis = 5000): Promise<string> {
     await waitUntil("the server's closing", () => this.#isClosed, limitMillis);
     return this.#text;
   }
 
-  /** Ends with a reset, as a process that is killed with unread bytes does. */
+  /** Closes the connection with a reset, like a process that is killed with unread data. */
   reset(): void {
     this.#socket?.terminate();
     this.#isClosed = true;

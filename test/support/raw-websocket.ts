@@ -1,5 +1,5 @@
-// A websocket peer that sends exactly the frames it is told, right or wrong, and shows the frames that come back: for what
-// no client library would send. It knows the frames' form and nothing of what they carry.
+// Implements a WebSocket peer that sends exact frames, valid or not, and records the frames that it receives. It serves for input
+// that no client library would send, and does not interpret payloads.
 
 import { createConnection, type Socket } from "node:net";
 import { waitUntil } from "./wait-until.ts";
@@ -23,9 +23,9 @@ export interface RawFrame {
 export interface FrameOptions {
   readonly isFinal?: boolean;
   readonly isMasked?: boolean;
-  /** Bits of the first byte beside opcode and end. */
+  /** The reserved bits of the first byte, between FIN and the opcode. */
   readonly reservedBits?: number;
-  /** Another length than the body's. */
+  /** A payload length to declare instead of the real one. */
   readonly announcedLength?: number;
 }
 
@@ -90,12 +90,12 @@ export class RawWebsocket implements Disposable {
     socket.on("error", () => undefined);
   }
 
-  /** Connects, and asks for nothing yet. */
+  /** Connects without sending a request. */
   static open(port: number): RawWebsocket {
     return new RawWebsocket(createConnection(port, "127.0.0.1"));
   }
 
-  /** Sends the request as it is given, and waits for the whole head of the response. */
+  /** Sends the request unchanged and waits for the complete response headers. */
   static async request(port: number, request: string = handshake()): Promise<RawWebsocket> {
     const peer = RawWebsocket.open(port);
     peer.#socket.write(request);
@@ -103,7 +103,7 @@ export class RawWebsocket implements Disposable {
     return peer;
   }
 
-  /** Of the response, in lower case; "" when it did not come. */
+  /** The response headers in lower case, or "" if none have arrived. */
   get head(): string {
     return (this.#head ?? "").toLowerCase();
   }
@@ -116,7 +116,7 @@ export class RawWebsocket implements Disposable {
     return this.#frames;
   }
 
-  /** What all frames with data carry, one character per byte. */
+  /** The concatenated payloads of all data frames, one character per byte. */
   get text(): string {
     return this.#frames
       .filter((one) => one.opcode < opcode.close)
@@ -124,7 +124,7 @@ export class RawWebsocket implements Disposable {
       .join("");
   }
 
-  /** "1000 reason", "empty" for a close frame without either, null while none came. */
+  /** The close frame as "1000 reason", "empty" if it has no code or reason, or null if none has arrived. */
   get closing(): string | null {
     const last = this.#frames.find((one) => one.opcode === opcode.close);
     if (last === undefined) {
@@ -139,7 +139,7 @@ export class RawWebsocket implements Disposable {
     return this.#isClosed;
   }
 
-  /** What came of a response that is no upgrade. */
+  /** The body received so far of a response that is not an upgrade. */
   get body(): string {
     return this.#unread.toString("latin1");
   }
@@ -148,7 +148,7 @@ export class RawWebsocket implements Disposable {
     this.#socket.write(Buffer.concat(frames));
   }
 
-  /** A masked binary message. */
+  /** Sends a masked binary message. */
   say(text: string | Uint8Array): void {
     this.send(frame(opcode.binary, text));
   }
@@ -157,7 +157,7 @@ export class RawWebsocket implements Disposable {
     await waitUntil(`"${text}"`, () => this.text.includes(text));
   }
 
-  /** Waits until the other side has closed the connection, and gives its close frame. */
+  /** Waits until the peer has closed the connection, and returns its close frame. */
   async untilClosed(): Promise<string | null> {
     await waitUntil("the end of the connection", () => this.#isClosed, 8000);
     return this.closing;
@@ -190,11 +190,11 @@ export class RawWebsocket implements Disposable {
       this.#unread = this.#unread.subarray(end + 4);
     }
     while (this.isUpgraded && this.#takeFrame()) {
-      // One after the other.
+      // The loop condition processes one frame at a time.
     }
   }
 
-  /** Whether a whole frame was there. */
+  /** Consumes the next frame. Returns false if it is incomplete. */
   #takeFrame(): boolean {
     const [first, second] = this.#unread;
     if (first === undefined || second === undefined) {

@@ -1,4 +1,4 @@
-// A line between two programs on loopback that can be cut and mended.
+// Relays TCP connections between two programs on loopback. The relay can be cut and restored.
 
 interface End {
   write(bytes: Uint8Array): number;
@@ -8,7 +8,7 @@ interface End {
 interface Line {
   readonly near: End;
   far: End | null;
-  /** What came before the far end answered, or what it has not taken. */
+  /** Data that arrived before the far end connected, or that its destination has not accepted yet. */
   readonly waiting: { readonly toNear: Uint8Array[]; readonly toFar: Uint8Array[] };
 }
 
@@ -51,7 +51,7 @@ export class Relay implements Disposable {
     return this.#listener.port;
   }
 
-  /** Ends what stands, and everybody who comes. */
+  /** Closes all existing connections and rejects new ones. */
   cut(): void {
     this.#isCut = true;
     for (const line of [...this.#lines]) {

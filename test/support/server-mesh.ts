@@ -1,15 +1,15 @@
-// Several servers of one cluster as child processes, ours and others: each is told only where the first one is.
+// Starts a cluster of Midge or other servers as child processes. Each is configured with a route to the first server only.
 
 import { ServerProcess, type StartOptions, serverCommand } from "./server-process.ts";
 import { waitUntil } from "./wait-until.ts";
 
 export interface Member {
-  /** Its program; ours without. */
+  /** The server's command line. The default is Midge. */
   readonly command?: readonly string[];
-  /** Lines for its configuration, and for its cluster block. */
+  /** Additional lines for the configuration file, and for its `cluster` block. */
   readonly config?: string;
   readonly cluster?: string;
-  /** Beside its configuration, by name. */
+  /** Files to create next to the configuration file, by name. */
   readonly files?: Readonly<Record<string, string>>;
 }
 
@@ -20,7 +20,7 @@ export class ServerMesh implements AsyncDisposable {
     this.servers = servers;
   }
 
-  /** Connected with each other, as their pages say. */
+  /** Starts the servers and waits until their monitoring endpoints show that they are connected. */
   static async start(members: readonly Member[]): Promise<ServerMesh> {
     const servers: ServerProcess[] = [];
     for (const [index, member] of members.entries()) {
@@ -45,7 +45,7 @@ export class ServerMesh implements AsyncDisposable {
     }
   }
 
-  /** All others know that somebody listens at this one. */
+  /** Waits until all other servers have received this server's interest in the subject. */
   async hear(index: number, subject: string): Promise<void> {
     const { port } = this.at(index);
     for (const server of this.servers.filter((other) => other.port !== port && other.isRunning)) {

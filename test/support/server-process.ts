@@ -1,5 +1,5 @@
-// The real program as a child process on a free port, for tests that look at it from outside.
-// MIDGE_SERVER names another executable to test (dist/midge, or a reference); by default it runs from source.
+// Runs the real server as a child process on a free port, for black-box tests. It runs from source unless MIDGE_SERVER names
+// another executable, such as dist/midge or nats-server.
 
 import {
   mkdtempSync,
@@ -25,21 +25,21 @@ export function serverCommand(): readonly string[] {
 }
 
 export interface StartOptions {
-  /** Text of the configuration file; without it none is given. */
+  /** The text of the configuration file. If omitted, the server starts without one. */
   readonly config?: string;
-  /** By name: they stand in its working folder. */
+  /** Files to create in the server's working directory, by name. */
   readonly files?: Readonly<Record<string, string>>;
-  /** Flags beside `-p`, `-a` and `--ports_file_dir`. */
+  /** Flags in addition to `-p`, `-a` and `--ports_file_dir`. */
   readonly flags?: readonly string[];
   /** A fixed port instead of a free one. */
   readonly port?: number;
-  /** Serves the monitoring pages too, on a free port. */
+  /** Also serves the monitoring endpoints, on a free port. */
   readonly monitoring?: boolean;
   /** Soft and hard limit of open files. */
   readonly fileLimit?: number;
-  /** Another program than `serverCommand()`. */
+  /** A command line to use instead of `serverCommand()`. */
   readonly command?: readonly string[];
-  /** How long the start may take. */
+  /** The timeout for startup. */
   readonly limitMillis?: number;
 }
 
@@ -107,7 +107,7 @@ export class ServerProcess implements AsyncDisposable {
     return this.#child.exitCode === null && this.#child.signalCode === null;
   }
 
-  /** All that it wrote to stderr and stdout. */
+  /** Everything that the server has written to stderr and stdout. */
   log(): string {
     return readLog(this.directory);
   }
@@ -116,7 +116,7 @@ export class ServerProcess implements AsyncDisposable {
     this.#child.kill(name);
   }
 
-  /** Its exit code, once it has ended. */
+  /** Waits for the process to end and returns its exit code. */
   exited(limitMillis = 5000): Promise<number> {
     return within("the end of the server", this.#child.exited, limitMillis);
   }
@@ -140,7 +140,7 @@ export class ServerProcess implements AsyncDisposable {
     }).length;
   }
 
-  /** A monitoring page as decoded JSON. */
+  /** Fetches a monitoring endpoint and decodes its JSON. */
   async page(path: string): Promise<Record<string, unknown>> {
     const answer = await fetch(`http://127.0.0.1:${this.monitoringPort}${path}`);
     return (await answer.json()) as Record<string, unknown>;
@@ -166,7 +166,7 @@ export interface ProgramResult {
   readonly stderr: string;
 }
 
-/** Runs the program to its end; one that serves instead is killed when the time is over. */
+/** Runs the program until it exits, and kills it if the timeout expires first. */
 export async function runProgram(
   flags: readonly string[],
   cwd: string,
@@ -219,7 +219,7 @@ function spawn(options: StartOptions, directory: string): Bun.Subprocess {
   });
 }
 
-/** Without what `bun run test` sets for its own process. */
+/** Returns the environment without the variable that `bun run test` sets for its own process. */
 export function usersEnvironment(): Record<string, string | undefined> {
   const { BUN_JSC_maxNumWasmFastMemories: _, ...environment } = process.env;
   return environment;

@@ -1,5 +1,5 @@
-// A hub and its leaf node with both the system account and an ordinary one linked. One of them has streams, and both name one
-// domain; or both have, and name none.
+// Starts a hub and a leaf node that are connected in both the system account and an ordinary account. Either one of them runs
+// JetStream and both name the same domain, or both run JetStream and neither names a domain.
 
 import { type JetStreamManager, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -17,7 +17,7 @@ const withoutDomain = 'jetstream { store_dir: "js" }';
 const without = "jetstream { enabled: false, domain: d }";
 
 export interface SharedDomain extends AsyncDisposable {
-  /** Of the side without streams, else of the leaf node. */
+  /** A connection to the side without JetStream, or to the leaf node if both run it. */
   readonly far: NatsConnection;
   readonly fromFar: JetStreamManager;
   readonly fromNear: JetStreamManager;

@@ -1,17 +1,17 @@
-// Several clusters of processes, ours and others, joined by gateways: only the first knows no other, all the others are told
-// where its first server is.
+// Starts several clusters of Midge or other server processes, joined by gateways. The first cluster has no remote gateways
+// configured, and all others are given the address of its first server.
 
 import { ServerProcess } from "./server-process.ts";
 import { waitUntil } from "./wait-until.ts";
 
 export interface Region {
   readonly name: string;
-  /** The program of each of its servers. */
+  /** The command line of each server in the cluster. */
   readonly commands: readonly (readonly string[])[];
-  /** Lines for the configuration of each server, and for its gateway block. */
+  /** Additional lines for each server's configuration file, and for its `gateway` block. */
   readonly config?: string;
   readonly gateway?: string;
-  /** Of the first server, which knows no other: the reference has no JetStream in a cluster without. */
+  /** A route for the first server, which otherwise has none. nats-server requires one to run JetStream in a cluster. */
   readonly route?: string;
   readonly files?: Readonly<Record<string, string>>;
 }
@@ -36,7 +36,7 @@ export class Supercluster implements AsyncDisposable {
     this.regions = regions;
   }
 
-  /** With a way from each server to each other cluster, as their pages say. */
+  /** Starts the clusters and waits until the monitoring endpoints show a gateway from each server to every other cluster. */
   static async start(regions: readonly Region[]): Promise<Supercluster> {
     const started: Map<string, readonly ServerProcess[]> = new Map();
     for (const region of regions) {

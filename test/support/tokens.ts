@@ -1,4 +1,4 @@
-// Operators, accounts and users with their tokens, as tools make them: signed with nkeys, unlimited unless told otherwise.
+// Creates operators, accounts and users with their JWTs, signed with nkeys as the NATS tools do. They have no limits by default.
 
 import { createHash } from "node:crypto";
 import { createAccount, createOperator, createUser, type KeyPair } from "@nats-io/nkeys";
@@ -8,9 +8,9 @@ type Claims = Readonly<Record<string, unknown>>;
 export interface TokenParts {
   readonly kind: string;
   readonly subject: string;
-  /** What the kind says. */
+  /** The claims specific to the kind of JWT. */
   readonly nats?: Claims;
-  /** exp, nbf, name and so on. */
+  /** Top-level claims such as exp, nbf and name. */
   readonly more?: Claims;
 }
 
@@ -49,7 +49,7 @@ export class TestAccount {
     this.#name = name;
   }
 
-  /** `limits` are added to those of an account without limits and without streams. */
+  /** Returns the account JWT. `nats.limits` overrides the defaults, which are no limits and no JetStream. */
   token(nats: Claims = {}, more: Claims = {}): string {
     const limits = { ...unlimited, imports: -1, exports: -1, wildcards: true, conn: -1, leaf: -1 };
     const given = nats["limits"];
@@ -84,7 +84,7 @@ export function credentialsOf(token: string, keys: KeyPair): Uint8Array {
 export class TestOperator {
   readonly keys: KeyPair = createOperator();
   readonly system: TestAccount = new TestAccount(this.keys, "SYS");
-  /** A server that reloads must find the same one. */
+  /** Cached, because a server must see the same operator JWT after a reload. */
   #token = "";
 
   account(name: string): TestAccount {
@@ -97,7 +97,7 @@ export class TestOperator {
     return signToken(this.keys, { kind: "operator", subject, nats: all, more: { name: "O" } });
   }
 
-  /** A configuration whose accounts are these tokens, and the system account. */
+  /** Returns a configuration that preloads these account JWTs and the system account. */
   config(tokens: Readonly<Record<string, string>>, resolver = "MEMORY"): string {
     const preload = { [this.system.id]: this.system.token(), ...tokens };
     const lines = Object.entries(preload).map(([id, token]) => `  ${id}: ${token}\n`);

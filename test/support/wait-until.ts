@@ -1,9 +1,8 @@
-// Waiting for something that another process does: asked again and again until it is so, never a fixed nap.
-// It knows nothing of servers.
+// Provides helpers that wait for another process by polling a condition with a timeout, instead of sleeping for a fixed time.
 
 const askAgainMillis = 10;
 
-/** Gives the first answer that is neither false, null nor undefined; throws when the time is over. */
+/** Polls `answer` and returns the first result that is not false, null or undefined. Throws on a timeout. */
 export async function waitUntil<T>(
   what: string,
   answer: () => T | false | null | undefined | Promise<T | false | null | undefined>,
@@ -22,7 +21,7 @@ export async function waitUntil<T>(
   }
 }
 
-/** The promise, or a failure that says what did not happen. */
+/** Returns the promise's result, or throws an error that names `what` on a timeout. */
 export async function within<T>(what: string, promise: Promise<T>, limitMillis = 5000): Promise<T> {
   const late = Promise.withResolvers<never>();
   const timer = setTimeout(() => {

@@ -1,4 +1,4 @@
-// A log that keeps what a person should look at.
+// Provides a log for tests that records the lines that need an operator's attention.
 
 import { SilentLog } from "../../../src/host/silent-log.ts";
 

@@ -1,4 +1,5 @@
-// A NATS client on a simulated machine: it connects again whenever it lost its server, and subscribes again. Each byte is one character.
+// Implements a NATS client on a simulated machine. It reconnects and resubscribes whenever it loses its server. Strings hold one
+// character per byte.
 
 import type { Network, Socket, SocketHandlers } from "../../../src/ports/network.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
@@ -9,7 +10,7 @@ const pullMillis = 2000;
 export interface Received {
   readonly subject: string;
   readonly reply: string;
-  /** With the first line; "" without any. */
+  /** The header block including its version line, or "" if there are no headers. */
   readonly headers: string;
   readonly body: string;
 }
@@ -20,11 +21,11 @@ export interface TestClientDeps {
   readonly network: Network;
   readonly timers: Timers;
   readonly server: { readonly host: string; readonly port: number };
-  /** With a password of the same text. */
+  /** The user name, which is also used as the password. */
   readonly user?: string;
 }
 
-/** Something the server says, and not a message. */
+/** Whether this is a status message from the server, rather than a published message. */
 export function isStatus({ headers, body }: Received): boolean {
   return body === "" && /^NATS\/1\.0 \d/.test(headers);
 }
@@ -35,7 +36,7 @@ export class SimulatedClient {
   reconnectMillis = 40;
   readonly #deps: TestClientDeps;
   readonly #subscriptions: Map<string, readonly [string, Receive]> = new Map();
-  /** Those that wait for an answer, and what they do when the connection is lost. */
+  /** Pending requests, with callbacks for the reply and for a lost connection. */
   readonly #asking: Map<string, { readonly answer: Receive; readonly lose: () => void }> =
     new Map();
   readonly #inbox: string;
@@ -61,12 +62,12 @@ export class SimulatedClient {
     return this.#socket !== null;
   }
 
-  /** Counts up with each that was made. */
+  /** The number of connections established so far. */
   get connections(): number {
     return this.#connections;
   }
 
-  /** Until it is disposed. */
+  /** Subscribes until the result is disposed. */
   subscribe(subject: string, receive: Receive): Disposable {
     this.#next += 1;
     const sid = String(this.#next);
@@ -80,17 +81,17 @@ export class SimulatedClient {
     };
   }
 
-  /** What comes from now on stays with the server, as far as that keeps it. */
+  /** Stops reading, so that further data backs up in the server. */
   stopReading(): void {
     this.#socket?.pause();
   }
 
-  /** A server without power says nothing: only who sends finds out. */
+  /** Sends a PING. A server that lost power sends nothing, so a client only detects the loss by writing. */
   ping(): void {
     this.#send("PING\r\n");
   }
 
-  /** Headers as "Name: value\r\n" lines. It is lost when there is no connection. */
+  /** Publishes with `headers` given as "Name: value\r\n" lines. The message is lost if the client is disconnected. */
   publish(subject: string, body: string, reply = "", headers = ""): void {
     const to = reply === "" ? subject : `${subject} ${reply}`;
     if (headers === "") {
@@ -101,14 +102,14 @@ export class SimulatedClient {
     }
   }
 
-  /** In one piece, as a client sends them that does not wait. */
+  /** Publishes all messages in one write, like a client that does not wait for replies. */
   publishAll(subjects: readonly string[], body: string): void {
     this.#send(
       subjects.map((subject) => `PUB ${subject} answers ${body.length}\r\n${body}\r\n`).join(""),
     );
   }
 
-  /** Null when no answer came in time, or the connection was lost. */
+  /** Returns null on a timeout or if the connection is lost. */
   async request(
     subject: string,
     body = "",
@@ -120,8 +121,8 @@ export class SimulatedClient {
   }
 
   /**
-   * What a consumer gives to one request, until the last. It comes under the subject of each message, so that it needs a
-   * subscription of its own.
+   * Collects the messages of one pull request until `isLast` matches. They arrive under their original subjects, so the request
+   * needs its own subscription.
    */
   async pull(
     subject: string,
@@ -148,7 +149,7 @@ export class SimulatedClient {
     return isWhole;
   }
 
-  /** All answers until the last; null when that did not come. */
+  /** Collects replies until `isLast` matches. Returns null if the last reply does not arrive. */
   requestMany(
     subject: string,
     body: string,
@@ -217,7 +218,7 @@ export class SimulatedClient {
       data: (chunk) => {
         this.#text += Buffer.from(chunk).toString("latin1");
         while (this.#socket === socket && this.#readOne()) {
-          // One after the other.
+          // The loop condition processes one operation at a time.
         }
       },
       drain: () => this.#flush(),
@@ -250,7 +251,7 @@ export class SimulatedClient {
     }
   }
 
-  /** False when the next operation is not whole yet. */
+  /** Returns false if the next operation is incomplete. */
   #readOne(): boolean {
     const end = this.#text.indexOf("\r\n");
     if (end < 0) {

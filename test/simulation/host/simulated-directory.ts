@@ -1,12 +1,12 @@
-// A folder of the simulated disk: the names in it now, those that are durable, and what was done to them in between. When
-// the power goes the first few of the changes since the last sync are there, the others are not.
+// Models a directory of the simulated disk: its current entries, its durable entries and the changes since the last sync. After a
+// power loss, only a prefix of those changes survives.
 
 import { SimulatedFile } from "./simulated-file.ts";
 import type { SimulatedRandom } from "./simulated-random.ts";
 
 export type Node = SimulatedFile | SimulatedDirectory;
 
-/** Names that change together; null is gone. */
+/** Entries that change atomically. A null node means that the entry is removed. */
 type Change = readonly (readonly [string, Node | null])[];
 
 export class SimulatedDirectory {
@@ -32,7 +32,7 @@ export class SimulatedDirectory {
     apply(this.#names, change);
   }
 
-  /** As if it had always been there. */
+  /** Adds an entry that is durable immediately. */
   put(name: string, node: Node): void {
     this.#names.set(name, node);
     this.#durable.set(name, node);
@@ -46,7 +46,7 @@ export class SimulatedDirectory {
     this.#settled = Math.max(this.#settled, mark);
   }
 
-  /** With all that is in it. */
+  /** Syncs the directory and everything in it. */
   syncAll(): void {
     this.synced(this.mark);
     for (const node of this.#names.values()) {

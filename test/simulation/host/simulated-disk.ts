@@ -1,5 +1,5 @@
-// A disk that forgets everything not synced, and may keep any part of it; that can be full, fail, and be slow. Everything
-// happens by chance from a seed.
+// Simulates a disk that may lose any part of its unsynced data, and that can be full, fail or be slow. All random choices derive
+// from a seed.
 
 import { decodeText } from "../../../src/base/decode-text.ts";
 import { DiskError } from "../../../src/base/server-error.ts";
@@ -19,7 +19,7 @@ import type { SimulatedRandom } from "./simulated-random.ts";
 
 export type FaultyAction = "read" | "write" | "sync" | "rename" | "open";
 
-/** The code of the failure; null lets it succeed. */
+/** Returns the error code to fail with, or null to let the operation succeed. */
 export type Fault = (action: FaultyAction, path: string) => string | null;
 
 const words: Readonly<Record<string, string>> = {
@@ -36,13 +36,13 @@ const slowestSyncMillis = 20;
 export interface SimulatedDiskOptions {
   readonly random: SimulatedRandom;
   readonly timers: Timers;
-  /** Bytes; what is above fails with ENOSPC. */
+  /** The capacity in bytes. Writes beyond it fail with ENOSPC. */
   readonly capacity?: number;
 }
 
 export class SimulatedDisk implements Disk {
   syncsReachDisk = true;
-  /** Asked before everything that can fail. */
+  /** Called before every operation that can fail. */
   fault: Fault = () => null;
   capacity: number;
   readonly maxOpenFiles = 20_000;
@@ -51,7 +51,7 @@ export class SimulatedDisk implements Disk {
   readonly #timers: Timers;
   readonly #locks: Set<string> = new Set();
   readonly #root: SimulatedDirectory;
-  /** The power is gone: this disk answers nobody any more. */
+  /** Set after a power loss or process kill. This instance then serves no more operations. */
   #isDead = false;
   #used = 0;
 
@@ -62,14 +62,14 @@ export class SimulatedDisk implements Disk {
     this.capacity = options.capacity ?? Number.MAX_SAFE_INTEGER;
   }
 
-  // --- what a simulation does
+  // --- simulation controls
 
-  /** The disk as it is found afterwards; this one is dead. */
+  /** Returns the disk as it is found after a power loss. This instance becomes unusable. */
   losePower(timers: Timers): SimulatedDisk {
     return this.#succeededBy(this.#root.afterPowerLoss(this.#random), timers);
   }
 
-  /** The process ends, the machine goes on: nothing is lost. */
+  /** Returns the disk after the process is killed. The machine keeps running, so no data is lost. */
   killProcess(timers: Timers): SimulatedDisk {
     return this.#succeededBy(this.#root, timers);
   }
@@ -103,7 +103,7 @@ export class SimulatedDisk implements Disk {
     return disk;
   }
 
-  // --- the port
+  // --- the Disk interface
 
   shareFiles(_kept: number, giveUp: () => boolean): Disposable {
     this.#waiters.add(giveUp);
@@ -273,7 +273,7 @@ export class SimulatedDisk implements Disk {
     return { free: Math.max(0, this.capacity - this.#used), total: this.capacity };
   }
 
-  // --- what its files ask
+  // --- operations called by open files
 
   writeTo(file: SimulatedFile, path: string, bytes: Uint8Array, position: number): void {
     this.#alive(path);
@@ -284,7 +284,7 @@ export class SimulatedDisk implements Disk {
       this.#used += growth;
       return;
     }
-    // What fails may have been done in part.
+    // A failed write may have been partly applied.
     const part = bytes.subarray(0, this.#random.below(bytes.length));
     const room = Math.max(0, this.capacity - this.#used);
     const taken = part.subarray(0, Math.min(part.length, room));
@@ -327,7 +327,7 @@ export class SimulatedDisk implements Disk {
     file.synced(file.mark);
   }
 
-  // --- inside
+  // --- internals
 
   #succeededBy(root: SimulatedDirectory, timers: Timers): SimulatedDisk {
     this.#isDead = true;
@@ -337,7 +337,7 @@ export class SimulatedDisk implements Disk {
     return found;
   }
 
-  /** A sync ends after a while, unless the power goes before. */
+  /** Completes a sync after a random delay, unless power is lost first. */
   #later(path: string, onDone: OnSynced, work: () => void, onFailed?: () => void): void {
     this.#alive(path);
     this.#timers.after(this.#random.below(slowestSyncMillis), () => {
@@ -473,7 +473,7 @@ class OpenedFile implements DiskFile {
   }
 
   [Symbol.dispose](): void {
-    // A descriptor more or less is nothing here.
+    // The simulated disk does not count file descriptors.
   }
 }
 

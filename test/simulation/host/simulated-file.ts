@@ -1,5 +1,5 @@
-// A file of the simulated disk: what it reads as now, what of it is durable, and all that was done to it in between. When
-// the power goes each sector keeps any state it had since the last sync.
+// Models a file of the simulated disk: its current contents, its durable contents and the operations since the last sync. After a
+// power loss, each sector may be in any state that it had since that sync.
 
 import type { SimulatedRandom } from "./simulated-random.ts";
 
@@ -10,7 +10,7 @@ interface Write {
   readonly bytes: Uint8Array;
 }
 
-/** Cuts or lengthens the file. */
+/** Truncates or extends the file. */
 interface Cut {
   readonly length: number;
 }
@@ -20,12 +20,12 @@ type Operation = Write | Cut;
 export class SimulatedFile {
   #bytes: Uint8Array = new Uint8Array(0);
   #size = 0;
-  /** With room behind its size, as `#bytes`. */
+  /** The durable contents. Like `#bytes`, the array may be longer than the file. */
   #durable: Uint8Array = new Uint8Array(0);
   #durableSize = 0;
-  /** Since the last sync that succeeded. */
+  /** The operations since the last successful sync. */
   readonly #operations: Operation[] = [];
-  /** How many operations were made durable before those. */
+  /** The number of operations made durable before those in `#operations`. */
   #settled = 0;
 
   static durable(bytes: Uint8Array): SimulatedFile {
@@ -45,7 +45,7 @@ export class SimulatedFile {
     return this.#bytes.slice(0, this.#size);
   }
 
-  /** What a sync that begins now will cover. */
+  /** The number of operations that a sync starting now will cover. */
   get mark(): number {
     return this.#settled + this.#operations.length;
   }
@@ -77,8 +77,8 @@ export class SimulatedFile {
   }
 
   /**
-   * Some of what was written by then is on disk, and the system takes all of it for written: it can be read, and no later
-   * sync writes it.
+   * Records a failed sync. Only part of the data reached the disk, but the kernel marks all of it clean: it remains readable, and
+   * no later sync writes it.
    */
   syncFailed(mark: number, random: SimulatedRandom): void {
     const count = mark - this.#settled;
@@ -90,19 +90,19 @@ export class SimulatedFile {
     }
   }
 
-  /** What is found after a loss of power. */
+  /** Returns the file as it is found after a power loss. */
   afterPowerLoss(random: SimulatedRandom): SimulatedFile {
     return SimulatedFile.durable(this.#someOf(this.#operations.length, random));
   }
 
-  /** Each sector as it was before the first operations, after them, or in between. */
+  /** Returns contents in which each sector reflects a random prefix of the first `count` operations. */
   #someOf(count: number, random: SimulatedRandom): Uint8Array {
     if (count === 0) {
       return this.#durable.slice(0, this.#durableSize);
     }
     const size = this.#after(random.below(count + 1))[1];
     const found = new Uint8Array(size);
-    // Once in a while whole files make it, or nothing of them.
+    // Sometimes all operations survive in every sector, or none do.
     const fixed = random.pick([0, count, -1, -1, -1, -1]);
     const states = new Map<number, Uint8Array>();
     for (let sector = 0; sector * sectorBytes < size; sector++) {
@@ -120,7 +120,7 @@ export class SimulatedFile {
     [this.#bytes, this.#size] = applied(this.#bytes, this.#size, operation);
   }
 
-  /** Contents and size with the first operations done. */
+  /** Returns the contents and size after the first `count` operations. */
   #after(count: number): readonly [Uint8Array, number] {
     let bytes: Uint8Array = this.#durable.slice(0, this.#durableSize);
     let size = this.#durableSize;

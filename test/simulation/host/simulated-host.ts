@@ -1,5 +1,5 @@
-// All ports of one process on a simulated machine. When the process ends nothing that it began goes on: its timers are still,
-// its sockets closed or forgotten, and its disk answers no more.
+// Implements the host interfaces for one process on a simulated machine. When the process ends, its timers stop, its sockets are
+// closed or abandoned, and its disk stops responding.
 
 import { refused } from "../../../src/base/result.ts";
 import { NetworkError } from "../../../src/base/server-error.ts";
@@ -31,7 +31,7 @@ const noHttpClient: HttpClient = {
   get: () => Promise.reject(new Error("nobody answers HTTP here")),
 };
 
-/** Time as a process has it: it ends with the process, and the wall clock is the machine's. */
+/** The clock and timers of one process. The timers end with the process, and the wall clock is that of the machine. */
 export class ProcessTime implements Clock, Timers {
   readonly #time: SimulatedTime;
   readonly #wallOffset: () => number;
@@ -84,7 +84,7 @@ export class ProcessTime implements Clock, Timers {
   }
 }
 
-/** What the system would do with pages; it has as many as one likes. */
+/** Imitates the operating system's handling of memory pages, without a memory limit. */
 const memory: Memory = {
   release: (bytes, offset, length) => {
     const start = Math.ceil((bytes.byteOffset + offset) / pageBytes) * pageBytes;
@@ -111,7 +111,7 @@ const websockets: Websockets = {
   },
 };
 
-/** On the thread of the simulation, so that the answer always comes at the same moment. */
+/** Verifies passwords on the simulation's thread, so that the result arrives at a deterministic time. */
 export function simulatedCrypto(): BunCrypto {
   return new BunCrypto((password, hash) =>
     Promise.resolve(Bun.password.verifySync(password, hash, "bcrypt")),
@@ -129,7 +129,7 @@ export interface SimulatedHostDeps {
   readonly environment: Readonly<Record<string, string>>;
 }
 
-/** Played connections are not encrypted: a configuration that wants it is refused. */
+/** Simulated connections are not encrypted, so a configuration that requires TLS is rejected. */
 const noTls: Tls = {
   examine: () => refused("simulated machines have no TLS"),
   secure: () => {
@@ -157,7 +157,7 @@ export class SimulatedHost implements Host {
   readonly memory: Memory = memory;
   readonly fabricModule: WebAssembly.Module = fabricModule();
   readonly checksumModule: WebAssembly.Module = checksumModule();
-  /** Many servers have to fit beside each other. */
+  /** Kept small so that many servers fit in one process. */
   readonly fabricBytes: number = 2 ** 28;
 
   constructor(deps: SimulatedHostDeps) {
@@ -181,7 +181,7 @@ export class SimulatedHost implements Host {
     };
   }
 
-  /** The process is no more. Without power nobody is told. */
+  /** Ends the process. If the machine has lost power, its peers are not notified. */
   end(hasPower: boolean): void {
     this.clock.end();
     this.network.end(hasPower);

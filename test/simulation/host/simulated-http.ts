@@ -1,4 +1,5 @@
-// Plain HTTP over the simulated network: one request a connection, without a body, answered at once.
+// Implements plain HTTP over the simulated network. Each connection carries one request without a body, which is answered
+// immediately.
 
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type {
@@ -75,7 +76,7 @@ export class SimulatedHttp implements Http {
   }
 }
 
-/** What a browser would show of the page; null when nobody answers. */
+/** Sends a GET request and returns the response, or null if there is none. */
 export function get(
   network: Network,
   address: { readonly host: string; readonly port: number },

@@ -1,14 +1,14 @@
-// One direction of the way between two machines: it takes time, and may be cut. What is sent meanwhile waits, as TCP sends
-// again until it gets through.
+// Simulates one direction of the network path between two machines. The link has latency and can be cut. Data sent during a cut
+// is held back, as if TCP retransmitted it until it got through.
 
 import type { SimulatedRandom } from "./simulated-random.ts";
 import type { SimulatedTime } from "./simulated-time.ts";
 
-/** How long TCP tries. By default Linux does for a quarter of an hour. */
+/** How long TCP retransmits before giving up. The Linux default is about 15 minutes. */
 export const timeoutMillis = 60_000;
 
 export class SimulatedLink {
-  /** The least that anything needs, and how much more it may be. */
+  /** The minimum latency. `jitterMillis` is the maximum random addition to it. */
   delayMillis = 0;
   jitterMillis = 0;
   #isCut = false;
@@ -38,7 +38,7 @@ export class SimulatedLink {
     }
   }
 
-  /** How long the next thing takes. */
+  /** Draws the latency for the next segment. */
   get latency(): number {
     return this.delayMillis + (this.jitterMillis > 0 ? this.#random.below(this.jitterMillis) : 0);
   }
@@ -57,9 +57,9 @@ interface Segment {
   readonly arrive: () => void;
 }
 
-/** What one end of a connection sends, in order. */
+/** The ordered segments that one end of a connection sends. */
 export class SimulatedFlow {
-  /** Nothing got through for as long as TCP tries. */
+  /** Called when nothing got through within the TCP timeout. */
   onStuck: () => void = () => undefined;
   readonly #link: SimulatedLink;
   readonly #segments: Segment[] = [];
@@ -90,7 +90,7 @@ export class SimulatedFlow {
     return isHeld;
   }
 
-  /** The link is whole again: what waited is sent anew. */
+  /** Retransmits the held segments after the link is restored. */
   goOn(): void {
     this.#held?.[Symbol.dispose]();
     this.#held = null;

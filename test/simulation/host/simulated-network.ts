@@ -1,5 +1,5 @@
-// The network between simulated machines: who is where, and the links between them, which have delay and can be cut, one way
-// or both. A machine may be without power; each process that runs on it has a network port of its own.
+// Simulates the network between machines: their addresses, and links that have latency and can be cut in one or both directions.
+// A machine can lose power. Each process gets its own implementation of the Network interface.
 
 import {
   dialFailure,
@@ -33,7 +33,7 @@ type Answer = (
   remote: SocketAddress,
 ) => void;
 
-/** What the system of a machine knows of the network. */
+/** The network state of one machine's operating system. */
 class Station {
   readonly address: string;
   hasPower = true;
@@ -54,7 +54,7 @@ class Station {
 }
 
 export class SimulatedNetwork {
-  /** Told of all bytes that arrive anywhere, and over which connection. */
+  /** Called with all bytes that arrive at any socket, and the addresses of the connection. */
   onBytes: (bytes: Uint8Array, to: SocketAddress, from: SocketAddress) => void = () => undefined;
   /** Host names and their addresses. Dialling a name connects to its first address. */
   readonly names: Map<string, readonly string[]> = new Map();
@@ -70,7 +70,7 @@ export class SimulatedNetwork {
     this.#random = random;
   }
 
-  /** The way from one machine to another; the way back is another link. */
+  /** Returns the link from one machine to another. The reverse direction is a separate link. */
   link(from: string, to: string): SimulatedLink {
     const name = `${from} ${to}`;
     let link = this.#links.get(name);
@@ -81,7 +81,7 @@ export class SimulatedNetwork {
     return link;
   }
 
-  /** Nothing passes between these two, in either direction. */
+  /** Cuts the links between two machines in both directions. */
   cut(one: string, other: string): void {
     this.link(one, other).cut();
     this.link(other, one).cut();
@@ -98,7 +98,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Connections between two machines are lost; both ends hear of it. */
+  /** Breaks all connections between two machines. Both ends are notified. */
   breakConnections(one: string, other: string): void {
     for (const [here, there] of [
       [one, other],
@@ -112,7 +112,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** For one process on this machine. */
+  /** Creates the network interface for one process on this machine. */
   portOf(address: string, timers: Timers = this.time): ProcessNetwork {
     return new ProcessNetwork(this, this.station(address), timers);
   }
@@ -151,7 +151,7 @@ export class ProcessNetwork implements Network {
     this.#timers = timers;
   }
 
-  /** Its process ends; without power nobody hears of it. */
+  /** Ends the process's networking. If the machine has lost power, its peers are not notified. */
   end(hasPower: boolean): void {
     this.#isOver = true;
     for (const port of this.#ports) {
@@ -235,7 +235,10 @@ export class ProcessNetwork implements Network {
     return [this.#station.address];
   }
 
-  /** Asks the other machine, which answers unless it has no power. Null: nobody listens. Returns a function for a timeout. */
+  /**
+   * Connects to `target`, which responds unless it has no power. `tell` receives null if nothing listens on the port. Returns a
+   * function to call on a timeout.
+   */
   #connect(
     target: Station,
     port: number,
@@ -244,7 +247,7 @@ export class ProcessNetwork implements Network {
     const { address } = this.#station;
     const there = new SimulatedFlow(this.#network.link(address, target.address));
     const back = new SimulatedFlow(this.#network.link(target.address, address));
-    // On one machine both ends have the address of the loopback.
+    // Within one machine, both ends use the loopback address.
     const isLocal = target === this.#station;
     const local = { address: isLocal ? "127.0.0.1" : address, port: this.#station.freePort() };
     const remote = { address: isLocal ? "127.0.0.1" : target.address, port };

@@ -1,4 +1,4 @@
-// Random numbers from a seed: the same seed gives the same run for ever.
+// Generates random numbers from a seed. The same seed always produces the same sequence.
 
 import type { Random } from "../../../src/ports/random.ts";
 
@@ -7,7 +7,7 @@ export class SimulatedRandom implements Random {
 
   constructor(seed: number) {
     this.#state = (Math.imul(seed, 2_654_435_761) ^ 0x9e37_79b9) >>> 0;
-    // Neighbouring seeds begin alike.
+    // Discard the first values, which are similar for adjacent seeds.
     for (let turn = 0; turn < 4; turn++) {
       this.#next();
     }
@@ -21,12 +21,12 @@ export class SimulatedRandom implements Random {
     return Math.floor((this.#next() / 2 ** 32) * bound);
   }
 
-  /** Another one, which draws without touching this one's future. */
+  /** Returns an independent generator. Drawing from it does not affect this one. */
   fork(): SimulatedRandom {
     return new SimulatedRandom(this.#next());
   }
 
-  /** True in one of `in` cases. */
+  /** Returns true with a probability of 1 in `inCases`. */
   isOne(inCases: number): boolean {
     return this.below(inCases) === 0;
   }
@@ -35,7 +35,7 @@ export class SimulatedRandom implements Random {
     return from[this.below(from.length)] as T;
   }
 
-  /** xorshift with a multiplication: 32 bits. */
+  /** Returns 32 random bits, mixed by shifts, XORs and multiplications. */
   #next(): number {
     let state = (this.#state + 0x6d2b_79f5) >>> 0;
     this.#state = state;

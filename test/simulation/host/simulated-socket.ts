@@ -1,5 +1,5 @@
-// One end of a simulated TCP connection. Bytes take the time of the link, and no more are on the way or unread than the
-// window holds: a reader that stops, or a way back that is cut, is felt by the writer.
+// Simulates one end of a TCP connection. Bytes are delayed by the link, and the window limits the bytes in flight or unread. A
+// reader that stops, or a cut in the reverse direction, therefore causes backpressure on the writer.
 
 import { NetworkError } from "../../../src/base/server-error.ts";
 import type { Socket, SocketHandlers } from "../../../src/ports/network.ts";
@@ -12,7 +12,7 @@ export interface SocketAddress {
   readonly port: number;
 }
 
-/** The process that an end belongs to, and its machine. */
+/** The process that owns a socket, and its machine. */
 export interface SocketOwner {
   readonly hasPower: boolean;
   after(millis: number, action: () => void): Disposable;
@@ -21,9 +21,9 @@ export interface SocketOwner {
 }
 
 const windowBytes = 256 * 1024;
-/** Room is told when so much was read, not at every byte. */
+/** A window update is sent after this many bytes have been read. */
 const ackBytes = 64 * 1024;
-/** How often somebody who does not answer is tried again. */
+/** The retransmission interval for a peer that does not respond. */
 const retryMillis = 1000;
 
 export const unanswered: SocketHandlers = { data() {}, drain() {}, close() {} };
@@ -38,18 +38,18 @@ export class SimulatedSocket implements Socket {
   readonly #flow: SimulatedFlow;
   #peer: SimulatedSocket | null = null;
   #handlers: SocketHandlers = unanswered;
-  /** Written, and not known to be read. */
+  /** Bytes written that the peer has not acknowledged. */
   #outstanding = 0;
   #wantsDrain = false;
   #unread: Uint8Array[] = [];
-  /** Read, and not told yet. */
+  /** Bytes read but not yet acknowledged to the peer. */
   #unacknowledged = 0;
   #isPaused = false;
-  /** The peer sends no more. */
+  /** The peer has finished sending. */
   #isFinished = false;
   #isShutDown = false;
   #isClosed = false;
-  /** The process or the machine ended with it. */
+  /** The socket was abandoned, for example because its process or machine ended. */
   #isForgotten = false;
   #failure: NetworkError | undefined;
   #tries = 0;
@@ -74,7 +74,7 @@ export class SimulatedSocket implements Socket {
     peer.#peer = this;
   }
 
-  /** Its owner hears of it; what came before is given then. */
+  /** Hands the socket to its owner, then delivers any data that has already arrived. */
   answer(accept: Accept): void {
     if (this.#isForgotten) {
       return;
@@ -88,7 +88,7 @@ export class SimulatedSocket implements Socket {
     this.#read();
   }
 
-  // --- the port
+  // --- the Socket interface
 
   write(bytes: Uint8Array, offset: number, length: number): number {
     if (this.#isClosed || this.#isShutDown) {
@@ -111,7 +111,7 @@ export class SimulatedSocket implements Socket {
   resume(): void {
     if (this.#isPaused) {
       this.#isPaused = false;
-      // Not from within the call.
+      // Deliver asynchronously, never from within this call.
       this.#owner.after(0, () => this.#read());
     }
   }
@@ -141,14 +141,17 @@ export class SimulatedSocket implements Socket {
     this.#handlers = handlers;
   }
 
-  // --- what a simulation does
+  // --- simulation controls
 
-  /** The connection breaks, and this end notices. */
+  /** Breaks the connection and reports the error to this end. */
   fail(code: string, text: string): void {
     this.#close(new NetworkError(code, text));
   }
 
-  /** Its process is gone, and hears nothing any more. A system that lives on says goodbye, one without power does not. */
+  /**
+   * Abandons the socket because its process has ended. A running machine closes the connection (`saysGoodbye`); one without power
+   * sends nothing.
+   */
   forget(saysGoodbye: boolean): void {
     this.#handlers = unanswered;
     if (saysGoodbye) {
@@ -158,7 +161,7 @@ export class SimulatedSocket implements Socket {
     this.#isClosed = true;
   }
 
-  // --- inside
+  // --- internals
 
   #send(arrive: (peer: SimulatedSocket) => void): void {
     this.#flow.send(() => {
@@ -169,7 +172,7 @@ export class SimulatedSocket implements Socket {
       if (!peer.#isForgotten) {
         arrive(peer);
       } else if (peer.#owner.hasPower) {
-        // A system that knows nothing of the connection says so.
+        // A machine with no state for the connection responds with a reset.
         peer.#flow.send(() => this.#reset());
       } else if (!this.#isClosed) {
         this.#tryAgain();
@@ -212,7 +215,7 @@ export class SimulatedSocket implements Socket {
     }
   }
 
-  /** Gives what came to whom it is for; a paused socket notices nothing, an end included. */
+  /** Delivers received data to the handlers. A paused socket receives nothing, not even the end of the stream. */
   #read(): void {
     if (this.#handlers === unanswered && !this.#isClosed) {
       return;

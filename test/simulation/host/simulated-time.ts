@@ -1,5 +1,5 @@
-// Clock and timers of a simulation: time stands still until somebody lets it go on. What happens at one moment happens in
-// the order in which it was armed.
+// Provides the clock and timers of a simulation. Time only passes when the test advances it. Timers that are due at the same
+// moment fire in the order in which they were set.
 
 import type { Clock } from "../../../src/ports/clock.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
@@ -24,15 +24,15 @@ class Armed implements Disposable {
 }
 
 const startMillis = 1_795_390_340_000;
-/** How many steps promises may take in one turn. */
+/** The number of microtask steps that promises may take in one turn. */
 const promiseSteps = 8;
 
 export class SimulatedTime implements Clock, Timers {
   #now: number;
-  /** How far the wall clock was set. */
+  /** The total adjustment made to the wall clock. */
   #wallOffset = 0;
   #order = 0;
-  /** The next to happen is the last. */
+  /** Pending timers, sorted so that the next to fire is last. */
   #armed: Armed[] = [];
   #turnEnds: (() => void)[] = [];
   readonly #cancel = (armed: Armed): void => {
@@ -42,7 +42,7 @@ export class SimulatedTime implements Clock, Timers {
     }
   };
 
-  /** `now` is what the monotonic clock begins with. */
+  /** `now` is the initial value of the monotonic clock. */
   constructor(now = 1000) {
     this.#now = now;
   }
@@ -59,12 +59,12 @@ export class SimulatedTime implements Clock, Timers {
     return this.#now;
   }
 
-  /** Somebody works for so long in the middle of a turn: what falls due meanwhile happens behind it. */
+  /** Simulates blocking work within a turn. Timers that become due meanwhile fire afterwards. */
   spend(millis: number): void {
     this.#now += millis;
   }
 
-  /** The wall clock jumps; what was armed does not notice. */
+  /** Steps the wall clock. Pending timers are not affected. */
   setWall(byMillis: number): void {
     this.#wallOffset += byMillis;
   }
@@ -109,12 +109,12 @@ export class SimulatedTime implements Clock, Timers {
     this.#turnEnds.push(action);
   }
 
-  /** Timers that would still go off. */
+  /** The number of pending timers. */
   get armedCount(): number {
     return this.#armed.length;
   }
 
-  /** Everything that waits for the end of this turn, and what that causes. */
+  /** Runs all end-of-turn callbacks, including those that they schedule. */
   turn(): void {
     for (let round = 0; this.#turnEnds.length > 0; round++) {
       if (round > 1000) {
@@ -128,7 +128,7 @@ export class SimulatedTime implements Clock, Timers {
     }
   }
 
-  /** Time goes on, and what falls due happens in order, each in a turn of its own. Promises do not go on meanwhile. */
+  /** Advances time and fires due timers in order, each in its own turn. Promise callbacks do not run meanwhile. */
   advance(millis: number): void {
     const end = this.#now + millis;
     this.turn();
@@ -138,7 +138,7 @@ export class SimulatedTime implements Clock, Timers {
     this.#now = end;
   }
 
-  /** The same, and promises that were resolved go on. */
+  /** Like `advance`, but also runs the callbacks of settled promises. */
   async run(millis: number): Promise<void> {
     const end = this.#now + millis;
     await this.#settle();
@@ -148,7 +148,7 @@ export class SimulatedTime implements Clock, Timers {
     this.#now = end;
   }
 
-  /** Lets time go on until `isDone`; false when nothing is left to happen before that. */
+  /** Advances time until `isDone` returns true. Returns false if no timers remain before that. */
   async until(isDone: () => boolean): Promise<boolean> {
     await this.#settle();
     while (!isDone()) {
@@ -160,13 +160,13 @@ export class SimulatedTime implements Clock, Timers {
     return true;
   }
 
-  /** Nothing that was armed will happen: the process is gone. */
+  /** Drops all timers and end-of-turn callbacks, as when the process ends. */
   forget(): void {
     this.#armed = [];
     this.#turnEnds = [];
   }
 
-  /** What is due next, if that is not after `end`. */
+  /** Fires the next timer, unless it is due after `end`. */
   #happen(end: number): boolean {
     const next = this.#armed.at(-1);
     if (next === undefined || next.due > end) {
@@ -178,7 +178,7 @@ export class SimulatedTime implements Clock, Timers {
     return true;
   }
 
-  /** Where it stands, or would. */
+  /** Returns the index at which the timer is stored, or would be inserted. */
   #placeOf(armed: Armed): number {
     let [low, high] = [0, this.#armed.length];
     while (low < high) {

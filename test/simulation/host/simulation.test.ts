@@ -1,4 +1,4 @@
-// What a simulated cluster does to its servers: links that take time, are cut one way or both, machines that end.
+// Tests the simulator itself: link latency, one-way and two-way partitions, and machine failures.
 
 import { expect, test } from "bun:test";
 import { defaultOptions, type Options } from "../../../src/config/options/options.ts";
@@ -111,7 +111,7 @@ test("lost connections are reported at both ends", async () => {
   expect(pair.server.failure).toMatchObject({ code: "ECONNRESET" });
 });
 
-/** Two servers side by side, each with streams, that lose power in turn. */
+/** Runs two servers with JetStream that lose power in turn. */
 async function cluster(seed: number): Promise<string> {
   const simulation = new Simulation(seed);
   const { network: asking } = simulation.machine("10.0.0.9").begin();

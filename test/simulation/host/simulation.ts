@@ -1,5 +1,5 @@
-// A whole cluster in one process, from one seed: machines with disks, the network between them, and time that goes on when it
-// is told to. The same seed gives the same run, byte for byte, which `digest` shows.
+// Simulates a whole cluster in one process: machines with disks, the network between them, and a clock that the test advances.
+// The same seed produces the same run byte for byte, which `digest` can verify.
 
 import { createHash } from "node:crypto";
 import { SimulatedDisk } from "./simulated-disk.ts";
@@ -8,7 +8,7 @@ import { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedRandom } from "./simulated-random.ts";
 import { SimulatedTime } from "./simulated-time.ts";
 
-/** What a machine has to begin with. */
+/** The initial disk capacity of a machine. */
 export const diskBytes: number = 2 ** 30;
 
 export class Simulation {
@@ -27,7 +27,7 @@ export class Simulation {
     };
   }
 
-  /** Made when it is first asked for. */
+  /** Returns the machine with this address, creating it on first use. */
   machine(address: string): SimulatedMachine {
     let machine = this.#machines.get(address);
     if (machine === undefined) {
@@ -37,7 +37,7 @@ export class Simulation {
     return machine;
   }
 
-  /** Of all that any socket was given until now, and when, and of what is on the disks. */
+  /** Returns a hash of all network traffic so far, its arrival times and the contents of the disks. */
   digest(): string {
     const hash = createHash("sha256").update(`${this.#traffic} `);
     for (const { address, disk } of this.#machines.values()) {
@@ -51,7 +51,7 @@ export class Simulation {
 
 export class SimulatedMachine {
   readonly address: string;
-  /** How far the wall clock is off. */
+  /** The offset of this machine's wall clock. */
   wallOffsetMillis = 0;
   readonly environment: Record<string, string> = {};
   readonly #simulation: Simulation;
@@ -66,12 +66,12 @@ export class SimulatedMachine {
     this.#disk = new SimulatedDisk({ random, timers, capacity: diskBytes });
   }
 
-  /** Another one after each end. */
+  /** The current disk. It is a new instance after each kill or power loss. */
   get disk(): SimulatedDisk {
     return this.#disk;
   }
 
-  /** A process begins, with power if there was none. */
+  /** Starts a process, restoring power first if necessary. */
   begin(): SimulatedHost {
     const { time, random, network } = this.#simulation;
     network.setPower(this.address, true);
@@ -90,13 +90,13 @@ export class SimulatedMachine {
     return host;
   }
 
-  /** All processes end at once, without a word of theirs; nothing that was written is lost. */
+  /** Kills all processes without a clean shutdown. No written data is lost. */
   kill(): void {
     this.#end(true);
     this.#disk = this.#disk.killProcess(this.#simulation.time);
   }
 
-  /** What was not synced may be lost, in any part, and nobody is told. */
+  /** Cuts the power. Any part of the unsynced data may be lost, and peers are not notified. */
   losePower(): void {
     this.#end(false);
     this.#disk = this.#disk.losePower(this.#simulation.time);

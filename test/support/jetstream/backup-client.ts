@@ -1,4 +1,4 @@
-// Backs streams up and restores them as the command-line client does: chunks are acknowledged, the end has no bytes.
+// Backs up and restores streams as the NATS CLI does. Each chunk is acknowledged, and an empty message marks the end.
 
 import { createInbox, type NatsConnection } from "@nats-io/transport-node";
 
@@ -6,7 +6,7 @@ export interface Backup {
   readonly config: object;
   readonly state: object;
   readonly bytes: Uint8Array;
-  /** How it ended: a status, or "" for none. */
+  /** The status of the final message, or "" if it had none. */
   readonly status: string;
 }
 
@@ -72,7 +72,7 @@ export async function backUp(
   return { config: config ?? {}, state: state ?? {}, bytes, status };
 }
 
-/** The last answer. Throws ApiRefusal. */
+/** Returns the final response. Throws ApiRefusal. */
 export async function restore(
   connection: NatsConnection,
   stream: string,

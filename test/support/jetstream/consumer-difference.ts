@@ -1,4 +1,4 @@
-// What a consumer and its replica do not have in common, of all that clients can see.
+// Compares a consumer with its replica in all state that clients can observe.
 
 import type { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import {
@@ -9,10 +9,10 @@ import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-
 import type { ConsumerReplica } from "../../../src/jetstream/replica/consumer-replica.ts";
 import { stringOf, textDifference } from "./stream-difference.ts";
 
-/** Deliveries of so many milliseconds are written with one time. */
+/** Deliveries within this many milliseconds are recorded with one timestamp. */
 const grainMillis = 51;
 
-/** Null is nothing. */
+/** Describes the difference, or returns null if there is none. */
 export function consumerDifference(
   consumer: Consumer,
   replica: ConsumerReplica | undefined,

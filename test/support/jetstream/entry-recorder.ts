@@ -10,7 +10,7 @@ export class EntryRecorder implements EntryLog {
   readonly #writer: EntryWriter;
   readonly #keep: (entry: Uint8Array) => void;
 
-  /** `keep` is given bytes that nobody changes any more. */
+  /** `keep` may retain the bytes that it receives; they are never modified. */
   constructor(createdNanos: bigint, keep: (entry: Uint8Array) => void) {
     this.#writer = new EntryWriter(createdNanos);
     this.#keep = keep;
@@ -22,7 +22,7 @@ export class EntryRecorder implements EntryLog {
     this.#keep(this.#writer.write(entry).slice());
   }
 
-  /** At the end of a turn: what consumers did is written. */
+  /** Writes the consumers' pending changes. Called at the end of a turn. */
   flush(): void {
     this.consumers.flush();
   }

@@ -1,5 +1,5 @@
-// An account client without a broker: whoever subscribed is called at once, whoever listens is told what was sent. Fast enough
-// for thousands of runs.
+// Implements an account client without a broker, fast enough for thousands of runs. Subscribers are called synchronously, and
+// listeners receive the messages that are sent.
 
 import type { Answers } from "../../../src/base/answers.ts";
 import type { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
@@ -14,7 +14,7 @@ type Rows = ConstructorParameters<typeof PassingMessage>[0];
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** What a listener is told: the message as it is shown, byte text and text. */
+/** A sent message as a listener receives it, decoded to strings. */
 export interface Heard {
   readonly subject: string;
   readonly reply: string;
@@ -25,7 +25,7 @@ export interface Heard {
 export class FakeAccountClient implements AccountClient {
   readonly linkReads: number = 0;
   readonly account = "A";
-  /** Whether a receiver is too full; the waiting are called by makeRoom(). */
+  /** Simulates a full receiver. makeRoom() calls the waiting senders. */
   isFull = false;
   readonly #listeners: Map<string, (heard: Heard) => void> = new Map();
   readonly #subscribers: Map<
@@ -35,7 +35,7 @@ export class FakeAccountClient implements AccountClient {
   readonly #waiting: (() => void)[] = [];
   readonly #watchers: Set<(subject: string | null) => void> = new Set();
 
-  /** What is sent to the subject is told. Disposing ends that. */
+  /** Reports messages sent to the subject until the result is disposed. */
   listen(subject: string, onHeard: (heard: Heard) => void): Disposable {
     this.#listeners.set(subject, onHeard);
     this.#interestChanged(subject);
@@ -47,7 +47,7 @@ export class FakeAccountClient implements AccountClient {
     };
   }
 
-  /** A client publishes. Gives the number of receivers inside. */
+  /** Simulates a publish by a client. Returns the number of internal subscribers that received it. */
   arrive(subject: string, body = "", reply = ""): number {
     const message = passingMessage(subject, encoder.encode(body), reply);
     let receivers = 0;
@@ -139,7 +139,7 @@ function textOf(bytes: Uint8Array, start: number, length: number): string {
   return length === 0 ? "" : decoder.decode(bytes.subarray(start, start + length));
 }
 
-/** One message as a receiver inside is given it. */
+/** Builds a message in the form that an internal subscriber receives. */
 export function passingMessage(subject: string, body: Uint8Array, reply = ""): PassingMessage {
   const subjectBytes = encoder.encode(subject);
   const replyBytes = encoder.encode(reply);

@@ -1,5 +1,5 @@
-// A stream of nothing but a store in memory and its listeners: what is stored is durable and visible when the turn ends,
-// or when it is said so.
+// Implements a minimal stream from a memory store and its listeners. Stored messages become durable and visible at the end of the
+// turn, or when the test says so.
 
 import type { AccountClient } from "../../../src/jetstream/client/account-client.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
@@ -38,7 +38,7 @@ export class FakeStream implements StreamAccess {
     this.config = config;
   }
 
-  /** Not visible before show(). */
+  /** Stores a message. It is not visible until show() is called. */
   add(subject: string, timeMicros: number, body: Uint8Array = encoder.encode("x")): void {
     this.store.append({
       sequence: this.store.state.lastSequence + 1,
@@ -61,7 +61,7 @@ export class FakeStream implements StreamAccess {
     }
   }
 
-  /** All that was added may be delivered. */
+  /** Makes all added messages available for delivery. */
   show(): void {
     const before = this.visibleSequence;
     this.store.settle();
@@ -113,7 +113,7 @@ export class FakeStream implements StreamAccess {
   }
 
   retire(): void {
-    // Keeps all.
+    // This stream retains all messages.
   }
 
   removeMessage(sequence: number, _erases: boolean, onDone: OnStreamDone): boolean {
@@ -122,7 +122,7 @@ export class FakeStream implements StreamAccess {
     return isThere;
   }
 
-  /** All messages of one subject, or all. */
+  /** Removes the messages that match the filter, or all messages if it is empty. */
   purge({ filter }: { readonly filter: string }): number {
     const wanted = new SubjectFilter(filter === "" ? [] : [filter]);
     let count = 0;

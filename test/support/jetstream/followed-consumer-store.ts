@@ -1,5 +1,5 @@
-// A consumer store for tests that uses a journal as a standalone server does, and also writes the log entries that a replica
-// would follow.
+// Provides a consumer store for tests that uses a journal as a standalone server does, and also writes the log entries that a
+// replica would follow.
 
 import type { ConsumerLog } from "../../../src/jetstream/consumer/consumer-log.ts";
 import type { OpenConsumerStore } from "../../../src/jetstream/consumer/state/consumer-store.ts";

@@ -1,4 +1,4 @@
-// Two who hear of the same changes of a ledger, one after the other.
+// Forwards each change of a ledger to two recorders, one after the other.
 
 import type { LedgerRecorder } from "../../../src/jetstream/consumer/state/consumer-ledger.ts";
 

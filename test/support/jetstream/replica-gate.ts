@@ -1,6 +1,6 @@
-// Every stream that a rig opens is followed by a replica, which knows nothing but the entries that the stream gives away.
-// When the test is over, both must be the same in everything that a client can see; and again, when some of the entries were
-// applied once more. A rig calls follow(); tests do nothing.
+// Shadows every stream that a test rig opens with a replica, which sees only the stream's log entries. At the end of the test,
+// both must match in everything that a client can observe, and must still match after some entries are applied again. The rigs
+// set this up, so tests need to do nothing.
 
 import { onTestFinished } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
@@ -32,7 +32,7 @@ import { EntryRecorder } from "./entry-recorder.ts";
 import { journalAndLog } from "./followed-consumer-store.ts";
 import { streamDifference } from "./stream-difference.ts";
 
-/** Entries are kept to be applied again, the newest so many, and bytes. */
+/** The limits on the number and total size of the recent entries that are kept for replay. */
 const keptEntries = 2000;
 const keptBytes = 8 * 2 ** 20;
 const rewinds = 3;
@@ -44,16 +44,16 @@ type FollowedDeps = Omit<StreamDeps, "entries">;
 
 class Follower {
   readonly log: EntryRecorder;
-  /** Who writes the entries of the consumers. */
+  /** Writes the log entries of the consumers. */
   consumerLog: ConsumerRecorder;
-  /** By name, those that run or have stopped; none that were deleted. */
+  /** The running and stopped consumers by name, excluding deleted ones. */
   readonly consumers: Map<string, Consumer> = new Map();
-  /** The one that is followed now. */
+  /** The stream that is currently followed. */
   stream: Stream | null = null;
   readonly #deps: FollowedDeps;
   #replica: StreamReplica;
   #entries: Uint8Array[] = [];
-  /** Before those that are kept. */
+  /** The number of entries dropped before the first one that is kept. */
   #dropped = 0;
   #bytes = 0;
   #dice = 1;
@@ -87,7 +87,7 @@ class Follower {
     );
   }
 
-  /** Another one goes on over what is stored, and is given what is in its store already. */
+  /** Simulates a restart: opens a new replica on the same store and applies entries that the store already contains. */
   #restart(): void {
     const { stream } = this.#replica;
     const consumers = this.#replica.entries();
@@ -96,14 +96,14 @@ class Follower {
     this.#rewind(0);
   }
 
-  /** A stream that opens what is stored may have another configuration. */
+  /** Logs a configuration change, because a stream may reopen its store with a different configuration. */
   configure(config: StreamConfig): void {
     if (this.#replica.stream.config !== config) {
       this.log.add({ kind: "configure", config });
     }
   }
 
-  /** Those that are kept. */
+  /** The entries that are still kept. */
   get entries(): readonly Uint8Array[] {
     this.consumerLog.flush();
     return this.#entries;
@@ -118,7 +118,7 @@ class Follower {
     }
   }
 
-  /** Null: the replica is as the stream. */
+  /** Describes how the replica differs from the stream, or returns null if they match. */
   #difference(stream: Stream): string | null {
     let found = this.#now(stream);
     if (found === null) {
@@ -200,16 +200,18 @@ class ReplicaClock implements StateClock {
 
 const followers: WeakMap<MessageStore, Follower> = new WeakMap();
 
-/** What is made outside of tests, to be asked in many of them, is not compared. */
+/** Runs `check` when the current test ends. Streams created outside a test, to be shared by several, are not compared. */
 function atEndOfTest(check: () => void): void {
   try {
     onTestFinished(check);
   } catch {
-    // There is no test.
+    // No test is running.
   }
 }
 
-/** A stream whose replica is compared with it at the end of the test. One that opens the same store again takes its place. */
+/**
+ * Creates a stream that is compared with its replica at the end of the test. A stream that reopens the same store replaces it.
+ */
 export function followed(deps: FollowedDeps): Stream {
   const known = followers.get(deps.store);
   const follower = known ?? new Follower(deps);
@@ -224,7 +226,7 @@ export function followed(deps: FollowedDeps): Stream {
   return stream;
 }
 
-/** For a stream over a store that is followed, whose entries come another way: they are to be given to this. */
+/** For a stream on a followed store whose entries are produced elsewhere. Pass those entries to the returned function. */
 export function followEntries(
   stream: Stream,
   consumers: ConsumerRecorder,
@@ -238,12 +240,12 @@ export function followEntries(
   return (entry) => follower.take(entry);
 }
 
-/** All that happened to a stream that is followed, and to its consumers, unless that is very much. */
+/** Returns the log entries of a followed stream and its consumers. The oldest are missing if the limits were exceeded. */
 export function entriesOf(stream: Stream): readonly Uint8Array[] {
   return followers.get(stream.store)?.entries ?? [];
 }
 
-/** The stream, or a consumer of it, has stopped for good: there is nothing to compare. */
+/** Cancels the comparison, because the stream or one of its consumers has stopped permanently. */
 export function endFollowing(stream: Stream): void {
   const follower = followers.get(stream.store);
   if (follower !== undefined) {
@@ -251,7 +253,7 @@ export function endFollowing(stream: Stream): void {
   }
 }
 
-/** A consumer whose replica is compared with it, when its stream is followed. */
+/** Creates a consumer that is compared with its replica if its stream is followed. */
 export function followedConsumer({
   journal,
   ...deps
@@ -270,7 +272,7 @@ export function followedConsumer({
   return consumer;
 }
 
-/** For whole engines: compares the replicas of all streams that it has when the test is over. */
+/** Compares all streams of an engine with their replicas at the end of the test. */
 export class EngineFollower {
   readonly #deps: Pick<StreamDeps, "clock" | "timers" | "random" | "log">;
 
@@ -323,7 +325,7 @@ function checkHosted({ stream, local }: AccountStream): void {
   }
 }
 
-/** What a stream was restored with, or had before it was followed. */
+/** Copies the messages that a stream was restored with, or held before it was followed. */
 function copyMessages(from: MessageStore, to: MessageStore): void {
   const view = new MessageView();
   for (let next = 1; from.next(SubjectFilter.all, next, view); next = view.sequence + 1) {

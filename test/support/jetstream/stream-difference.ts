@@ -1,11 +1,11 @@
-// What two streams do not have in common, of all that clients can see.
+// Compares two streams in all state that clients can observe.
 
 import { equalBytes } from "../../../src/base/bytes.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 
-/** Null is nothing. */
+/** Describes the difference, or returns null if there is none. */
 export function streamDifference(one: Stream, other: Stream): string | null {
   return (
     textDifference("state", stateOf(one), stateOf(other)) ??
