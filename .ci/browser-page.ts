@@ -1,5 +1,5 @@
-// The dashboard's page as one text: what browser/ gives, with its script and styles inside. It is kept in the repository, in
-// web/, as the WASM modules are, so that the server needs no build.
+// Builds the dashboard from browser/ into one HTML page with inline script and styles. Like the WASM modules, the result is
+// committed, in web/, so that the server needs no build step.
 
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -19,7 +19,7 @@ async function bundled(entry: string): Promise<string> {
     define: { "process.env.NODE_ENV": '"production"' },
   });
   const text = await (outputs[0]?.text() ?? "");
-  // Nothing inside may end the element that it stands in.
+  // Escape closing tags, so that the inlined text cannot end its own element.
   return text.replace(/<\/(?=script|style)/gi, "<\\/").trim();
 }
 
@@ -35,7 +35,7 @@ export async function isPageCurrent(): Promise<boolean> {
   return existsSync(target) && readFileSync(target, "utf8") === (await browserPage());
 }
 
-/** False when there was nothing to do. */
+/** Writes the page. Returns false if it was already up to date. */
 export async function makePage(): Promise<boolean> {
   const page = await browserPage();
   if (existsSync(target) && readFileSync(target, "utf8") === page) {

@@ -1,5 +1,5 @@
-// `bun run build`: makes what the repository ships built: the WASM modules in wasm/, the dashboard's page in web/. With
-// --check it changes nothing, builds and compares: exit code 1 when something shipped is not exactly what came out.
+// Implements `bun run build`, which builds the committed artefacts: the WASM modules in wasm/ and the dashboard in web/. With
+// --check, it changes nothing, and exits with code 1 if a committed artefact differs from a fresh build.
 
 import { isPageCurrent, makePage } from "./browser-page.ts";
 import { makeModules, modulesThatDiffer } from "./modules.ts";

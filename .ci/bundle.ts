@@ -1,5 +1,5 @@
-// What an installed package starts faster with: the program and the child process of midge/node in one file each instead of
-// hundreds. Made when the package is packed and removed afterwards, so that a clone always runs its sources.
+// Bundles the program and the child process of midge/node into one file each, so that an installed package starts faster. The
+// bundles are created for packing and removed afterwards, so a clone always runs its sources.
 
 import { rmSync } from "node:fs";
 import { join, resolve } from "node:path";

@@ -1,4 +1,5 @@
-// The one gate: asc, tsc, browser, biome, tests, each in turn, and a line for each at the end. Exit code 1 when any failed.
+// Runs the checks asc, tsc, browser, biome and tests in turn, and prints a summary line for each. It exits with code 1 if any
+// failed.
 
 import { join, resolve } from "node:path";
 
@@ -13,10 +14,10 @@ const bun: string = process.execPath;
 const bin = (...parts: string[]): string => join("node_modules", ...parts);
 
 const steps: readonly Step[] = [
-  // Compiles assembly/ and compares: what ships is exactly what the sources give.
+  // Compiles assembly/ and verifies that the committed modules match the result.
   { name: "asc", command: [bun, ".ci/build.ts", "--check"] },
   { name: "tsc", command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "."] },
-  // What runs in browsers has other globals.
+  // Browser code is checked separately because it has different globals.
   { name: "browser", command: [bun, bin("typescript", "bin", "tsc"), "--noEmit", "-p", "browser"] },
   {
     name: "biome",

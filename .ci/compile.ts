@@ -1,11 +1,11 @@
-// Makes dist/midge: one executable with Bun and the WASM module inside, that runs from any folder under any name.
+// Builds dist/midge, a single executable that contains Bun and the WASM modules. It runs from any directory and under any name.
 
 import { mkdirSync, renameSync, rmSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 
 const root: string = resolve(import.meta.dir, "..");
 const target: string = join(root, "dist", "midge");
-// Made aside and renamed in: an executable that runs cannot be written to.
+// Build under a temporary name and then rename, because a running executable cannot be overwritten.
 const aside: string = join(root, "dist", `.aside-${process.pid}`);
 
 mkdirSync(join(root, "dist"), { recursive: true });
@@ -18,7 +18,7 @@ const done = Bun.spawnSync(
     "--bytecode",
     "--format=esm",
     "--sourcemap",
-    // A folder that the program is started in must not change what it does.
+    // Files in the working directory must not change the program's behaviour.
     "--no-compile-autoload-dotenv",
     "--no-compile-autoload-bunfig",
     "src/cli/main.ts",
@@ -27,7 +27,7 @@ const done = Bun.spawnSync(
   ],
   { cwd: root, stdio: ["ignore", 2, 2] },
 );
-// The executable has it inside.
+// The source map is embedded in the executable.
 rmSync(`${aside}.map`, { force: true });
 if (done.success) {
   renameSync(aside, target);

@@ -1,5 +1,5 @@
-// The WASM modules that assembly/ gives. The release builds are kept in the repository, in wasm/, so that a user needs no
-// compiler; the debug builds, for tests alone, are made in build/ on each machine.
+// Compiles assembly/ into the WASM modules. The release builds are committed in wasm/, so that users need no compiler. The debug
+// builds are only for tests, and are created in build/ on each machine.
 
 import { createHash } from "node:crypto";
 import {
@@ -15,7 +15,7 @@ import { join, resolve } from "node:path";
 
 const root: string = resolve(import.meta.dir, "..");
 
-/** Name, entry, and what differs from asconfig.json: two need only a few megabytes, and what they are given beyond. */
+/** The name, entry file and overrides of asconfig.json for each module. Two of them start with only a few megabytes of memory. */
 const modules: readonly (readonly [string, string, readonly string[]])[] = [
   ["fabric", "assembly/fabric.ts", []],
   ["checksum", "assembly/checksum.ts", ["--initialMemory", "32"]],
@@ -40,14 +40,17 @@ const debug: Build = {
   files: modules.map(([name]) => `${name}.debug.wasm`),
 };
 
-/** Beside the modules: digests of what they were made from and of what they are. */
+/** The file next to the modules that holds the digests of their sources and their contents. */
 const sumsName = "sums.txt";
 
 function digestOf(bytes: Uint8Array | string): string {
   return createHash("sha256").update(bytes).digest("hex");
 }
 
-/** Names and contents of all that the compiler reads, and which compiler: times would lie after a checkout or a copy. */
+/**
+ * Hashes the compiler version and the names and contents of its inputs. Modification times are unreliable after a checkout or
+ * copy.
+ */
 function sourcesDigest(): string {
   const { devDependencies } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as {
     readonly devDependencies: Readonly<Record<string, string>>;
@@ -78,7 +81,7 @@ function isCurrent(build: Build): boolean {
   );
 }
 
-/** Throws an Error when the compiler refuses. Its words go to stderr. */
+/** Throws if compilation fails. The compiler's output goes to stderr. */
 function compile(build: Build, directory: string): void {
   const asc = join("node_modules", "assemblyscript", "bin", "asc.js");
   for (const [index, [, entry, more]] of modules.entries()) {
@@ -95,7 +98,7 @@ function compile(build: Build, directory: string): void {
   }
 }
 
-/** Compiles into a folder of its own, which is gone when `use` returns. */
+/** Compiles into a temporary directory, which is deleted when `use` returns. */
 function compiledAside(build: Build, use: (directory: string) => void): void {
   const aside = join(root, "build", `aside-${process.pid}`);
   mkdirSync(aside, { recursive: true });
@@ -107,12 +110,12 @@ function compiledAside(build: Build, use: (directory: string) => void): void {
   }
 }
 
-/** False when there was nothing to do. */
+/** Returns false if the build was already up to date. */
 function make(build: Build): boolean {
   if (isCurrent(build)) {
     return false;
   }
-  // Renamed in: a server or test starting meanwhile never reads half a module.
+  // Rename the files into place, so that a server or test that starts meanwhile never reads a partial module.
   compiledAside(build, (aside) => {
     mkdirSync(build.directory, { recursive: true });
     for (const name of readdirSync(aside)) {
@@ -127,12 +130,12 @@ export function areModulesCurrent(): boolean {
   return isCurrent(release);
 }
 
-/** Makes the modules in wasm/ anew when assembly/ changed; false when there was nothing to do. */
+/** Rebuilds the modules in wasm/ if assembly/ has changed. Returns false if they were up to date. */
 export function makeModules(): boolean {
   return make(release);
 }
 
-/** The files in wasm/ that differ from what assembly/ gives, whatever the digests say. */
+/** Returns the files in wasm/ that differ from a fresh build, regardless of the recorded digests. */
 export function modulesThatDiffer(): readonly string[] {
   const different: string[] = [];
   compiledAside(release, (aside) => {
@@ -148,7 +151,7 @@ export function modulesThatDiffer(): readonly string[] {
   return different;
 }
 
-/** The folder that holds the debug builds, made before when assembly/ changed. */
+/** Returns the directory of the debug builds, after rebuilding them if assembly/ has changed. */
 export function debugModulesDirectory(): string {
   make(debug);
   return debug.directory;

@@ -1,5 +1,5 @@
-// Everything a fresh clone needs before it can run: the dependencies from bun.lock. It also refuses WASM modules that are
-// older than assembly/. Says nothing and costs little when there is nothing to do; what it says goes to stderr.
+// Prepares a fresh clone by installing the dependencies from bun.lock. It also rejects WASM modules that are older than
+// assembly/. It is silent and fast when there is nothing to do, and otherwise writes to stderr.
 
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ function say(text: string): void {
   process.stderr.write(`setup: ${text}\n`);
 }
 
-/** Ends the process when they cannot be had. */
+/** Exits the process if the dependencies cannot be installed. */
 export function installDependencies(): void {
   const digest = createHash("sha256")
     .update(readFileSync(join(root, "bun.lock")))

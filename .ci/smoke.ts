@@ -1,5 +1,5 @@
-// Runs the compiled program under another name in another folder, as the stock harnesses do, and talks to it with the
-// official client. One line for each check; exit code 1 when any failed.
+// Runs the compiled executable under another name and in another directory, as stock test harnesses do, and tests it with the
+// official client. It prints one line per check, and exits with code 1 if any failed.
 
 import {
   copyFileSync,
@@ -21,7 +21,7 @@ const root: string = resolve(import.meta.dir, "..");
 const directory: string = mkdtempSync(join(tmpdir(), "midge-smoke-"));
 const program: string = join(directory, "nats-server");
 const timeoutMillis = 10_000;
-/** Whatever hangs, the smoke test ends. */
+/** The overall timeout, so that the smoke test ends even if something hangs. */
 const limitMillis = 90_000;
 let failed = 0;
 
@@ -157,7 +157,7 @@ setTimeout(() => {
 }, limitMillis).unref();
 
 async function store(): Promise<void> {
-  // A link gives a program its name as well as a copy does.
+  // A symbolic link must set the program's name just as a copy does.
   const link = join(directory, "linked", "nats-server");
   mkdirSync(join(directory, "linked"));
   symlinkSync(join(root, "dist", "midge"), link);

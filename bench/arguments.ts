@@ -1,4 +1,4 @@
-// What `bun run bench` was asked for. It reads words and checks them, nothing else.
+// Parses and validates the arguments of `bun run bench`.
 
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -62,7 +62,7 @@ function sortWords(words: readonly string[]): Words | string {
   return { values, flags };
 }
 
-/** The arguments, or what is wrong with them. */
+/** Returns the arguments, or an error message. */
 export function readArguments(words: readonly string[]): BenchArguments | string {
   const sorted = sortWords(words);
   if (typeof sorted === "string") {

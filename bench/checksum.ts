@@ -1,4 +1,4 @@
-// The record checksum in WASM against its plain twin and against the runtime's own, by size. Prints one table.
+// Benchmarks the WASM record checksum against its twin and the runtime's built-in hash, by input size, and prints a table.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-// Whole-server workloads, run against one or two servers in turn, a fresh process each time, medians at the end.
+// Runs whole-server workloads against one or two servers in turn, with a fresh process for each run, and reports the medians.
 
 import { ServerProcess } from "../test/support/server-process.ts";
 import { type Measurement, measure, measureReceiving } from "./load-generator.ts";
@@ -17,7 +17,7 @@ export interface ComparisonOptions {
   readonly progress: (text: string) => void;
 }
 
-/** Above this share of one core the generator counts as busy the whole time. */
+/** Above this share of one core, the load generator counts as saturated. */
 const busyShare = 0.92;
 
 interface Row {
@@ -35,7 +35,7 @@ async function once(
   return await measure(workload, server.port, server.pid, millis);
 }
 
-/** The medians of each contestant, in their order; progress is told run by run. */
+/** Runs the workload on each server in turn, and reports progress after every run. */
 async function run(
   workload: Workload,
   contestants: readonly Contestant[],
@@ -64,7 +64,7 @@ function of(results: readonly Measurement[] | undefined, key: keyof Measurement)
   return median((results ?? []).map((one) => one[key]));
 }
 
-/** What keeps a row from counting, or what its reader must know. */
+/** Returns the notes for a row: failures that invalidate it, and caveats for the reader. */
 function diagnostics(row: Row, contestants: readonly Contestant[]): string {
   const notes: string[] = [...new Set(row.failures)];
   for (const [at, results] of row.results.entries()) {
@@ -106,7 +106,7 @@ function cells(row: Row, contestants: readonly Contestant[]): string[] {
   ];
 }
 
-/** Runs all workloads and gives the one table. */
+/** Runs all workloads and returns the results as one table. */
 export async function compare(
   workloads: readonly Workload[],
   contestants: readonly Contestant[],
@@ -127,7 +127,7 @@ export async function compare(
   return table(head, rows);
 }
 
-/** What the generator reaches against a server that does nothing: its own limit on this machine. */
+/** Measures the load generator's own limit on this machine, against a server that does no work. */
 export async function generatorLimit(millis: number): Promise<string> {
   const shape = { size: 16, subjects: 1, hasHeaders: false, hasReply: false };
   const server = startNullServer(shape);

@@ -1,4 +1,4 @@
-// The fast path and its plain twin under one face, fed and drained as the server does it but without sockets.
+// Drives the WASM fabric and its twin through one interface, feeding and draining them as the server does but without sockets.
 
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -49,12 +49,12 @@ function optionsOf(account: AccountIndex): SlotOptions {
   };
 }
 
-/** One account, one publisher, and whatever listeners a case adds. */
+/** A fabric with one account, one publisher and the subscribers that a case adds. */
 export class Bed {
   readonly fabric: Fabric;
   readonly account: AccountIndex;
   readonly publisher: SlotIndex;
-  /** What its slots may do. */
+  /** The options for its slots. */
   readonly options: SlotOptions;
 
   constructor(fabric: Fabric) {
@@ -77,7 +77,7 @@ export class Bed {
     fabric.subscribe({ slot, account, subject, queue, sid, filtersDenied: false });
   }
 
-  /** One chunk in, all outboxes emptied. Gives the bytes that would have been written. */
+  /** Ingests one chunk and drains all outboxes. Returns the number of bytes that would have been written. */
   feed(chunk: Uint8Array, from: SlotIndex = this.publisher): number {
     const { fabric } = this;
     let written = 0;
@@ -113,7 +113,7 @@ export interface Chunk {
   readonly messages: number;
 }
 
-/** One chunk of about 64 KiB of publishes; `subject` is asked for each. */
+/** Builds about 64 KiB of publishes, calling `subject` for each one. */
 export function publishChunk(
   subject: (index: number) => string,
   size: number,

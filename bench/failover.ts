@@ -1,5 +1,5 @@
-// How long publishers to a stream with three replicas get no acknowledgement when another server takes over: `bun bench/failover.ts PATH`
-// with the command of a server. An official client publishes every 10 ms, and tries each refused message again 10 ms later.
+// Measures how long publishers to an R3 stream receive no acknowledgement during a leader change. Run `bun bench/failover.ts
+// PATH` with a server's command. An official client publishes every 10 ms, and retries a rejected message after 10 ms.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -33,7 +33,7 @@ class Publisher {
     this.#isOver = true;
   }
 
-  /** The longest time without an acknowledgement while this happened. */
+  /** Measures the longest time without an acknowledgement while `happen` runs. */
   async during(what: string, happen: () => Promise<void>): Promise<void> {
     await Bun.sleep(1500);
     this.#longest = 0;
@@ -63,7 +63,7 @@ const published = publisher.publish(connection);
 const stepDown = async (): Promise<void> => {
   await until(() => connection.request("$JS.API.STREAM.LEADER.STEPDOWN.S"));
 };
-/** Not the one at which the client is. */
+/** Returns the index of the stream leader, ensuring that it is not the server that the client is connected to. */
 async function leaderElsewhere(): Promise<number> {
   const { cluster } = await until(() => manager.streams.info("S"));
   const at = serverNames.indexOf(cluster?.leader ?? "");

@@ -1,9 +1,9 @@
-// Prebuilt bytes for the load generator: batches of publishes whose every frame has the same length, so that a receiver
-// can count and check by length alone. It knows no sockets.
+// Prebuilds batches of publishes for the load generator. All frames have the same length, so that a subscriber can count and
+// check them by length alone.
 
 export interface FrameShape {
   readonly size: number;
-  /** How many subjects the publishes go round; their names have equal lengths. */
+  /** The number of subjects that the publishes cycle through. All have the same length. */
   readonly subjects: number;
   readonly hasHeaders: boolean;
   readonly hasReply: boolean;
@@ -12,7 +12,7 @@ export interface FrameShape {
 const encoder: TextEncoder = new TextEncoder();
 const headerBlock = "NATS/1.0\r\nBench-Key: some value\r\n\r\n";
 const replySubject = "bench.reply";
-/** Sequence numbers in payloads go round at this; a power of ten, written with four digits. */
+/** Sequence numbers in payloads wrap at this power of ten, and are written with four digits. */
 export const sequenceModulus = 10_000;
 const batchBytes = 128 * 1024;
 
@@ -38,7 +38,7 @@ function publishFrame(shape: FrameShape, sequence: number): string {
   return `HPUB ${subject}${reply} ${headerBlock.length} ${total}\r\n${headerBlock}${payload}\r\n`;
 }
 
-/** What a subscriber with a one-digit sid gets for a publish; every one has this length. */
+/** The frame that a subscriber with a one-digit sid receives for a publish. All such frames have the same length. */
 export function deliveredFrame(shape: FrameShape, sequence: number): string {
   const subject = subjectOf(sequence % shape.subjects);
   const reply = shape.hasReply ? ` ${replySubject}` : "";
@@ -55,7 +55,7 @@ export interface Batch {
   readonly count: number;
 }
 
-/** Batches that together hold whole rounds of sequence numbers and subjects, to be sent over and over. */
+/** Builds batches that together hold complete cycles of sequence numbers and subjects, so that they can be sent repeatedly. */
 export function buildBatches(shape: FrameShape): readonly Batch[] {
   const frameLength = publishFrame(shape, 0).length;
   const perBatch = Math.max(1, Math.floor(batchBytes / frameLength));
@@ -72,7 +72,7 @@ export function buildBatches(shape: FrameShape): readonly Batch[] {
   return batches;
 }
 
-/** Large frames do not need all sequence numbers prebuilt: a divisor of the modulus keeps memory small. */
+/** The number of frames in a cycle. Large frames use a divisor of the modulus, to limit memory use. */
 export function roundLength(shape: FrameShape): number {
   if (shape.subjects > 1) {
     return Math.max(shape.subjects, sequenceModulus);

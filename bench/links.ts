@@ -1,4 +1,4 @@
-// How long a message takes on its way to another server, and from one: the two halves of a delivery across a cluster.
+// Measures the time to send a message to another server and to receive one, the two halves of a delivery across a cluster.
 
 import type { SlotIndex } from "../src/wasm/fabric.ts";
 import { type LinkKind, linkKind } from "../src/wasm/links.ts";
@@ -27,7 +27,7 @@ function toLink(kind: LinkKind, size: number, queue = ""): MicroCase["prepare"] 
   };
 }
 
-/** As a link writes what the other side publishes. */
+/** Builds a chunk of messages as they would arrive on a link. */
 function linkChunk(verb: string, targets: string, size: number): Chunk {
   const frame = `${verb} ${subject} ${targets}${size}\r\n${"x".repeat(size)}\r\n`;
   const messages = Math.floor((64 * 1024) / frame.length);

@@ -1,5 +1,5 @@
-// Runs one workload against a server that listens: worker processes do the work, this counts, checks and measures.
-// It starts no servers. What it measures includes when it was itself the bottleneck.
+// Runs one workload against a running server. Worker processes generate the load, and this module counts, checks and measures.
+// The results show whether the generator itself was the bottleneck.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,11 +7,11 @@ import type { WorkerOrder, WorkerReport, WorkerTask } from "./load-worker.ts";
 import type { Workload } from "./workloads.ts";
 
 export interface Measurement {
-  /** Published messages, or requests, a second. */
+  /** Published messages or requests per second. */
   readonly rate: number;
-  /** Delivered messages a second, where there are subscribers. */
+  /** Delivered messages per second, if there are subscribers. */
   readonly deliveredRate: number;
-  /** The server's processor time for each published message or request, in microseconds; NaN where unknown. */
+  /** The server's CPU time per published message or request, in microseconds, or NaN if unknown. */
   readonly serverMicros: number;
   readonly p50: number;
   readonly p99: number;
@@ -89,7 +89,7 @@ export function residentBytes(pid: number): number {
   return Number(/^VmRSS:\s+(\d+) kB/m.exec(status)?.[1] ?? 0) * 1024;
 }
 
-/** Processor time of a process in microseconds, from its threads' nanoseconds; NaN where the system has no /proc. */
+/** Returns a process's CPU time in microseconds, summed over its threads, or NaN on a system without /proc. */
 export function processMicros(pid: number): number {
   try {
     const directory = `/proc/${pid}/task`;
@@ -224,7 +224,7 @@ async function measureRequests(
   };
 }
 
-/** How fast the generator itself can receive, from a server that sends without end: messages a second. */
+/** Measures the generator's maximum receive rate in messages per second, against a server that sends continuously. */
 export async function measureReceiving(
   workload: Workload & { kind: "flow" },
   port: number,

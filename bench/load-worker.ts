@@ -1,5 +1,5 @@
-// One process of the load generator: opens raw connections, publishes prebuilt batches or counts what comes, and says
-// over its channel what it saw. It is told everything, decides nothing, and parses no more than it must.
+// Implements one worker process of the load generator. It opens raw connections, publishes prebuilt batches or counts received
+// messages, and reports to its parent over IPC. It parses as little as possible.
 
 import {
   type Batch,
@@ -24,7 +24,7 @@ export type WorkerTask =
       readonly subject: string;
       readonly queue: string;
       readonly shape: FrameShape;
-      /** One publisher and one subject: order and content are checked, not only lengths. */
+      /** With one publisher and one subject, order and content are checked as well as lengths. */
       readonly checksOrder: boolean;
     }
   | {
@@ -39,7 +39,7 @@ export type WorkerTask =
 export type WorkerOrder =
   | { readonly kind: "task"; readonly task: WorkerTask }
   | { readonly kind: "go" }
-  /** A subscriber's whole expectation: messages over all its connections (a queue group shares them). */
+  /** The total number of messages that a subscriber should receive over all its connections, which may share a queue group. */
   | { readonly kind: "expect"; readonly messages: number }
   | { readonly kind: "end" };
 
@@ -60,7 +60,7 @@ function report(message: WorkerReport): void {
   process.send?.(message);
 }
 
-/** A socket whose writes wait for room, and whose PONGs can be awaited. */
+/** A socket that supports backpressure on writes and waiting for a PONG. */
 class Line {
   readonly onData: (chunk: Uint8Array) => void;
   #socket: Bun.Socket | null = null;
@@ -125,7 +125,7 @@ class Line {
     this.#isOpen = true;
   }
 
-  /** After all that was written: the server has handled it. Data that comes meanwhile is not counted. */
+  /** Waits until the server has processed everything written so far. Data that arrives meanwhile is not counted. */
   async settle(): Promise<void> {
     const answered = Promise.withResolvers<void>();
     this.#onPong = answered.resolve;
@@ -134,7 +134,7 @@ class Line {
     this.#onPong = null;
   }
 
-  /** False when there is no room: `onRoom` is called once when there is. */
+  /** Returns false if the socket is full, and then calls `onWritable` once it has drained. */
   write(bytes: Uint8Array, onWritable: (() => void) | null = null): boolean {
     const taken = this.#rest.length > 0 ? 0 : (this.#socket?.write(bytes) ?? 0);
     if (taken === bytes.length) {
@@ -184,7 +184,7 @@ interface Job {
   close(): void;
 }
 
-/** Sends batches until the time is over, then waits until the server has taken them all. */
+/** Sends batches until the deadline, then waits until the server has processed them all. */
 async function publishOn(line: Line, batches: readonly Batch[], until: number): Promise<number> {
   let messages = 0;
   let next = 0;
@@ -224,9 +224,9 @@ async function publisher(task: WorkerTask & { kind: "publish" }): Promise<Job> {
 }
 
 /**
- * Counts bytes of equal frames. In each chunk one look at where the last frame must begin shows whether the server's
- * PING came between (then it is answered and not counted) or something is wrong; with `checks` the first whole frame of
- * each chunk is compared with the one due.
+ * Counts the bytes of equal-length frames. In each chunk, it checks the position where the last frame must begin. A mismatch is
+ * either a PING from the server, which is answered and not counted, or an error. With `checks`, the first complete frame of each
+ * chunk is also compared with the expected one.
  */
 class Counter {
   bytes = 0;
@@ -390,7 +390,9 @@ async function requester(task: WorkerTask & { kind: "request" }): Promise<Job> {
   };
 }
 
-/** Answers each request with its own size of payload; requests have fixed lengths, so replies lie at fixed places. */
+/**
+ * Responds to each request with a payload of the same size. Requests have a fixed length, so reply subjects are at fixed offsets.
+ */
 async function responder(task: WorkerTask & { kind: "respond" }): Promise<Job> {
   const body = "x".repeat(task.size);
   const tail = ` ${task.size}\r\n${body}\r\n`;

@@ -1,5 +1,5 @@
-// `bun run bench`: micro benches, then whole-server workloads against Midge and, when given, a reference server.
-// Progress goes to stderr, the tables to stdout.
+// Implements `bun run bench`: microbenchmarks, then whole-server workloads against Midge and optionally nats-server. Progress
+// goes to stderr, and the tables go to stdout.
 
 import { cpus } from "node:os";
 import { readArguments, usage } from "./arguments.ts";

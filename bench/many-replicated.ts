@@ -1,5 +1,5 @@
-// What a thousand streams with three replicas cost three servers: `bun bench/many-replicated.ts PATH` with the command of a server.
-// Processor time and memory are those of all three.
+// Measures the total CPU time and memory that three servers need for a thousand R3 streams. Run `bun bench/many-replicated.ts
+// PATH` with a server's command.
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -16,7 +16,7 @@ function sumOf(of: (pid: number) => number): number {
   return servers.pids.reduce((sum, pid) => sum + of(pid), 0);
 }
 
-/** `isFromStart`: of processes that begin with it. */
+/** Set `isFromStart` if `work` starts the processes, so that their CPU time is counted from zero. */
 async function measure(
   what: string,
   work: () => Promise<void>,
@@ -32,7 +32,7 @@ async function measure(
   process.stdout.write(`${what}: ${figures.join(", ")}\n`);
 }
 
-/** For each stream, so many at a time. */
+/** Calls `act` for each stream, with `atOnce` calls running concurrently. */
 async function forEach(atOnce: number, act: (name: string) => Promise<unknown>): Promise<void> {
   let next = 0;
   const work = async (): Promise<void> => {

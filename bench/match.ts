@@ -1,11 +1,11 @@
-// How long it takes to find who wants a subject: from the cache, past it, by wildcards, among a million others.
+// Measures subject matching: with cache hits, with cache misses, with wildcards, and among many other subscriptions.
 
 import { Bed, type Chunk, publishChunk } from "./fabrics.ts";
 import { type MicroCase, runAlone } from "./micro.ts";
 
 const million = 1_000_000;
 
-/** Publishes on subjects of a vocabulary, round and round, in chunks. */
+/** Builds chunks of publishes that cycle through `vocabulary` subjects. */
 function rounds(bed: Bed, vocabulary: number): { step: () => void; messages: number } {
   const chunks: Chunk[] = [];
   let first = 0;
@@ -62,7 +62,7 @@ export const matchCases: readonly MicroCase[] = [
     isSlow: true,
   },
   {
-    // The twin looks at every subscription for every message: here it would take minutes.
+    // The twin checks every subscription for every message, which would take minutes here.
     name: "one subject while 100,000 others stand",
     isWasmOnly: true,
     prepare: (fabric) => {

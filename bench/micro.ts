@@ -1,5 +1,4 @@
-// A micro bench is a case that both contenders run: how long a message takes inside, without sockets.
-// It measures with mitata and knows no servers.
+// Runs microbenchmarks with mitata on the WASM fabric and its twin. They measure the time per message without sockets or servers.
 
 import { measure } from "mitata";
 import type { Fabric } from "../src/wasm/fabric.ts";
@@ -8,9 +7,9 @@ import { amount, ratio, table } from "./table.ts";
 
 export interface MicroCase {
   readonly name: string;
-  /** Sets everything up; the step is what is timed, and `messages` what it is divided by. */
+  /** Sets up the case. `step` is timed, and the time is divided by `messages`. */
   readonly prepare: (fabric: Fabric) => { readonly step: () => void; readonly messages: number };
-  /** Too big for the twin to hold in reasonable time. */
+  /** Set if the case is too large for the twin to run in reasonable time. */
   readonly isWasmOnly?: boolean;
   readonly isSlow?: boolean;
 }
@@ -27,7 +26,7 @@ async function nanosOf(one: MicroCase, make: () => Fabric, isQuick: boolean): Pr
   return p50 / messages;
 }
 
-/** Runs the cases one after another and gives one table. */
+/** Runs the cases in turn and returns one table. */
 export async function runMicro(
   title: string,
   cases: readonly MicroCase[],

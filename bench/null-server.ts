@@ -1,5 +1,5 @@
-// The cheapest thing that the load generator takes for a server: it swallows what is published and sends prebuilt
-// messages to who subscribes. What the generator reaches against it is the generator's own limit.
+// Implements a minimal fake server that discards publishes and sends prebuilt messages to subscribers. It reveals the load
+// generator's own limit.
 
 import { deliveredFrame, type FrameShape, roundLength } from "./frames.ts";
 
@@ -14,7 +14,7 @@ interface Peer {
   offset: number;
 }
 
-/** A multiple of whole rounds of deliveries, about a megabyte. */
+/** Builds one complete cycle of delivered frames. */
 function deliveries(shape: FrameShape): Uint8Array {
   const frames = Array.from({ length: roundLength(shape) }, (_, at) => deliveredFrame(shape, at));
   return encoder.encode(frames.join(""));
@@ -26,7 +26,7 @@ function endsWith(chunk: Uint8Array, text: string): boolean {
     .equals(Buffer.from(text));
 }
 
-/** Serves on a free port; subscribers are sent messages without end. */
+/** Listens on a free port, and sends messages to subscribers continuously. */
 export function startNullServer(shape: FrameShape): Bun.TCPSocketListener<Peer> {
   const stream = deliveries(shape);
   const pour = (socket: Bun.Socket<Peer>): void => {

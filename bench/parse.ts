@@ -1,4 +1,4 @@
-// How long the parser takes for a message that nobody wants.
+// Measures the time to parse a message that has no subscribers.
 
 import { Bed, publishChunk } from "./fabrics.ts";
 import { type MicroCase, runAlone } from "./micro.ts";

@@ -1,4 +1,4 @@
-// Publishes to a stream with a window of unacknowledged messages, over a raw connection, as fast as acknowledgements come.
+// Publishes to a stream over a raw connection, keeping a fixed window of unacknowledged messages in flight.
 
 import type { Frame, Wire } from "./wire.ts";
 import { Wire as RawWire } from "./wire.ts";
@@ -9,7 +9,7 @@ const maxConcurrent = 512;
 export interface PublishTask {
   readonly port: number;
   readonly subjects: (at: number) => string;
-  /** Subjects go round. */
+  /** The number of subjects that the publishes cycle through. */
   readonly subjectCount: number;
   readonly size: number;
   readonly messages: number;
@@ -18,11 +18,11 @@ export interface PublishTask {
 
 export interface Published {
   readonly millis: number;
-  /** Answers that were no acknowledgement, and messages without one. */
+  /** The number of replies that were not acknowledgements, plus the messages that got no reply. */
   readonly faults: number;
 }
 
-/** Frames of all subjects, one behind the other, twice, so that each stretch of them is one write. */
+/** The frames for all subjects, concatenated twice so that any run of them can be sent in one write. */
 interface Round {
   readonly bytes: Uint8Array;
   readonly starts: Uint32Array;
@@ -95,7 +95,7 @@ class Publisher {
   }
 
   #onAck({ bytes, payloadStart, payloadEnd }: Frame): void {
-    // {"stream":... is an acknowledgement, {"error":... and a status are none.
+    // An acknowledgement begins with {"stream":, unlike an error or a status message.
     if (bytes[payloadStart + 2] !== 0x73 || payloadEnd - payloadStart < 20) {
       this.faults++;
     }

@@ -1,5 +1,5 @@
-// Keeps a request waiting at each of many pull consumers, acknowledges what comes, and asks again when a request is used
-// up. It counts messages, and looks at nothing in them.
+// Keeps a pull request pending on each of many consumers, acknowledges the messages, and renews each request when it is
+// exhausted. It counts messages without examining them.
 
 import { type Frame, Wire } from "./wire.ts";
 
@@ -43,7 +43,7 @@ export class Pulling {
     return pulling;
   }
 
-  /** All acknowledgements are taken. */
+  /** Waits until the server has received all acknowledgements, then closes the connection. */
   async end(): Promise<void> {
     this.#flush();
     await this.#wire.settle();

@@ -1,5 +1,5 @@
-// What a message costs the server, in microseconds of processor, as streams grow longer, subjects more, and idle consumers
-// many. Each row is one server, whose figures follow each other.
+// Measures the server's CPU time per message, in microseconds, as the numbers of messages, subjects and idle consumers grow. Each
+// row is a series of measurements on one server.
 
 import type { ServerProcess } from "../test/support/server-process.ts";
 import { processMicros } from "./load-generator.ts";
@@ -45,7 +45,7 @@ class Stage {
     }
   }
 
-  /** Publishes, and notes what each message cost. */
+  /** Publishes messages and records the cost per message. */
   async measure(
     what: string,
     subjectCount: number,
@@ -76,7 +76,7 @@ class Stage {
     });
   }
 
-  /** Takes messages from a sequence on, and notes what each cost. */
+  /** Fetches messages starting at a sequence, and records the cost per message. */
   async fetch(what: string, stream: string, from: number): Promise<void> {
     const messages = this.many(measured);
     const start = { deliver_policy: "by_start_sequence", opt_start_seq: from };

@@ -1,5 +1,5 @@
-// Many consumers with different filters on one stream, while messages are published to all their subjects: idle ones, and
-// ones whose requests wait and take every message.
+// Measures publishing to a stream that has many consumers with different filters. The consumers are either idle, or have pending
+// pull requests and receive every message.
 
 import { processMicros } from "./load-generator.ts";
 import { type PublishTask, publish } from "./publishing.ts";
@@ -41,7 +41,7 @@ async function makeFilters(client: JetStreamClient, one: FilterCase): Promise<st
   return names;
 }
 
-/** Waits until so many came, or none comes any more. */
+/** Waits until `wanted` messages have arrived, or no more arrive. */
 async function arrival(pulling: Pulling, wanted: number): Promise<void> {
   let seen = -1;
   let until = performance.now() + arrivalMillis;

@@ -1,5 +1,5 @@
-// What streams, consumers and stored messages weigh: resident memory with many of them less that before, by their number,
-// when nothing has happened for a while.
+// Measures the memory used per stream, consumer and stored message: the growth in resident memory, after an idle period, divided
+// by their number.
 
 import type { ServerProcess } from "../test/support/server-process.ts";
 import { publish } from "./publishing.ts";
@@ -10,15 +10,15 @@ type Make = (client: JetStreamClient, server: ServerProcess) => Promise<number>;
 
 const inFlight = 64;
 const messageBytes = 128;
-/** The reference takes 1,000 when nothing is said. */
+/** The default in nats-server is 1,000. */
 const max_consumers = 1_000_000;
-/** Collectors give memory back when they see that nothing happens. */
+/** Garbage collectors release memory when the process is idle. */
 const restMillis = 1000;
 const minRests = 8;
 const maxRests = 30;
 const steadyShare = 0.003;
 
-/** Resident memory once it does not shrink any more. */
+/** Returns the resident memory once it has stopped shrinking. */
 async function settled(server: ServerProcess): Promise<number> {
   let lowest = server.memoryBytes();
   let steady = 0;
@@ -129,7 +129,7 @@ function messages(count: number, subjectCount: number): Make {
 
 const warmStreams = 100;
 
-/** What every server does for the first time is not counted. */
+/** Warms up the server, so that one-time costs are not counted. */
 function warm(storage: "file" | "memory"): Make {
   return async (client, server) => {
     await makeStreams(client, "W", warmStreams, storage);

@@ -1,4 +1,4 @@
-// Rows of the scale benches: each gives named figures of one server; here they are taken in turn, and set side by side.
+// Runs the rows of the scale benchmarks on each server in turn, and tabulates their metrics side by side.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -15,11 +15,11 @@ export type Figures = Readonly<Record<string, number>>;
 
 export interface ScaleRow {
   readonly name: string;
-  /** Starts what it measures itself, with its store in this folder. */
+  /** Starts the server with its store in the given directory, and measures it. */
   readonly measure: (command: readonly string[], store: string) => Promise<Figures>;
 }
 
-/** A server with JetStream. */
+/** Starts a server with JetStream. */
 export function serve(command: readonly string[], store: string): Promise<ServerProcess> {
   return ServerProcess.start({ command, flags: ["-js", "-sd", store] });
 }

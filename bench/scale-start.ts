@@ -1,5 +1,5 @@
-// How long a start takes with many streams and consumers: from the command until the account's figures are all there and
-// the last stream answers. The store is made by the same server before, and ended in good order.
+// Measures startup time with many streams and consumers, until the account's statistics are complete and the last stream
+// responds. The same server creates the store beforehand and shuts down cleanly.
 
 import { createServer } from "node:net";
 import { processMicros, residentBytes } from "./load-generator.ts";
@@ -48,7 +48,7 @@ export class Program implements AsyncDisposable {
     return this.#child.pid;
   }
 
-  /** A client, once somebody listens. */
+  /** Connects a client as soon as the server is listening. */
   async client(): Promise<JetStreamClient> {
     const until = performance.now() + startMillis;
     for (;;) {
@@ -75,7 +75,7 @@ export class Program implements AsyncDisposable {
   }
 }
 
-/** Waits until the server knows of so many, and says so. */
+/** Waits until the server reports the expected numbers of streams and consumers. */
 async function readiness(client: JetStreamClient, one: StartCase): Promise<void> {
   const until = performance.now() + startMillis;
   const last = `STREAM.INFO.S${one.streams - 1}`;
@@ -87,7 +87,7 @@ async function readiness(client: JetStreamClient, one: StartCase): Promise<void>
         return;
       }
     } catch {
-      // Not yet.
+      // The server is not ready yet.
     }
     await Bun.sleep(lookMillis);
   }

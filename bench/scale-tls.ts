@@ -1,5 +1,5 @@
-// What encryption costs a server: its processor time for each message and each handshake, and the memory of a connection
-// that idles. The clients here may be slower than the server, so there are no rates.
+// Measures the cost of TLS: the server's CPU time per message and per handshake, and the memory of an idle connection. It reports
+// no rates, because the clients may be slower than the server.
 
 import { certificateFiles as files, serverFiles } from "../test/support/certificate-files.ts";
 import { ServerProcess } from "../test/support/server-process.ts";
@@ -10,11 +10,11 @@ type Measure = (server: ServerProcess) => Promise<Figures>;
 
 const batchBytes = 65_536;
 const handshakesAtOnce = 8;
-/** Collectors give memory back when they see that nothing happens. */
+/** Garbage collectors release memory when the process is idle. */
 const restMillis = 6000;
 const connect = 'CONNECT {"verbose":false}\r\n';
 
-/** Counts what comes, and writes as fast as it is taken. */
+/** Counts the data that it receives, and writes as fast as the socket accepts. */
 class TlsClient {
   readonly #socket: Bun.Socket;
   #heard = "";

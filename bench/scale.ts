@@ -1,5 +1,5 @@
-// `bun bench/scale.ts`: what JetStream costs when there is much of it, and TLS. Groups: filters, memory, curves, start, tls. Each
-// measures one server or two in turn, a fresh process and an empty store for each run, and prints a table.
+// Implements `bun bench/scale.ts`, which measures JetStream at scale, and TLS. The groups are filters, memory, curves, start and
+// tls. Each measures one or two servers in turn, with a fresh process and an empty store for each run, and prints a table.
 
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";

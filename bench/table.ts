@@ -1,4 +1,4 @@
-// Medians and tables: figures in, text out.
+// Computes medians and formats measurements as tables.
 
 export function median(values: readonly number[]): number {
   const sorted = values.filter((value) => !Number.isNaN(value)).toSorted((a, b) => a - b);
@@ -7,7 +7,7 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? high : ((sorted[middle - 1] ?? Number.NaN) + high) / 2;
 }
 
-/** Three digits that matter, with k and M; a dash for what was not measured. */
+/** Formats a value with three significant digits and a k or M suffix. NaN, which means not measured, becomes a dash. */
 export function amount(value: number): string {
   if (Number.isNaN(value)) {
     return "-";

@@ -1,4 +1,4 @@
-// A cluster of three servers with streams on loopback, of whichever command: for benches that stop and start them.
+// Runs a three-server JetStream cluster on loopback with any server executable, for benchmarks that stop and start servers.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -74,7 +74,7 @@ export class ThreeServers implements AsyncDisposable {
   }
 }
 
-/** Asks again while it fails, or gives null. */
+/** Retries `ask` while it throws or returns null. */
 export async function until<T>(ask: () => Promise<T | null>): Promise<T> {
   const end = performance.now() + timeoutMillis;
   while (performance.now() < end) {

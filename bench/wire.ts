@@ -1,5 +1,5 @@
-// One raw connection for the benches of JetStream: requests in flight, publishes in a window, and every message that comes
-// handed over where it lies. It knows frames, not what they mean.
+// Provides a raw connection for the JetStream benchmarks. It supports concurrent requests and windows of publishes, and passes
+// each received frame to the caller without copying or interpreting it.
 
 const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
@@ -12,16 +12,16 @@ const letterH = 0x48;
 const limitMillis = 120_000;
 const maxWrite = 256 * 1024;
 
-/** Valid until the call returns. */
+/** A received message. It is valid only until the callback returns. */
 export interface Frame {
   bytes: Buffer;
   subjectStart: number;
   subjectEnd: number;
   sid: number;
-  /** Equal when there is none. */
+  /** The start and end are equal if there is no reply subject. */
   replyStart: number;
   replyEnd: number;
-  /** Headers stand at the beginning of the payload. */
+  /** The length of the headers, which are at the start of the payload. */
   headerLength: number;
   payloadStart: number;
   payloadEnd: number;
@@ -88,13 +88,13 @@ export class Wire {
     const bytes = typeof content === "string" ? encoder.encode(content) : content;
     const taken = this.#unsentBytes > 0 ? 0 : Math.max(0, this.#socket?.write(bytes) ?? 0);
     if (taken < bytes.length) {
-      // What was given may be written over by its owner.
+      // Copy the rest, because the caller may overwrite its buffer.
       this.#unsent.push(bytes.slice(taken));
       this.#unsentBytes += bytes.length - taken;
     }
   }
 
-  /** The server has handled all that was written before. */
+  /** Waits until the server has processed everything written so far. */
   async settle(): Promise<void> {
     const answered = Promise.withResolvers<void>();
     this.#pongs.push(answered.resolve);
@@ -128,7 +128,7 @@ export class Wire {
     this.#rest = end === bytes.length ? Buffer.alloc(0) : Buffer.from(bytes.subarray(end));
   }
 
-  /** Gives where the first unfinished frame begins. */
+  /** Returns the offset of the first incomplete frame. */
   #parse(bytes: Buffer): number {
     let at = 0;
     while (at < bytes.length) {
@@ -152,7 +152,7 @@ export class Wire {
     return at;
   }
 
-  /** Gives where it ends. */
+  /** Handles one message and returns the offset of its end. */
   #message(bytes: Buffer, start: number, lineEnd: number, hasHeaders: boolean): number {
     const frame = this.#frame;
     let at = lineEnd - 1;
@@ -193,7 +193,7 @@ export class Wire {
   }
 }
 
-/** The number that ends before `end`, and where it begins. */
+/** Returns the number that ends before `end`, and its start offset. */
 function numberBefore(bytes: Buffer, end: number): [number, number] {
   let value = 0;
   let scale = 1;
@@ -206,7 +206,7 @@ function numberBefore(bytes: Buffer, end: number): [number, number] {
   return [value, at];
 }
 
-/** Requests of the API and windows of publishes, over a connection of their own. */
+/** Sends API requests and windows of publishes over a dedicated connection. */
 export class JetStreamClient {
   readonly wire: Wire;
   readonly #inbox: string;
@@ -226,7 +226,7 @@ export class JetStreamClient {
     return client;
   }
 
-  /** The answer, as text. */
+  /** Sends a request and returns the reply as text. */
   ask(subject: string, body: unknown): Promise<string> {
     const text = body === null ? "" : JSON.stringify(body);
     const token = String(this.#next++);
@@ -241,7 +241,7 @@ export class JetStreamClient {
     return Promise.race([answered.promise, this.wire.lost]).finally(() => clearTimeout(late));
   }
 
-  /** Throws when the server refuses. */
+  /** Throws if the server responds with an error. */
   async call(subject: string, body: unknown): Promise<Record<string, unknown>> {
     const answer = await this.ask(`$JS.API.${subject}`, body);
     const decoded = JSON.parse(answer) as Record<string, unknown>;
@@ -251,7 +251,7 @@ export class JetStreamClient {
     return decoded;
   }
 
-  /** As many calls as `count` says, `inFlight` at a time. */
+  /** Makes `count` calls, with `inFlight` of them pending at a time. */
   async callMany(
     count: number,
     inFlight: number,

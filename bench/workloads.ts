@@ -1,4 +1,4 @@
-// The whole-server workloads, as data. Who runs them and how often is told elsewhere.
+// Defines the whole-server workloads as data. comparison.ts runs them.
 
 import type { FrameShape } from "./frames.ts";
 

@@ -1,4 +1,4 @@
-// The plain twin of answers that wait: a list of messages, each delivered like any other when its ticket is reached.
+// Implements the twin's deferred replies: a list of messages, each delivered like any other once its ticket is reached.
 
 import {
   type AnswerFate,
@@ -10,7 +10,7 @@ import { OutgoingMessage } from "../../src/base/outgoing-message.ts";
 
 interface Waiting {
   readonly ticket: number;
-  /** The text stands before its body. */
+  /** Whether the configured text is prepended to the body. */
   readonly isNumber: boolean;
   readonly fate: AnswerFate;
   readonly to: Uint8Array;
@@ -101,7 +101,7 @@ export class PlainAnswers implements Answers {
     this.#isClosed = true;
   }
 
-  /** The text is that of when it leaves. */
+  /** Uses the text that is configured when the reply is sent, not when it was queued. */
   #bodyOf({ isNumber, body }: Waiting): Uint8Array {
     return isNumber ? joined(this.#text, body) : body;
   }

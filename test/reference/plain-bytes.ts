@@ -1,4 +1,4 @@
-// Between bytes and strings of one character a byte, which is what the twin works on inside.
+// Converts between bytes and strings with one character per byte, which the twin uses internally.
 
 import { assert } from "../../src/base/assert.ts";
 
@@ -10,7 +10,7 @@ export function bytesOf(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, "latin1"));
 }
 
-/** Strings that cross the interface are bytes too: a caller with other text encodes it first. */
+/** Asserts that a string has one character per byte. Callers must encode other text before passing it to the fabric. */
 export function checkedText(text: string): string {
   for (let index = 0; index < text.length; index += 1) {
     assert(text.charCodeAt(index) < 256, "a string of the fabric has one character a byte");

@@ -1,5 +1,5 @@
-// The bytes of one slot, op after op, until they end or somebody else must act first.
-// It knows no sockets; whoever calls acts on the outcome and resumes.
+// Processes the input of one slot, one operation at a time, until it ends or the caller must act. It does not use sockets: the
+// caller handles the outcome and then resumes.
 
 import { reservedQueue } from "../../src/subjects/reserved.ts";
 import {
@@ -35,11 +35,11 @@ import { asksForTrace, isMapped, judgePublish } from "./plain-publish-gates.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { isSubscribable, isValidLiteral } from "./plain-subject.ts";
 
-/** Small numbers, so that callers meet both outcomes; the WASM fabric has its own. */
+/** These limits are small so that tests encounter both outcomes. The WASM fabric uses different values. */
 const rowsBeforeRouting = 512;
 const bytesBeforeFlush = 1_048_576;
 
-/** Null: go on with what is left. */
+/** Null means that processing continues with the remaining input. */
 type Step = Outcome | null;
 
 export class PlainIngress {
@@ -66,7 +66,7 @@ export class PlainIngress {
     return step;
   }
 
-  /** -1: publishing to this subject is denied; -2: its reply is. */
+  /** Returns -1 if publishing to this subject is denied, and -2 if the reply subject is denied. */
   publishMapped(slot: PlainSlot, subject: string): number {
     return this.#takeOn(slot, subject, true);
   }
@@ -181,7 +181,7 @@ export class PlainIngress {
       : this.#report({ kind: opKind.linkLine, body: text });
   }
 
-  /** False: it is not for the fabric to decide. */
+  /** Applies an interest update from a link. Returns false if the caller must decide on it instead. */
   #takeInterest(slot: PlainSlot, { namesAccount }: LinkOptions, told: ToldInterest): boolean {
     const { isWanted, subject, queue, cluster, weight } = told;
     const account = namesAccount ? this.#state.accountNamed(told.account) : slot.options.account;
@@ -254,7 +254,7 @@ export class PlainIngress {
     }
   }
 
-  /** Stays in the input until its PONG is written. */
+  /** Handles a PING, which stays in the input until its PONG has been written. */
   #ping(slot: PlainSlot, length: number): Step {
     if (this.#state.rows.count > 0) {
       return outcome.rows;

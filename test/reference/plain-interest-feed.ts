@@ -1,17 +1,17 @@
-// What changed of the interest in watched accounts: each subject, group and source once, if its weight is another than
-// when it was told last.
+// Tracks changes of subscription interest for links and watched accounts. Each combination of subject, queue group and source is
+// reported once, and only if its weight differs from the last report.
 
 import { type AccountIndex, type InterestChange, interestSource } from "../../src/wasm/fabric.ts";
 
-/** As INTEREST_CHANGES_MAX of assembly/memory/layout.ts. */
+/** Equals INTEREST_CHANGES_MAX in assembly/memory/layout.ts. */
 const maxChanges = 65_536;
 
 export interface Interest extends Pick<InterestChange, "account" | "subject" | "queue" | "source"> {
-  /** Leaf nodes are told apart by their cluster. */
+  /** The leaf node's cluster, which distinguishes interest from different leaf nodes. */
   readonly origin: string;
 }
 
-/** Who hears at once of what is settled. */
+/** Receives the net changes and advertises them to links. */
 export interface Telling {
   isTold(account: AccountIndex): boolean;
   changed(interest: Interest, before: number, weight: number): void;
@@ -36,7 +36,7 @@ type Changes = Map<string, Noted>;
 export class PlainInterestFeed {
   readonly watched: Set<AccountIndex> = new Set();
   readonly #weightOf: (interest: Interest) => number;
-  /** By account, subject, queue and source: what it was before the first change. */
+  /** Pending changes by account, subject, queue, source and origin, each with its weight before the first change. */
   readonly #forLinks: Changes = new Map();
   readonly #forWatchers: Changes = new Map();
   #hasMissed = false;
@@ -46,7 +46,7 @@ export class PlainInterestFeed {
     this.#weightOf = weightOf;
   }
 
-  /** Makes a change, and notes it when it makes a difference. */
+  /** Runs `change`, and records it if it alters the weight of the interest. */
   around(of: Interest, change: () => void): void {
     const { account, subject, queue, source, origin } = of;
     const lists: Changes[] = [];
@@ -74,7 +74,7 @@ export class PlainInterestFeed {
     }
   }
 
-  /** What changed until now; links hear of it before whatever follows. */
+  /** Advertises the pending changes, so that links receive them before anything written later. */
   tellLinks(): void {
     for (const { interest, before } of this.#forLinks.values()) {
       const weight = this.#weightOf(interest);
@@ -85,7 +85,7 @@ export class PlainInterestFeed {
     this.#forLinks.clear();
   }
 
-  /** There are too many to keep. */
+  /** Empties the lists of pending changes when one reaches its limit. */
   #makeRoom(): void {
     this.tellLinks();
     for (const { interest, before } of this.#forWatchers.values()) {

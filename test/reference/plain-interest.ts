@@ -1,5 +1,5 @@
-// All subscriptions in the order they were made, and who wants a subject.
-// It looks at every subscription for every subject; it delivers nothing and knows no slots but by their number.
+// Stores all subscriptions in creation order and matches subjects against them by linear search. It delivers nothing, and refers
+// to slots only by index.
 
 import { assert } from "../../src/base/assert.ts";
 import {
@@ -24,20 +24,20 @@ export interface PlainSubscription {
   readonly subject: string;
   readonly queue: string;
   readonly source: InterestSource;
-  /** Of a leaf node's interest, also behind a route: its cluster; else "". */
+  /** For a leaf node's interest, also when received over a route, the leaf node's cluster. Otherwise "". */
   readonly origin: string;
   readonly sid: string;
   readonly filtersDenied: boolean;
   readonly alsoDenied: readonly string[];
-  /** Null for one that belongs to a slot. */
+  /** The internal receiver, or null if the subscription belongs to a slot. */
   readonly receiver: number | null;
-  /** Null shows the published subject. */
+  /** The template for the subject that the subscriber sees. Null means the published subject. */
   readonly show: string | null;
-  /** Of what another server wants: members of the group there, and the cluster of leaf nodes it stands for, or "". */
+  /** For remote interest: the number of remote queue members, and the leaf node cluster that it represents, or "". */
   readonly link?: { weight: number; readonly cluster: string };
-  /** Of a link's shadow: the stream import that it belongs to. */
+  /** For a link's shadow subscription: the stream import that it belongs to. */
   readonly importNumber?: number;
-  /** Itself, unless it is a shadow: delivered and max are counted there. */
+  /** For a shadow, the subscription on which `delivered` and `max` are counted. Otherwise null. */
   readonly primary: PlainSubscription | null;
   readonly shadows: PlainSubscription[];
   delivered: number;
@@ -63,12 +63,12 @@ export type NewSubscription = Pick<
 > &
   Partial<Pick<PlainSubscription, "origin">>;
 
-/** Where delivered and max of a subscription are counted. */
+/** Returns the subscription on which `delivered` and `max` are counted. */
 export function primaryOf(subscription: PlainSubscription): PlainSubscription {
   return subscription.primary ?? subscription;
 }
 
-/** What the receiver sees as the subject. */
+/** Returns the subject that the subscriber sees. */
 export function shownSubject(subscription: PlainSubscription, published: string): string {
   if (subscription.show === null) {
     return published;
@@ -90,7 +90,7 @@ export function detailOf(subscription: PlainSubscription): SubscriptionDetail {
 }
 
 export class PlainInterest {
-  /** References are never used twice here, so that a stale one is found out. Iteration is oldest first. */
+  /** References are never reused, so that stale ones are detected. Iteration is oldest first. */
   readonly #all = new Map<SubscriptionRef, PlainSubscription>();
   readonly feed: PlainInterestFeed = new PlainInterestFeed((interest) => this.weightOf(interest));
   inserts = 0;
@@ -124,7 +124,7 @@ export class PlainInterest {
     return subscription;
   }
 
-  /** A primary takes its shadows along. */
+  /** Removes a subscription together with its shadows. */
   remove(subscription: PlainSubscription): void {
     assert(!subscription.isRemoved, `subscription ${subscription.ref} is removed once`);
     this.removes += 1;
@@ -140,7 +140,7 @@ export class PlainInterest {
     }
   }
 
-  /** Members of the group; without one, whether there is anybody. */
+  /** Returns the number of queue members. For plain interest, the result only says whether there is a subscriber. */
   weightOf({ account, subject, queue, source, origin }: Interest): number {
     const members = [...this.#all.values()].filter(
       (one) =>
@@ -163,14 +163,17 @@ export class PlainInterest {
     return [...this.#all.values()].filter((subscription) => subscription.account === account);
   }
 
-  /** Oldest first. */
+  /** Returns the matching subscriptions, oldest first. */
   match(account: AccountIndex, subject: string): PlainSubscription[] {
     this.matches += 1;
     return this.ofAccount(account).filter((subscription) => matches(subscription.subject, subject));
   }
 }
 
-/** As the fabric pages them: behind the one that was last, or, where that is gone, behind the others that were listed. */
+/**
+ * Paginates as the fabric does. A page starts after the last listed subscription or, if that was removed, after the others that
+ * were listed.
+ */
 export function pageOf(
   all: readonly SubscriptionDetail[],
   page: SubscriptionPage | undefined,

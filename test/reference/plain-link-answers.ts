@@ -1,4 +1,5 @@
-// What permissions keep from a leaf node's link although lists forbid it: answers to what was sent over it.
+// Checks permissions for messages on leaf node links, including the responses that are allowed although the permission lists
+// would deny them.
 
 import { type LinkOptions, linkKind } from "../../src/wasm/links.ts";
 import { mayAsk } from "./plain-advertising.ts";
@@ -16,13 +17,13 @@ function barest(subject: string): string {
 const givenOut = /^\$JS\.(?:ACK\.|FC\..|SNAPSHOT\.)/s;
 const request = /^\$JS\.(?:[^.]*\.)?API\./s;
 
-/** Whether the answer would ask something of streams that they did not ask for themselves. */
+/** Whether a response to this message would be a JetStream request that JetStream itself did not solicit. */
 export function isForged(subject: string, reply: string): boolean {
   const [to, back] = [barest(subject), barest(reply)];
   return givenOut.test(back) ? givenOut.test(to) || request.test(to) : request.test(back);
 }
 
-/** Whether it is a request that tells who asks, of a link that may speak for no other account. */
+/** Whether this is a request with a Nats-Request-Info header on a link that may not act for other accounts. */
 export function claimsRequester(
   slot: PlainSlot,
   { reply, headers }: { readonly reply: string; readonly headers: string },
@@ -30,7 +31,7 @@ export function claimsRequester(
   return !slot.options.isSystem && reply !== "" && headers.includes("\nNats-Request-Info:");
 }
 
-/** Whether a message may come from there. */
+/** Whether the link may send this server a message on the subject. */
 export function mayCome(
   state: PlainState,
   slot: PlainSlot,
@@ -48,7 +49,7 @@ export function mayCome(
   );
 }
 
-/** A message with this reply came from there. */
+/** Remembers the reply subject of a request from the hub, so that the response is allowed. */
 export function noteAsked(state: PlainState, slot: PlainSlot, reply: string): void {
   const permissions = state.permissionsOf(slot);
   const isForHub = slot.link?.kind === linkKind.hub && permissions?.spec.responses;
@@ -57,7 +58,7 @@ export function noteAsked(state: PlainState, slot: PlainSlot, reply: string): vo
   }
 }
 
-/** Whether the hub asked for it, and it is only missing in a list. */
+/** Whether the subject is a response that the hub awaits, and no deny list covers it. */
 export function wasAskedFor(state: PlainState, slot: PlainSlot, subject: string): boolean {
   const { responses = null, subscribeDeny = [] } = state.permissionsOf(slot)?.spec ?? {};
   return (
@@ -68,7 +69,7 @@ export function wasAskedFor(state: PlainState, slot: PlainSlot, subject: string)
   );
 }
 
-/** A message was sent there. */
+/** Records a message sent over the link, so that a response to it can be allowed. */
 export function noteSent(
   state: PlainState,
   slot: PlainSlot,

@@ -1,11 +1,11 @@
-// The lines of links: a message with its payload, or any other line as it stands.
+// Parses the protocol of links into messages with their payloads. Other lines are returned unchanged.
 
 import { type ParseError, parseError } from "../../src/wasm/fabric.ts";
 import { type LinkOptions, linkKind } from "../../src/wasm/links.ts";
 
 export interface RoutedMessage {
   readonly cluster: string;
-  /** "" is the link's own. */
+  /** The account name. "" means the link's own account. */
   readonly account: string;
   readonly subject: string;
   readonly reply: string;
@@ -31,7 +31,7 @@ const maxEnvelopeBytes = 8192;
 const incomplete: LinkOp = { kind: "incomplete" };
 const broken = (error: ParseError): LinkOp => ({ kind: "broken", error });
 
-/** The op that the input begins with. */
+/** Parses the operation at the start of the input. */
 export function readLinkOp(input: string, link: LinkOptions, limits: Limits): LinkOp {
   const end = input.indexOf("\n");
   const text = (end < 0 ? input : input.slice(0, end)).replace(/\r$/, "");
@@ -135,18 +135,18 @@ function withPayload(
   return { kind: "message", message: { ...told, ...parts }, length: start + size + 2 };
 }
 
-/** What a line of interest says. */
+/** A parsed interest update (RS+, RS-, LS+ or LS-). */
 export interface ToldInterest {
   readonly isWanted: boolean;
   readonly cluster: string;
-  /** "" is the link's own. */
+  /** The account name. "" means the link's own account. */
   readonly account: string;
   readonly subject: string;
   readonly queue: string;
   readonly weight: number;
 }
 
-/** Null: it is another line; a number: what is wrong with it. */
+/** Returns null if the line is not an interest update, and an error code if it is malformed. */
 export function readInterest(text: string, link: LinkOptions): ToldInterest | ParseError | null {
   const [, letter, sign] = /^([RL])S([+-])[ \t]./i.exec(text) ?? [];
   if (letter === undefined) {

@@ -1,4 +1,4 @@
-// The op that needs a decision, laid out in one buffer as the interface wants it.
+// Lays out an operation that needs the caller's decision in one buffer, as the fabric's interface requires.
 
 import { type OpKind, opKind, type ParseError, type PendingOp } from "../../src/wasm/fabric.ts";
 import { bytesOf } from "./plain-bytes.ts";
@@ -14,7 +14,7 @@ export interface OpFields {
   readonly body?: string;
 }
 
-/** The body follows its header block, but for an error: its body is a text, and stands alone. */
+/** The body follows the header block. For an error, the body is the error text and there are no headers. */
 export function pendingOp(fields: OpFields): PendingOp {
   const { subject = "", reply = "", queue = "", sid = "", headers = "", body = "" } = fields;
   const subjectStart = 1;

@@ -1,11 +1,12 @@
-// What waits for one socket: blocks of bytes, taken from the front. It knows no limits and no socket.
+// Queues the outgoing bytes of one socket in blocks, which are consumed from the front. It enforces no limits and performs no
+// I/O.
 
 import { assert } from "../../src/base/assert.ts";
 import { bytesOf } from "./plain-bytes.ts";
 
-/** Small, so that whoever writes a socket meets several blocks. */
+/** Small, so that the code that writes to sockets is tested with several blocks. */
 const blockLength = 16_384;
-/** Callers must look at the offset, so it is never 0. */
+/** Never 0, so that a caller that ignores the offset fails its tests. */
 const offset = 3;
 
 export class PlainOutbox {

@@ -1,13 +1,13 @@
-// Bytes of a client, as a string with one character a byte, into control lines.
-// It is given all bytes that were not consumed yet, always from the beginning of an op; it knows no connection.
+// Parses client input, a string with one character per byte, into control lines. It is stateless: each call receives all
+// unconsumed input, starting at the beginning of an operation.
 
 import { type ParseError, parseError } from "../../src/wasm/fabric.ts";
 
-/** After these the next byte must be a space or a tab. */
+/** These verbs must be followed by a space or a tab. */
 const verbsWithBlank = ["PUB", "HPUB", "SUB", "UNSUB", "-ERR"] as const;
-/** After these anything may follow up to the line's end, and it is the argument. */
+/** For these verbs, the rest of the line is the argument. */
 const verbsWithText = ["CONNECT", "INFO"] as const;
-/** After these anything may follow up to the line's end, and nobody looks at it. */
+/** For these verbs, the rest of the line is ignored. */
 const verbsAlone = ["PING", "PONG", "+OK"] as const;
 
 export type Verb =
@@ -24,7 +24,7 @@ export type Line =
       readonly kind: "line";
       readonly verb: Verb;
       readonly argument: string;
-      /** Bytes of the whole line with its end. */
+      /** The length of the line in bytes, including its terminator. */
       readonly length: number;
     };
 
@@ -34,12 +34,12 @@ function broken(error: ParseError): Line {
   return { kind: "broken", error };
 }
 
-/** Only ASCII letters: the Unicode rules would turn one 8-bit letter into two. */
+/** Converts only ASCII letters, because the Unicode rules would turn one 8-bit letter into two. */
 function upperCase(text: string): string {
   return text.replace(/[a-z]/g, (letter) => letter.toUpperCase());
 }
 
-/** The verb the input begins with; "incomplete" while it may still become one; null when it cannot. */
+/** Returns the verb at the start of the input, "incomplete" if more input may complete one, or null otherwise. */
 function readVerb(input: string): Verb | "incomplete" | null {
   for (const verb of verbs) {
     if (upperCase(input.slice(0, verb.length)) === verb) {
@@ -88,27 +88,27 @@ export function readLine(input: string, maxControlLine: number): Line {
   return lineEnd < 0 ? incomplete : { kind: "line", verb, argument, length: lineEnd + 1 };
 }
 
-/** A lone carriage return parts the arguments of SUB and UNSUB, but not those of PUB and HPUB, as in the reference. */
+/** A lone carriage return separates the arguments of SUB and UNSUB, but not those of PUB and HPUB, as in nats-server. */
 const blanks = { publish: /[ \t]+/, subscribe: /[ \t\r]+/ } as const;
 
 function splitArguments(argument: string, kind: keyof typeof blanks): string[] {
   return argument.split(blanks[kind]).filter((part) => part !== "");
 }
 
-/** One to nine decimal digits; anything else is -1. */
+/** Parses one to nine decimal digits. Returns -1 for anything else. */
 export function readSize(text: string): number {
   return /^[0-9]{1,9}$/.test(text) ? Number(text) : -1;
 }
 
-/** What the control line of a PUB or HPUB says. */
+/** A parsed control line of PUB or HPUB. */
 export interface PublishLine {
   readonly subject: string;
   readonly reply: string;
   /** 0 without a header block. */
   readonly headerLength: number;
-  /** Header block and body. */
+  /** The total size of the header block and the body. */
   readonly size: number;
-  /** The sizes as they were written; frames repeat them, leading zeros and all, as the reference does. */
+  /** The sizes as written. Outgoing frames repeat them, including leading zeros, as nats-server does. */
   readonly headerText: string;
   readonly sizeText: string;
 }
@@ -150,7 +150,7 @@ export function readSubscribeLine(argument: string): SubscribeLine | null {
 
 export interface UnsubscribeLine {
   readonly sid: string;
-  /** 0 removes at once; so does a maximum that cannot be read, as in the reference. */
+  /** The message limit. If it is 0 or unparsable, the subscription is removed at once, as in nats-server. */
   readonly max: number;
 }
 

@@ -1,5 +1,5 @@
-// Who may publish what, which deliveries are left out, and the replies a slot may answer for a while.
-// It knows no users; what is allowed to subscribe is decided above the fabric.
+// Implements publish permissions, deny filters on delivery, and the temporary permission to respond (`allow_responses`). Users
+// and subscribe permissions are handled outside the fabric.
 
 import type { PermissionsSpec } from "../../src/wasm/fabric.ts";
 import { checkedText } from "./plain-bytes.ts";
@@ -16,7 +16,7 @@ export class PlainPermissions {
     this.spec = spec;
   }
 
-  /** By the two lists alone. */
+  /** Checks only the allow and deny lists, ignoring `allow_responses`. */
   listsAllowPublish(subject: string): boolean {
     const { publishAllow, publishDeny } = this.spec;
     const isAllowed =
@@ -30,7 +30,7 @@ export class PlainPermissions {
     return !isAllowed || subscribeDeny.some((pattern) => matches(pattern, subject));
   }
 
-  /** Some of what the pattern stands for may be published, and not all of it is denied. */
+  /** Whether the allow list overlaps the pattern, and the deny list does not cover all of it. */
   allowsPartOf(pattern: string): boolean {
     const { publishAllow, publishDeny } = this.spec;
     return (
@@ -40,16 +40,16 @@ export class PlainPermissions {
   }
 }
 
-/** The replies one slot was sent and may publish to although its lists do not allow it. */
+/** The reply subjects that a slot has received, and may publish to although its permission lists do not allow it. */
 export class PlainReplies {
   readonly #replies = new Map<string, { readonly since: number; uses: number }>();
 
-  /** Being sent the same reply again begins anew. */
+  /** Receiving the same reply subject again resets its count and time. */
   remember(reply: string, now: number): void {
     this.#replies.set(reply, { since: now, uses: 0 });
   }
 
-  /** Every try is a use; the one beyond the limit or after the time forgets the reply. */
+  /** Counts an attempt to publish. The reply subject is forgotten once an attempt exceeds the count or time limit. */
   use(
     subject: string,
     now: number,
@@ -69,7 +69,7 @@ export class PlainReplies {
     return true;
   }
 
-  /** Whether a use would be allowed. */
+  /** Whether `use` would succeed, without counting an attempt. */
   isAwaited(
     subject: string,
     now: number,

@@ -1,16 +1,16 @@
-// What stands between a client's publish and its delivery: reserved prefixes, permissions, mapped subjects.
+// Checks a client's publish before delivery, for reserved prefixes, permissions and mapped subjects.
 
 import type { AccountIndex } from "../../src/wasm/fabric.ts";
 import type { PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
-/** Only gateways route these; the prefix alone is an ordinary, useless subject. */
+/** Subjects reserved for gateway replies. The prefix alone is an ordinary subject. */
 const routed = /^(?:_GR_\.|\$GR\.)./s;
-/** Raft groups talk here, in the system account alone. */
+/** The prefix of Raft traffic, which is allowed only in the system account. */
 const raftPrefix = "$NRG.";
 /**
- * Replies that the server itself makes, and requests to streams, which whoever answers would make in another's name. Of most the
- * prefix alone is none yet, as the reference has it.
+ * Reserved reply subjects: those that the server generates, and JetStream requests, which a responder would otherwise send on the
+ * publisher's behalf. Except for `_R_.`, the prefix alone is not reserved, as in nats-server.
  */
 const serverReply = /^(?:_R_\.|\$JS\..|_GR_\..|\$GR\..)/s;
 
@@ -21,7 +21,7 @@ export function isMapped(state: PlainState, slot: PlainSlot, subject: string): b
 
 const versionLine = "NATS/1.0\r\n";
 
-/** Whether the words stand anywhere behind the first line; what it says is not looked at. */
+/** Whether a trace header name occurs anywhere after the version line. The header's value is not examined. */
 export function asksForTrace(state: PlainState, account: AccountIndex, headers: string): boolean {
   const lines = headers.slice(versionLine.length);
   const { tracesParents } = state.account(account);

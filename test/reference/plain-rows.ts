@@ -1,4 +1,4 @@
-// The messages that wait for receivers inside the server, laid out in one buffer as the interface wants it.
+// Queues messages for receivers inside the server, laid out in one buffer as the fabric's interface requires.
 
 import { assert } from "../../src/base/assert.ts";
 import type {
@@ -18,13 +18,13 @@ export interface PlainRow {
   readonly reply: string;
   readonly headers: string;
   readonly body: string;
-  /** Shown to receivers outside instead of the subject. */
+  /** The subject that external subscribers see instead of the real one. */
   readonly shown?: string;
 }
 
 export class PlainRows implements HandoffRows {
   readonly #rows: { readonly row: PlainRow; readonly start: number }[] = [];
-  /** Never begins at 0, so that whoever forgets a start is found out. */
+  /** The first row never starts at offset 0, so that a caller that ignores the start offset fails its tests. */
   #bytes: Uint8Array = new Uint8Array(1024);
   #length = 5;
 
@@ -52,7 +52,7 @@ export class PlainRows implements HandoffRows {
   clear(): void {
     this.#rows.length = 0;
     this.#length = 5;
-    // Whoever still holds a view of the old rows must not get away with reading it.
+    // Overwrite the old rows, so that a caller that kept a view of them reads garbage.
     this.#bytes.fill(0x3f);
   }
 

@@ -1,5 +1,5 @@
-// The plain twin of the compression module: CRC-32C bit by bit, and blocks of S2 element by element, from the description of
-// the format.
+// Implements the twin of the compression module from the format specification: CRC-32C bit by bit, and S2 blocks element by
+// element.
 
 export function plainSum(bytes: Uint8Array): number {
   let sum = 0xffffffff;
@@ -13,7 +13,7 @@ export function plainSum(bytes: Uint8Array): number {
   return (((sum >>> 15) | (sum << 17)) + 0xa282ead8) >>> 0;
 }
 
-/** Reads little-endian numbers; beyond the end it gives NaN, which no condition holds for. */
+/** Reads little-endian numbers. Past the end it returns NaN, which fails every comparison. */
 class Reader {
   readonly bytes: Uint8Array;
   place = 0;
@@ -51,7 +51,7 @@ function readLength(reader: Reader): number {
   return Number.NaN;
 }
 
-/** How long a repeat is, by what stands in its tag. */
+/** Decodes the length of a repeat from the code in its tag. */
 function repeatLength(reader: Reader, code: number): number {
   switch (code) {
     case 5:
@@ -65,7 +65,9 @@ function repeatLength(reader: Reader, code: number): number {
   }
 }
 
-/** One element: bytes as they are, or how many to copy from how far before. Null: it is cut off. */
+/**
+ * One element of a block: literal bytes, or a copy with an offset and a length. `readElement` returns null if it is truncated.
+ */
 type Element = Uint8Array | { readonly offset: number; readonly length: number };
 
 function readElement(reader: Reader, lastOffset: number): Element | null {
@@ -91,7 +93,7 @@ function readElement(reader: Reader, lastOffset: number): Element | null {
   }
 }
 
-/** Null: it is no block, or one of more than four megabytes. */
+/** Returns null if the block is invalid or decodes to more than 4 MiB. */
 export function plainDecode(block: Uint8Array): Uint8Array | null {
   const reader = new Reader(block);
   const total = readLength(reader);
@@ -158,7 +160,7 @@ function copy(offset: number, length: number): number[] {
   return [((first - 1) << 2) | 2, ...little(offset, 2), ...rest];
 }
 
-/** Null: it does not pay. */
+/** Returns null if compression would save too little. */
 export function plainEncode(bytes: Uint8Array): Uint8Array | null {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const keyAt = (at: number): number => Math.imul(view.getUint32(at, true), 0x9e3779b1) >>> 18;
@@ -200,7 +202,7 @@ export function plainEncode(bytes: Uint8Array): Uint8Array | null {
   return Uint8Array.from([...out, ...literal(bytes.subarray(rest))]);
 }
 
-/** How many bytes are the same from both places on, stepping forwards or backwards. */
+/** Counts the bytes that match at the two positions, moving forwards or backwards. */
 function alike(bytes: Uint8Array, from: number, to: number, step: 1 | -1, max: number): number {
   let count = 0;
   while (

@@ -1,5 +1,4 @@
-// The records behind the plain fabric: accounts, slots and what belongs to the whole.
-// It decides nothing about messages.
+// Holds the state of the twin: accounts, slots and fabric-wide data. It makes no routing decisions.
 
 import { assert } from "../../src/base/assert.ts";
 import {
@@ -39,15 +38,15 @@ export class PlainAccount {
   readonly counters: Counters = new Counters();
   mappedSubjects: readonly string[] = [];
   tracesParents = false;
-  /** As links call it. */
+  /** The account's name on links. */
   name = "";
-  /** What the hub calls it; "" is the same. */
+  /** The account's name on the hub, or "" if it is the same. */
   nameBeyond = "";
-  /** It has links of its own. */
+  /** Whether the account has dedicated routes. */
   isApart = false;
 }
 
-/** A message on its way, from a client or from inside. */
+/** A message being delivered, from a client or from the server itself. */
 export interface Message {
   readonly account: AccountIndex;
   readonly origin: SlotIndex;
@@ -55,16 +54,16 @@ export interface Message {
   readonly reply: string;
   readonly headers: string;
   readonly body: string;
-  /** The length of the header block, and of it and the body together, as frames write them. */
+  /** The header size and the total size, as they are written in frames. */
   readonly headerText: string;
   readonly sizeText: string;
-  /** It came through a service import: shadows do not get it. */
+  /** Set if the message came through a service import, so that shadows do not receive it. */
   readonly skipsShadows?: boolean;
-  /** Receivers are shown this instead of the subject that is matched; templates of shadows and denials ask the latter. */
+  /** The subject that subscribers see. Matching, shadow templates and deny filters still use `subject`. */
   readonly shown?: string;
-  /** What stands before its reply on lines to links: to all of them when it came from one, else to gateways. */
+  /** The prefix for the reply subject on links: on all links if the message arrived with it, and otherwise only on gateways. */
   readonly wrap?: string;
-  /** It came so, and all links get it so. */
+  /** Whether the message arrived with the reply prefix, which all links then receive. */
   readonly isWrapped?: boolean;
 }
 
@@ -75,23 +74,23 @@ export class PlainSlot {
   readonly outbox: PlainOutbox = new PlainOutbox();
   readonly replies: PlainReplies = new PlainReplies();
   readonly subscriptions: Map<string, PlainSubscription> = new Map();
-  /** What came in and was not consumed. */
+  /** Received input that has not been consumed yet. */
   input = "";
-  /** A publish whose control line is consumed and whose payload is not. */
+  /** A publish whose control line has been consumed but whose payload has not. */
   publishLine: PublishLine | null = null;
-  /** A publish that was handed up, for publishMapped and publishTraced. */
+  /** A publish that was passed to the caller, kept for publishMapped and publishTraced. */
   pendingMessage: Message | null = null;
-  /** A full receiver met by a publish of this slot, not reported yet. */
+  /** A full receiver that a publish from this slot encountered, and that has not been reported yet. */
   stalledBy: SlotIndex | null = null;
-  /** Broken bytes end the reading for good. */
+  /** Set after a parse error, which permanently stops reading. */
   isBroken = false;
-  /** Set with the options, so that options given later ask for it again. */
+  /** Reset whenever options are set, so that later options can request the first PING again. */
   awaitsFirstPing: boolean;
   isPongAwaited = false;
   isStuck = false;
   /** Null for a client. */
   link: LinkOptions | null = null;
-  /** The round trip on a gateway. */
+  /** The round-trip time of a gateway, in microseconds. */
   distance = 0;
 
   constructor(index: SlotIndex, options: SlotOptions) {
@@ -101,7 +100,7 @@ export class PlainSlot {
   }
 }
 
-/** xorshift32; the same numbers come out of the WASM fabric for the same seed. */
+/** Implements xorshift32. The WASM fabric produces the same numbers from the same seed. */
 export class PlainRandom {
   #state: number;
 
@@ -109,7 +108,7 @@ export class PlainRandom {
     this.#state = seed >>> 0 === 0 ? 1 : seed >>> 0;
   }
 
-  /** Below `count`. One candidate is no choice and uses no number. */
+  /** Returns a number below `count`. With a single candidate, no random number is consumed. */
   below(count: number): number {
     if (count <= 1) {
       return 0;
@@ -133,15 +132,15 @@ export class PlainState {
   readonly overflowed: Set<SlotIndex> = new Set();
   readonly random: PlainRandom;
   stallBytes: number = Number.POSITIVE_INFINITY;
-  /** How links are sent the message at hand, and the interest by which they were chosen. */
+  /** For the message being traced: the headers that links receive. `chosen` holds the interest that selected those links. */
   followed: { readonly headers: string; hops: number; readonly isOnly: boolean } | null = null;
   chosen: readonly PlainSubscription[] = [];
-  /** The one link that a followed message went to by its subject. */
+  /** The single link to which a traced message was sent directly, based on its subject. */
   passedTo: SlotIndex = noSlot;
   maxPending: number = Number.POSITIVE_INFINITY;
   /** The time of the last ingest. */
   now = 0;
-  /** Written to outboxes since the chunk began or the last flush was asked for. */
+  /** Bytes written to outboxes since the chunk began or a flush was last requested. */
   bytesToFlush = 0;
 
   constructor(seed: number) {
@@ -154,7 +153,7 @@ export class PlainState {
     return account;
   }
 
-  /** As links call it. */
+  /** Finds an account by its name on links. */
   accountNamed(name: string): AccountIndex | undefined {
     return [...this.accounts].find(([, account]) => account.name === name)?.[0];
   }
@@ -165,7 +164,7 @@ export class PlainState {
     return slot;
   }
 
-  /** Null allows everything. */
+  /** Returns null if the slot has no restrictions. */
   permissionsOf(slot: PlainSlot): PlainPermissions | null {
     const ref = slot.options.permissions;
     if (ref === 0) {
@@ -188,7 +187,7 @@ export class PlainState {
     return slot.outbox.pending > this.maxPending;
   }
 
-  /** A frame that meets a slot above the limit is not written, and puts it on the list. */
+  /** Whether the slot is above its limit, so that frames are dropped. If so, it is added to the overflow list. */
   refusesFrames(slot: PlainSlot): boolean {
     if (this.#isOverflowing(slot)) {
       this.overflowed.add(slot.index);
@@ -197,7 +196,7 @@ export class PlainState {
     return false;
   }
 
-  /** Everything written anywhere goes through here. */
+  /** All writes to any outbox go through this method. */
   write(slot: PlainSlot, text: string): void {
     slot.outbox.append(text);
     this.bytesToFlush += text.length;

@@ -1,7 +1,6 @@
-// The rules of subjects as the fast path needs them, on strings whose characters are bytes.
-// It knows no accounts and no permissions.
+// Implements the subject rules that the hot path needs, on strings with one character per byte.
 
-/** A pattern one may subscribe to: no empty token, and `>` only as the last one. */
+/** Whether the pattern is valid for a subscription: no empty token, and `>` only as the last token. */
 export function isSubscribable(subject: string): boolean {
   const tokens = subject.split(".");
   return tokens.every(
@@ -9,12 +8,12 @@ export function isSubscribable(subject: string): boolean {
   );
 }
 
-/** What the pedantic mode asks of a published subject: no empty token and no wildcard. */
+/** Whether a published subject is valid in pedantic mode: no empty token and no wildcard. */
 export function isValidLiteral(subject: string): boolean {
   return subject.split(".").every((token) => token !== "" && token !== "*" && token !== ">");
 }
 
-/** The published subject is taken as plain tokens, also where it contains `*` or `>`. */
+/** The tokens of the published subject are literals, even if they are `*` or `>`. */
 export function matches(pattern: string, subject: string): boolean {
   const wanted = pattern.split(".");
   const given = subject.split(".");
@@ -50,7 +49,7 @@ export function overlap(one: string, other: string): boolean {
   return true;
 }
 
-/** What each wildcard of the pattern matched, in order; `>` gives all that is left. */
+/** Returns the text that each wildcard matched, in order. `>` captures all remaining tokens. */
 export function captures(pattern: string, subject: string): string[] {
   const given = subject.split(".");
   const captured: string[] = [];
@@ -64,7 +63,7 @@ export function captures(pattern: string, subject: string): string[] {
   return captured;
 }
 
-/** Replaces the tokens $1, $2... of a template; a number without a wildcard stays as it is written. */
+/** Replaces the tokens $1, $2 and so on in a template. A number without a corresponding wildcard is left unchanged. */
 export function fillTemplate(template: string, captured: readonly string[]): string {
   return template
     .split(".")
