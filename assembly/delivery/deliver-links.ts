@@ -40,6 +40,8 @@ export class Source {
   reroutedTo: Match | null;
   /** It has the origin `returnedResponse`. */
   isReturned: u32;
+  /** Another server of the cluster sends it to the hub: see `returnToHub`. */
+  skipsHub: u32;
   /** Numbers each message that came from a link. */
   count: u32;
   // The subscriptions of links that were chosen.
@@ -72,7 +74,7 @@ export const mappedRequest: QueueName = changetype<QueueName>(
 mappedRequest.length = 4;
 store<u32>(queueBytes(mappedRequest), 0x42554824);
 
-/** The origin `$TOP`. It marks a response that returns to the server which mapped the request, and may go on to the hub. */
+/** The origin `$TOP`. It marks a response that returns to the server which mapped the request, for the hub only. */
 export const returnedResponse: QueueName = changetype<QueueName>(
   memory.data(offsetof<QueueName>() + 4),
 );
@@ -213,7 +215,10 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
   ) {
     return false;
   }
-  return mayGo(source.kind, slot.kind) || (source.isReturned != 0 && slot.kind == KIND_HUB);
+  if ((source.isReturned | source.skipsHub) != 0 && slot.kind == KIND_HUB && !isShadow) {
+    return source.isReturned != 0;
+  }
+  return source.isReturned == 0 && mayGo(source.kind, slot.kind);
 }
 
 const NEVER: u32 = 0;
@@ -302,7 +307,7 @@ function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): boo
 }
 
 function deliverHere(subscription: Subscription): bool {
-  return isForLinksOnly() || deliverTo(subscription);
+  return source.isReturned == 0 && (isForLinksOnly() || deliverTo(subscription));
 }
 
 function offer(subscription: Subscription): bool {
@@ -315,7 +320,7 @@ export function isNamed(items: usize, start: u32): bool {
     return true;
   }
   const name = memberAt(items, start).queue;
-  return name != null && name.namedBy == source.count;
+  return name != null && name.namedBy == source.count && source.isReturned == 0;
 }
 
 function deliverFar(items: usize, start: u32, count: u32): bool {

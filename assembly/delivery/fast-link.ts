@@ -22,7 +22,7 @@ import {
   whitespaceAt,
 } from "./fast-publish";
 import { GATEWAY_REPLY, hasGateways } from "./gateway-wrap";
-import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
+import { KIND_GATEWAY, KIND_LEAF, KIND_ROUTE } from "./hops";
 import { comesFreely } from "./link-answers";
 import { deliverMatch } from "./links";
 import { message } from "./message";
@@ -76,6 +76,7 @@ export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
     load<u8>(start, 4) != SPACE ||
     slot.kind == KIND_GATEWAY ||
     (!isRouted && slot.account.mapped != 0) ||
+    (slot.kind == KIND_LEAF && slot.account.gatewayReplies != 0) ||
     hasGateways()
   ) {
     return NOT_TAKEN;

@@ -13,6 +13,7 @@ import { equalBytes, hashBytes } from "../memory/copy";
 import { cursor } from "../protocol/op";
 import { Account } from "../subject/account";
 import { firstOf } from "../subject/interest-weight";
+import { advertiseReply } from "../subject/link-advertising";
 import { findListeners, matchItems, releaseMatch } from "../subject/match";
 import { QueueName } from "../subject/queue-name";
 import { Match } from "../subject/subject-table";
@@ -133,13 +134,21 @@ function forget(record: Remembered): void {
   free(changetype<usize>(record), offsetof<Remembered>() + WRAP_BYTES + <usize>record.length);
 }
 
+/** Forgets a reply, and withdraws the interest that `rememberForHub` advertised for it. */
+function expire(record: Remembered): void {
+  if (record.isForHub != 0) {
+    advertiseReply(record.account, addressOf(record) + WRAP_BYTES, record.length, 0);
+  }
+  forget(record);
+}
+
 function forgetOld(): void {
   while (
     oldest != 0 &&
     (changetype<Remembered>(<usize>oldest).until <= cursor.nowMillis ||
       remembered.count >= REMEMBERED_MAX)
   ) {
-    forget(changetype<Remembered>(<usize>oldest));
+    expire(changetype<Remembered>(<usize>oldest));
   }
 }
 
@@ -160,7 +169,7 @@ function remember(account: Account, wrap: usize, reply: usize, length: usize): v
   const hash = hashBytes(reply, length, account.id);
   const known = find(account, reply, length, hash);
   if (known != null) {
-    forget(known);
+    expire(known);
   }
   forgetOld();
   const piece = alloc(offsetof<Remembered>() + WRAP_BYTES + length);
@@ -211,7 +220,7 @@ export function rememberReply(): void {
 
 /**
  * For a request that another server of this leaf cluster mapped. If the hub has not yet asked this server for the reply,
- * responses return through that other server, which it has asked.
+ * responses return through that other server, which it has asked. This server's leaf nodes are asked for the reply at once.
  */
 export function rememberForHub(): void {
   const reply = message.reply;
@@ -234,6 +243,7 @@ export function rememberForHub(): void {
   }
   if (!isKnown) {
     remember(message.account, 0, reply, length);
+    advertiseReply(message.account, reply, length, 1);
   }
 }
 
@@ -331,8 +341,8 @@ function linkFor(known: Remembered): Slot | null {
   return slot == null || isDeniedToSlot(slot, message.subject, message.subjectLength) ? null : slot;
 }
 
-/** Before a message from here is matched: an answer that is awaited behind a gateway goes there, and nowhere else. */
-export function answerByGateway(): bool {
+/** The unexpired record of the reply that the current message responds to, or null. */
+function findCurrent(): Remembered | null {
   const account = message.account;
   const start = message.subject;
   const length = message.subjectLength;
@@ -340,16 +350,35 @@ export function answerByGateway(): bool {
   if (known == null || known.until <= cursor.nowMillis) {
     // Publishes take the fast path again once the account has no remembered replies.
     forgetOld();
+    return null;
+  }
+  return known;
+}
+
+/**
+ * Sends the hub's copy of a response through the server that mapped the request. If this returns true, the caller delivers the
+ * response to all other interest as usual, but not to the hub.
+ */
+export function returnToHub(): bool {
+  const known = findCurrent();
+  const slot: Slot | null = known == null || known.isForHub == 0 ? null : linkFor(known);
+  return (
+    slot != null && sendWrapped(slot, message.subject, message.subjectLength, returnedResponse)
+  );
+}
+
+/** Before a message from here is matched: an answer that is awaited behind a gateway goes there, and nowhere else. */
+export function answerByGateway(): bool {
+  const known = findCurrent();
+  if (known == null || known.isForHub != 0) {
     return false;
   }
   const slot = linkFor(known);
   if (slot == null) {
     return false;
   }
+  const length = message.subjectLength;
   message.wrapped = 0;
-  if (known.isForHub != 0) {
-    return sendWrapped(slot, start, length, returnedResponse);
-  }
   memory.copy(shownPrefix, addressOf(known), WRAP_BYTES + length);
   return sendWrapped(slot, shownPrefix, WRAP_BYTES + length);
 }

@@ -37,6 +37,7 @@ import {
   PASSED_ON,
   rememberForHub,
   rememberReply,
+  returnToHub,
   setPeer,
   takeWrapped,
   unwrapReply,
@@ -206,7 +207,7 @@ export function deliverMatch(
   source.count++;
   source.cluster = slot.kind == KIND_LEAF || slot.kind == KIND_HUB ? slot.cluster : cluster;
   markQueues(queues, queuesLength);
-  const isSimple = match.links == 0 && source.reroutedTo == null;
+  const isSimple = match.links == 0 && source.reroutedTo == null && source.isReturned == 0;
   const receivers = isSimple ? deliver(changetype<usize>(match)) : deliverWithLinks(match);
   source.kind = KIND_CLIENT;
   source.cluster = null;
@@ -249,10 +250,13 @@ export function deliverFromLink(
   if (isMappedRequest) {
     rememberForHub();
   }
+  const returned: u32 =
+    slot.kind == KIND_LEAF && account.gatewayReplies != 0 && returnToHub() ? 1 : 0;
   const match = findMatch(account, subject, subjectLength, isOnce);
   if (match == 0) {
-    return 0;
+    return returned;
   }
+  source.skipsHub = returned;
   unwrapReply();
   splitReply();
   rememberReply();
@@ -270,10 +274,11 @@ export function deliverFromLink(
     : deliverMatch(slot, changetype<Match>(match), queues, queuesLength, origin);
   source.isOfFarLeaf = 0;
   source.isReturned = 0;
+  source.skipsHub = 0;
   source.reroutedTo = null;
   message.shownLength = 0;
   message.wrapped = 0;
-  return receivers;
+  return receivers + returned;
 }
 
 /** Who asks behind a leaf node may have begun to listen lately, too. */

@@ -27,7 +27,8 @@ import { isAcknowledgement } from "../subject/prefix-match";
 import { Match } from "../subject/subject-table";
 import { SUB_SHADOW, Subscription, sidBytes } from "../subject/subscription";
 import { deliver } from "./deliver";
-import { answerByGateway, checkReplyInterest } from "./gateway-replies";
+import { source } from "./deliver-links";
+import { answerByGateway, checkReplyInterest, returnToHub } from "./gateway-replies";
 import { hasGateways } from "./gateway-wrap";
 import { compose, message, shownPrefix } from "./message";
 
@@ -123,8 +124,12 @@ export function handUpTraced(): i32 {
 
 /** Everybody who wants `message` gets it; gives how many. */
 export function route(): u32 {
-  if (message.account.gatewayReplies != 0 && answerByGateway()) {
-    return 1;
+  let returned: u32 = 0;
+  if (message.account.gatewayReplies != 0) {
+    if (answerByGateway()) {
+      return 1;
+    }
+    returned = source.hub == null && returnToHub() ? 1 : 0;
   }
   if (hasGateways()) {
     checkReplyInterest();
@@ -133,7 +138,10 @@ export function route(): u32 {
   // An acknowledgement names its message: nobody uses its subject again.
   const isOnce = message.isOnce != 0 || isAcknowledgement(subject, message.subjectLength);
   const match = findMatch(message.account, subject, message.subjectLength, isOnce);
-  return match == 0 ? 0 : deliver(match);
+  source.skipsHub = returned;
+  const receivers: u32 = match == 0 ? 0 : deliver(match);
+  source.skipsHub = 0;
+  return receivers + returned;
 }
 
 function countIn(slot: Slot): void {

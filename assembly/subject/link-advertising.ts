@@ -31,7 +31,7 @@ import {
 import { introduce, numberGateway } from "./introduced-accounts";
 import { contains, hasPattern, listsAllow, overlaps, PatternSet } from "./permission";
 import { QueueName, queueBytes } from "./queue-name";
-import { hasWildcard } from "./trie";
+import { hasWildcard, isValidPattern } from "./trie";
 
 const SPACE: u8 = 32;
 const PLUS: u8 = 43;
@@ -250,6 +250,27 @@ export function advertiseMapping(index: u32, subject: usize, length: u32): void 
         : countOf(first, null, SOURCE_SERVICE_IMPORT, null, 1);
   }
   writeLine(slot, account, subject, length, group, weight, null);
+}
+
+/**
+ * Asks the account's leaf nodes for a reply subject before the hub's interest in it arrives. Weight 0 withdraws it, except from
+ * leaf nodes that have been asked for it on behalf of a subscription.
+ */
+export function advertiseReply(account: Account, reply: usize, length: usize, weight: u32): void {
+  if (!isValidPattern(reply, length) || hasWildcard(reply, length)) {
+    return;
+  }
+  const first = firstOf(account, reply, length);
+  for (let index = account.firstAdvertising; index != 0; index = slotAt(index).nextAdvertising) {
+    const slot = slotAt(index);
+    if (
+      slot.kind == SOURCE_LEAF &&
+      !isExempt(slot, reply, length) &&
+      (weight != 0 || countFor(first, null, slot, sourcesFor(slot), 1) == 0)
+    ) {
+      writeLine(slot, account, reply, length, null, weight, null);
+    }
+  }
 }
 
 /** One change of one source; the subscriptions are as they are now. */

@@ -141,6 +141,17 @@ export class PlainTelling {
     this.#write(told, account, { subject, queue, weight: isWanted ? 1 : 0, origin: "" });
   }
 
+  /** Asks leaf nodes for a reply subject before the hub's interest in it arrives. Weight 0 withdraws it. */
+  advertiseReply(account: AccountIndex, subject: string, weight: number): void {
+    const isLiteral = subject.split(".").every((token) => !["", "*", ">"].includes(token));
+    for (const told of isLiteral && !exempt.test(subject) ? this.#told.values() : []) {
+      const isLeaf = told.link.kind === linkKind.leaf && told.slot.options.account === account;
+      if (isLeaf && (weight > 0 || this.#weightFor(told, account, subject, "") === 0)) {
+        this.#write(told, account, { subject, queue: "", weight, origin: "" });
+      }
+    }
+  }
+
   /** The subjects of the service imports that are advertised in the link's import group. */
   #importedSubjects({ link }: ToldLink, account: AccountIndex): ReadonlySet<string> {
     const imports = this.#state.interest

@@ -3,7 +3,13 @@
 
 import type { SlotIndex } from "../../src/wasm/fabric.ts";
 import { type PlainSubscription, primaryOf, shownSubject } from "./plain-interest.ts";
-import { answersByGateway, fromHere, LinkDelivery, type Source } from "./plain-links.ts";
+import {
+  answersByGateway,
+  fromHere,
+  LinkDelivery,
+  returnsToHub,
+  type Source,
+} from "./plain-links.ts";
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
@@ -14,24 +20,27 @@ export interface Delivery {
 }
 
 /** Plain subscriptions first, oldest first; then one member of each queue group, oldest group first. */
-export function deliver(state: PlainState, given: Message, from: Source = fromHere): Delivery {
+export function deliver(state: PlainState, given: Message, source: Source = fromHere): Delivery {
   const full: SlotIndex[] = [];
   let message = given;
+  let from = source;
   if (from.kind === 0 && from.isMapped !== true) {
     if (answersByGateway(state, message)) {
       return { receivers: 1, full };
     }
+    from = { ...from, skipsHub: from.changedFrom === undefined && returnsToHub(state, message) };
     const wrap = state.gatewayReplies.wrapFor(message.account, message.reply);
     message = message.isWrapped === true ? message : { ...message, wrap };
   }
   const matched = state.interest.match(message.account, message.subject);
   const isAcross = from.kind !== 0 || matched.some(({ link }) => link !== undefined);
-  const receivers = isAcross
+  const delivered = isAcross
     ? new LinkDelivery(state, message, from, (one) => offer(state, message, one, full)).deliver(
         matched,
         full,
       )
     : deliverHere(state, message, matched, full);
+  const receivers = delivered + (from.skipsHub === true ? 1 : 0);
   // The publisher may be gone when rows that it caused are still being routed.
   const publisher = state.slots.get(message.origin);
   if (receivers === 0 && message.reply !== "" && publisher !== undefined) {

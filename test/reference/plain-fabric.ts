@@ -92,6 +92,7 @@ export class PlainFabric implements Fabric {
     assert(!slots.some((slot) => slot.options.account === account), "the account has no slots");
     assert(this.#state.subscriptionCount(account) === 0, "the account has no subscriptions");
     this.#state.interest.feed.closeAccount(account);
+    this.#state.gatewayReplies.forgetAccount(account);
     this.#state.accounts.delete(account);
   }
 
@@ -190,7 +191,7 @@ export class PlainFabric implements Fabric {
     assert(this.#active === noSlot, "the window before this one is done or held");
     assert(!this.#held.has(slot), "the slot's bytes are not held");
     assert(this.#state.rows.count === 0, "the rows before this chunk are cleared");
-    this.#state.now = nowMillis;
+    this.#state.now = record.isBroken ? this.#state.now : nowMillis;
     this.#state.bytesToFlush = 0;
     record.input += textOf(chunk);
     return this.#run(record);

@@ -8,6 +8,8 @@ const latelyMillis = 2000;
 const wrapped = /^_GR_\.(.{6})\.(.{6})\.(.+)$/s;
 
 interface Remembered {
+  readonly account: AccountIndex;
+  readonly reply: string;
   readonly wrap: string;
   readonly until: number;
   readonly origin: SlotIndex;
@@ -16,6 +18,7 @@ interface Remembered {
 export class PlainGatewayReplies {
   /** This server's cluster and own hash; null: there are no gateways. */
   name: readonly [cluster: string, server: string] | null = null;
+  advertiseReply: (account: AccountIndex, reply: string, weight: number) => void = () => undefined;
   readonly #state: PlainState;
   readonly #remembered: Map<string, Remembered> = new Map();
   #marked = 0;
@@ -52,11 +55,62 @@ export class PlainGatewayReplies {
   }
 
   remember(account: AccountIndex, reply: string, wrap: string, origin: SlotIndex): void {
-    this.#remembered.set(JSON.stringify([account, reply]), {
+    const key = JSON.stringify([account, reply]);
+    this.#expire(key);
+    this.#forgetOld();
+    this.#remembered.set(key, {
+      account,
+      reply,
       wrap,
       origin,
       until: this.#state.now + latelyMillis,
     });
+  }
+
+  forgetAccount(account: AccountIndex): void {
+    for (const [key, known] of this.#remembered) {
+      if (known.account === account) {
+        this.#remembered.delete(key);
+      }
+    }
+  }
+
+  #expire(key: string): void {
+    const known = this.#remembered.get(key);
+    this.#remembered.delete(key);
+    if (known?.wrap === "") {
+      this.advertiseReply(known.account, known.reply, 0);
+    }
+  }
+
+  #forgetOld(): void {
+    for (const [key, { until }] of this.#remembered) {
+      if (until > this.#state.now) {
+        return;
+      }
+      this.#expire(key);
+    }
+  }
+
+  #find(account: AccountIndex, subject: string): Remembered | null {
+    const known = this.#remembered.get(JSON.stringify([account, subject]));
+    if (known !== undefined && known.until > this.#state.now) {
+      return known;
+    }
+    if (this.#remembered.values().some((one) => one.account === account)) {
+      this.#forgetOld();
+    }
+    return null;
+  }
+
+  /** The route on which the hub's copy of a response returns to the server that mapped the request. */
+  routeToHub(account: AccountIndex, subject: string): PlainSlot | null {
+    const known = this.#find(account, subject);
+    const back = known?.wrap === "" ? this.#state.slots.get(known.origin) : undefined;
+    const isUsable =
+      back?.link?.kind === linkKind.route &&
+      (back.link.namesAccount || back.options.account === account);
+    return isUsable ? back : null;
   }
 
   /** The wrapped subject of an answer that is awaited behind a gateway, and the way there. */
@@ -64,16 +118,9 @@ export class PlainGatewayReplies {
     account: AccountIndex,
     subject: string,
   ): { readonly to: PlainSlot; readonly subject: string } | null {
-    const known = this.#remembered.get(JSON.stringify([account, subject]));
-    if (known === undefined || known.until <= this.#state.now) {
+    const known = this.#find(account, subject);
+    if (known === null || known.wrap === "") {
       return null;
-    }
-    if (known.wrap === "") {
-      const back = this.#state.slots.get(known.origin);
-      const isUsable =
-        back?.link?.kind === linkKind.route &&
-        (back.link.namesAccount || back.options.account === account);
-      return isUsable ? { to: back, subject } : null;
     }
     const to =
       this.name === null
@@ -103,6 +150,7 @@ export class PlainGatewayReplies {
         .some(({ source, primary }) => source === linkKind.hub && primary === null);
     if (reply !== "" && this.read(reply) === null && !isKnown()) {
       this.remember(account, reply, "", origin);
+      this.advertiseReply(account, reply, 1);
     }
   }
 

@@ -53,6 +53,8 @@ export interface Source {
   readonly hubAccount?: LinkMessage["account"];
   /** A mapping did, so its reply was already examined as that of a link's message. */
   readonly isMapped?: boolean;
+  /** Another server of the cluster sends it to the hub. */
+  readonly skipsHub?: boolean;
 }
 
 export function changedFromHub(link: LinkOptions, hubAccount: LinkMessage["account"]): Source {
@@ -67,7 +69,7 @@ const rerouted = "$REROUTED";
 /** The origin of a request that another server of this leaf cluster has mapped. */
 const mappedRequest = "$HUB";
 
-/** The origin of a response that returns to that server, and may go on to the hub. */
+/** The origin of a response that returns to that server, for the hub only. */
 const returnedResponse = "$TOP";
 
 type Offer = (subscription: PlainSubscription) => boolean;
@@ -85,8 +87,9 @@ export class LinkDelivery {
     this.#message = message;
     this.#from = from;
     this.#offer = (one) =>
-      state.followed?.isOnly === true ||
-      ((one.source !== interestSource.serviceImport || this.#appliesImports) && offer(one));
+      !this.#isReturned &&
+      (state.followed?.isOnly === true ||
+        ((one.source !== interestSource.serviceImport || this.#appliesImports) && offer(one)));
   }
 
   /** Service imports apply once per cluster, on the server where the message enters it. */
@@ -118,7 +121,7 @@ export class LinkDelivery {
         this.#chosen.push(one);
       }
     }
-    const { queues } = this.#from;
+    const queues = this.#namedQueues;
     for (const name of new Set(matched.map(({ queue }) => queue).filter((queue) => queue !== ""))) {
       if (queues === null || queues.includes(name)) {
         const members = matched.filter(({ queue }) => queue === name);
@@ -139,6 +142,23 @@ export class LinkDelivery {
     const isOwn =
       name === "_sys_" || (name.startsWith("_midge_") && name.length > "_midge_".length);
     return isOwn && members.some((one) => one.slot === noSlot && this.#offer(one));
+  }
+
+  /** Null stands for all queue groups. */
+  get #namedQueues(): readonly string[] | null {
+    return this.#isReturned ? [] : this.#from.queues;
+  }
+
+  get #isReturned(): boolean {
+    return this.#from.kind === route && this.#from.cluster === returnedResponse;
+  }
+
+  #mayHop(one: PlainSubscription): boolean {
+    const to = this.#link(one).kind;
+    const isOfHub = to === hub && one.primary === null;
+    return this.#isReturned
+      ? isOfHub
+      : hops[this.#from.kind].includes(to) && !(isOfHub && this.#from.skipsHub === true);
   }
 
   get #isRerouted(): boolean {
@@ -178,7 +198,6 @@ export class LinkDelivery {
   }
 
   #mayHave(one: PlainSubscription): boolean {
-    const to = this.#link(one).kind;
     const permissions = this.#state.permissionsOf(this.#state.slot(one.slot));
     const { subject } = this.#messageFor(one);
     const isDenied =
@@ -191,8 +210,7 @@ export class LinkDelivery {
       !isDenied &&
       !this.#hasOwnCopy(this.#link(one)) &&
       !(this.#link(one).isIsolated === true && one.primary === null && this.#isOfLeaf) &&
-      (hops[this.#from.kind].includes(to) ||
-        (to === hub && this.#from.kind === route && this.#from.cluster === returnedResponse))
+      this.#mayHop(one)
     );
   }
 
@@ -371,13 +389,24 @@ function sendWrapped(
 export function answersByGateway(state: PlainState, message: Message): boolean {
   const answer = state.gatewayReplies.answer(message.account, message.subject);
   if (answer !== null) {
-    const isReturned = answer.to.link?.kind === route;
-    const from: Source = isReturned
-      ? { kind: leaf, cluster: returnedResponse, queues: null }
-      : fromHere;
-    sendWrapped(state, { ...message, wrap: "" }, answer.to, answer.subject, from);
+    sendWrapped(state, { ...message, wrap: "" }, answer.to, answer.subject);
   }
   return answer !== null;
+}
+
+/** Whether the hub's copy of this response was sent through the server that mapped the request. */
+export function returnsToHub(state: PlainState, message: Message): boolean {
+  const to = state.gatewayReplies.routeToHub(message.account, message.subject);
+  if (to === null) {
+    return false;
+  }
+  const isSent = !state.refusesFrames(to);
+  sendWrapped(state, message, to, message.subject, {
+    kind: leaf,
+    cluster: returnedResponse,
+    queues: null,
+  });
+  return isSent;
 }
 
 /** An answer on its way back; null when it was passed on, else its bare subject. */
@@ -426,6 +455,7 @@ export class PlainLinks implements Links {
     this.#state = state;
     this.#deliver = deliver;
     this.telling = new PlainTelling(state);
+    state.gatewayReplies.advertiseReply = (...line) => this.telling.advertiseReply(...line);
     state.interest.feed.telling = this.telling;
   }
 
@@ -600,6 +630,7 @@ export function arrived(
     wrap: asked === null ? ownWrap : `_GR_.${asked.cluster}.${asked.server}.`,
     isWrapped: asked !== null,
   };
+  const skipsHub = kind === leaf && answer === null && returnsToHub(state, message);
   if (asked !== null && (answer !== null || state.interest.match(account, subject).length > 0)) {
     state.gatewayReplies.remember(account, message.reply, message.wrap, slot.index);
   }
@@ -609,7 +640,7 @@ export function arrived(
   if (state.interest.match(account, subject).length > 0) {
     noteAsked(state, slot, message.reply);
   }
-  return { message, from: sourceOf(state, slot, account, told) };
+  return { message, from: { ...sourceOf(state, slot, account, told), skipsHub } };
 }
 
 function sourceOf(

@@ -215,17 +215,50 @@ test("a leaf cluster learns of a hub's subscriber although its own servers want 
   expect(received).toEqual(await publish(servers, servers.client(2, "Y"), "a"));
 });
 
-test("a request that a leaf cluster maps is answered before the hub has asked the responder's server for the reply", async () => {
+/** Server 2 maps requests for the leaf cluster of 2 and 3. Interest from hub server 0 takes 100 ms longer to reach server 3. */
+async function mappingWithSlowInterest(): Promise<ConfiguredServers> {
   const hub = cluster("h", 0) + listens;
+  const remote = (at: number): string => `remotes: [{ url: "nats://${ip(at)}:7422" }]`;
   const edge = (at: number): string =>
-    `${cluster("e", 2)}mappings { old: new }\nleafnodes { remotes: [{ url: "nats://${ip(at)}:7422" }] }`;
-  const servers = started(hub, hub, edge(0), edge(1));
-  const [requester, responder] = [servers.client(0), servers.client(3)];
-  responder.subscribe("new", ({ reply }) => responder.publish(reply, "done"));
+    `${cluster("e", 2)}mappings { old: new }\nleafnodes { listen: "0.0.0.0:7422", no_advertise: true, ${remote(at)} }`;
+  const servers = started(hub, hub, edge(0), edge(1), `leafnodes { ${remote(3)} }`);
   servers.simulation.network.link(ip(0), ip(1)).delayMillis = 100;
   await servers.run(2000);
-  const responses = collect(requester, "fresh");
-  requester.publish("old", "", "fresh");
+  return servers;
+}
+
+test.each([
+  ["in the cluster", 3],
+  ["on a leaf node of the cluster", 4],
+])(
+  "a response to a mapped request overtakes the interest in its reply, and reaches each subscriber once: responder %s",
+  async (_, index) => {
+    const servers = await mappingWithSlowInterest();
+    const [requester, responder] = [servers.client(0), servers.client(index)];
+    responder.subscribe("new", ({ reply }) => responder.publish(reply, "done"));
+    await servers.run(settleMillis);
+    const first = collect(requester, "fresh");
+    requester.publish("old", "", "fresh");
+    await servers.run(settleMillis);
+    expect(first).toEqual(["done"]);
+
+    const watchers = [2, 3, 4].map((at) => collect(servers.client(at), "inbox.*"));
+    await servers.run(settleMillis);
+    const second = collect(requester, "inbox.a");
+    requester.publish("old", "", "inbox.a");
+    await servers.run(settleMillis);
+    expect([second, ...watchers]).toEqual([["done"], ["done"], ["done"], ["done"]]);
+  },
+);
+
+test("a leaf node's interest in the reply of a mapped request is withdrawn if the hub never confirms it", async () => {
+  const servers = await mappingWithSlowInterest();
+  const [requester, requests] = [servers.client(0), collect(servers.client(4), "new")];
   await servers.run(settleMillis);
-  expect(responses).toEqual(["done"]);
+  requester.publish("old", "request", "unused");
+  await servers.run(3000);
+  await publish(servers, servers.client(4), "unused");
+  const { broker } = servers.at(4);
+  expect(requests).toEqual(["request"]);
+  expect(broker.fabric.hasInterest(broker.globalAccount.index, "unused")).toBe(false);
 });
