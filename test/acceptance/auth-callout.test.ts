@@ -1,4 +1,4 @@
-// A service of the user's own says who clients are: in clear, sealed, slow, gone, and answering nonsense.
+// Tests auth callout with a service that responds in plaintext, encrypted, slowly, not at all, or with invalid data.
 
 import { describe, expect, test } from "bun:test";
 import { createAccount, createCurve, createServer, createUser, type KeyPair } from "@nats-io/nkeys";
@@ -146,7 +146,7 @@ describe("a callout of the configuration", () => {
     }
     expect(await attempt(server, { user: "auth", pass: "wrong" })).toMatch(refused);
     expect(await waiting).toMatch(/authorization|authentication/i);
-    // Nobody may pretend to be the server that asks.
+    // A client must not be able to impersonate the server's authorization requests.
     const errors = new Promise<string>((resolve) => {
       void (async (): Promise<void> => {
         for await (const status of service.status()) {

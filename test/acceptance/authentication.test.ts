@@ -1,4 +1,4 @@
-// Who is let in, and what they may do there, as the official client sees it.
+// Tests authentication and permissions with the official client.
 
 import { describe, expect, test } from "bun:test";
 import { createUser } from "@nats-io/nkeys";
@@ -12,7 +12,7 @@ import {
 import { ServerProcess } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
-/** "in", or what the client was told. */
+/** Returns "in", or the error that the client received. */
 async function attempt(server: ServerProcess, options: ConnectionOptions): Promise<string> {
   try {
     const connection = await connect({ servers: server.url, reconnect: false, ...options });

@@ -1,4 +1,4 @@
-// Nobody gets by another what he may not do himself: not by a reply, an import under another name, or a leaf node's link.
+// Tests that a client cannot bypass its permissions through a reply subject, a renamed import or a leaf node link.
 
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "bun:test";
 import { AckPolicy, type JetStreamManager, jetstreamManager } from "@nats-io/jetstream";

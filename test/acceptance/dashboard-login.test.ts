@@ -1,4 +1,4 @@
-// Who logs in to the dashboard may do there what its user may do as a client, and pages of other sites may do nothing.
+// Tests that a dashboard user has the same permissions as that user's clients, and that cross-site requests are rejected.
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

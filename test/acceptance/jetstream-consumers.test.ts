@@ -34,7 +34,7 @@ afterAll(async () => {
 
 let streams = 0;
 
-/** A stream of its own with so many messages "0", "1"..., on subjects ending in a and b in turn. */
+/** Creates a new stream with `count` messages "0", "1" and so on, on subjects that end in a and b alternately. */
 async function filled(count: number): Promise<string> {
   streams += 1;
   const name = `S${streams}`;

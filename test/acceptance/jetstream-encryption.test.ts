@@ -1,4 +1,4 @@
-// Encryption at rest, from outside: nothing readable lies on disk, the key may change, and a wrong one loses nothing.
+// Tests encryption at rest end to end: no plaintext is stored on disk, the key can be changed, and a wrong key loses no data.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";

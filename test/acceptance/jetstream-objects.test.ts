@@ -82,7 +82,7 @@ test("a watch tells of objects", async () => {
       }
     }
   })();
-  // What replaces an object also takes away what was to be told of it: so one after the other.
+  // Replacing an object also removes its pending update, so wait for each update before the next put.
   await waitUntil("the first", () => seen.length === 1);
   await store.putBlob({ name: "b" }, bytesOf(5));
   await waitUntil("the second", () => seen.length === 2);

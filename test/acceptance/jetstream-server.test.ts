@@ -74,7 +74,7 @@ test("the system account sees the requests of others, who asked, and the answers
       }
     }
   }
-  // Nobody there answered a second time.
+  // No server sent a second response.
   const { api } = await (await jetstreamManager(app)).getAccountInfo();
   expect(api.errors).toBe(0);
   await Promise.all([system.close(), app.close()]);

@@ -1,5 +1,5 @@
-// Streams of an account that tokens define, in a cluster where its clients know one server: the others have replicas, decide and answer
-// although nobody of that account ever came to them, also after a restart.
+// Tests the streams of a JWT account whose clients connect to only one server of a cluster. The other servers must host replicas,
+// lead and respond although no client of the account has connected to them, also after a restart.
 
 import { expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

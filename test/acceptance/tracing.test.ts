@@ -1,4 +1,4 @@
-// Message path tracing from outside, with the official client: what is told, and what is still delivered.
+// Tests message tracing with the official client: the trace events, and which messages are still delivered.
 
 import { describe, expect, test } from "bun:test";
 import { gunzipSync } from "node:zlib";

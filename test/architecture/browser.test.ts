@@ -1,4 +1,4 @@
-// The page that the server gives browsers is what browser/ gives, small, and asks nobody else for anything.
+// Tests that the dashboard page matches the sources in browser/, is small, and loads nothing from other hosts.
 
 import { describe, expect, test } from "bun:test";
 import { readFileSync } from "node:fs";
@@ -20,7 +20,7 @@ describe("the dashboard's page", () => {
 
   test("names no other host", () => {
     const hosts = [...page.matchAll(/\bhttps?:\/\/[^\s"'`)]+/g)].map(([address]) => address);
-    // Names of XML's languages, which nobody asks for.
+    // XML namespace names are never fetched.
     expect(hosts.filter((address) => !address.startsWith("http://www.w3.org/"))).toEqual([]);
   });
 });

@@ -87,7 +87,9 @@ export class BrowserChecks {
     }
   }
 
-  /** Narrow ones are dark. Refusals of the server are told as errors by browsers: whoever wants some says so. */
+  /**
+   * Opens a page, in dark mode if it is narrow. Browsers log rejected requests as errors, so set `mayBeRefused` to expect them.
+   */
   async open(address: string | null, width = 1280, mayBeRefused = false): Promise<Page> {
     const page = await this.#browser.newPage({
       viewport: { width, height: 800 },

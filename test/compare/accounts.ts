@@ -1,5 +1,5 @@
-// Compares the imports between accounts with the reference: the same raw clients send the same bytes to both, and what
-// each client then received must be the same but for chance and time. Definitions that must be refused are checked too.
+// Compares account imports with nats-server. The same raw clients send the same bytes to both servers, and must receive the same
+// data except for random values and times. Invalid definitions are checked too.
 // Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/accounts.ts
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -180,7 +180,7 @@ function comparable(text: string): string {
       .replace(/"id":("[^"]*"|\d+)/g, '"id"')
       .replace(/"(service|system|total)":[1-9]\d*/g, '"$1":some')
       .replace(/^(HMSG \S+ \S+(?: \S+)?) \d+ \d+(?=\r\n)/gm, "$1 SIZES")
-      // Of what the server itself says the reference writes two blanks where no reply stands.
+      // In its own messages, nats-server writes two spaces if there is no reply subject.
       .replace(/^(MSG \S+ \S+) +\d+(?=\r\n\{)/gm, "$1 SIZE")
   );
 }

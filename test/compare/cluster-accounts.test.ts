@@ -1,5 +1,5 @@
-// Accounts in clusters of ours and the reference: what they offer each other passes from server to server, also where an account
-// has connections of its own, and nothing else does.
+// Tests accounts in mixed clusters of Midge and nats-server. Only exported messages cross accounts between servers, also if an
+// account has dedicated routes.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

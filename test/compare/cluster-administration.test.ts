@@ -1,4 +1,5 @@
-// What administrators ask of a cluster of three servers, refusals above all: each answer is the reference's, and comes once.
+// Tests administrative requests to a three-server cluster, especially rejected ones. Each response must match that of nats-server
+// and arrive once.
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection, type Subscription } from "@nats-io/transport-node";
@@ -106,7 +107,7 @@ interface Shown {
   readonly cluster: { readonly leader: string; readonly replicas?: readonly object[] };
 }
 
-/** What infos and pages say of the cluster, when everybody is up to date. */
+/** Returns what info responses and monitoring endpoints report about the cluster once all servers are current. */
 async function shownBy(mesh: ServerMesh, app: NatsConnection): Promise<Record<string, unknown>> {
   const infoOf = async (subject: string): Promise<Shown["cluster"]> => {
     const [answer = "{}"] = await answersTo(app, subject);
@@ -173,7 +174,7 @@ function listen(who: string, client: NatsConnection, announced: Set<string>): Su
 
 async function transcriptOf(command: readonly string[]): Promise<Transcript> {
   const member = { command, config: `jetstream { store_dir: data }\n${accounts}` };
-  // The first has no routes, without which the reference has no cluster of streams.
+  // The first server has no routes, and nats-server requires routes for clustered JetStream.
   const first = { command, config: accounts };
   await using mesh = await ServerMesh.start([first, member, member, member]);
   const { port } = mesh.at(1);
@@ -215,7 +216,7 @@ test.skipIf(!hasReference)(
   async () => {
     const ours = await transcriptOf(serverCommand());
     const { told, ...rest } = await transcriptOf(referenceCommand);
-    // The reference says some things once by each server.
+    // nats-server sends some responses once from each server.
     const once = told.map(({ request, answers }) => ({ request, answers: [...new Set(answers)] }));
     expect(ours).toEqual({ told: once, ...rest });
   },

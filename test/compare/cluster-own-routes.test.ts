@@ -1,5 +1,4 @@
-// Accounts that tokens define and that have connections of their own between servers: of ours and the reference, known from the
-// start or pushed while both run.
+// Tests JWT accounts with dedicated routes between Midge and nats-server. The accounts are either preloaded or pushed at runtime.
 
 import { describe, expect, test } from "bun:test";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";

@@ -1,5 +1,5 @@
-// Accounts that tokens define, in clusters of ours and the reference: what is pushed to one server is in force at all of them,
-// at once or when they come back.
+// Tests JWT accounts in mixed clusters of Midge and nats-server. A JWT pushed to one server must take effect on all of them,
+// immediately or when they restart.
 
 import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";

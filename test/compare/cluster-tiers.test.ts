@@ -1,5 +1,5 @@
-// An account whose JWT limits streams by their replicas, in a cluster: what is refused, and what the account is told of its limits and
-// use, as by the reference.
+// Compares tiered JetStream limits in a cluster with nats-server: which requests are rejected, and the limits and usage that are
+// reported to the account.
 
 import { expect, test } from "bun:test";
 import { connect, credsAuthenticator, type NatsConnection } from "@nats-io/transport-node";

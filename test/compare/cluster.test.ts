@@ -1,5 +1,5 @@
-// Clusters of two and three servers, ours and the reference in every mix: whoever dials whom, official clients cannot tell
-// where the others are connected.
+// Tests clusters of two and three servers in every mix of Midge and nats-server. Whichever server dials, official clients must
+// behave the same wherever they are connected.
 
 import { describe, expect, test } from "bun:test";
 import { connect, headers, type Msg, type NatsConnection } from "@nats-io/transport-node";
@@ -8,7 +8,7 @@ import { serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
-/** m is ours, r the reference; the others dial the first. */
+/** m is Midge and r is nats-server. The other servers dial the first. */
 const mixes: readonly string[] = hasReference
   ? ["mr", "rm", "mmr", "mrm", "rmm", "mrr", "rmr", "rrm", "mm", "mmm"]
   : ["mm", "mmm"];

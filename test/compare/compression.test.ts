@@ -1,4 +1,4 @@
-// Links whose lines are compressed, ours and the reference's on either side.
+// Tests compressed links with Midge and nats-server on either side.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type Msg, type NatsConnection } from "@nats-io/transport-node";

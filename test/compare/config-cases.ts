@@ -1,4 +1,4 @@
-// Texts to read with this server and with the reference, for config.ts beside it.
+// Lists the configuration texts that config.ts gives to both Midge and nats-server.
 
 import { jetStreamTexts } from "./jetstream-config-cases.ts";
 import { linkTexts } from "./link-config-cases.ts";

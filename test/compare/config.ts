@@ -1,5 +1,5 @@
-// Reads many texts with this server and with the reference, and lists where they differ in verdict, digest or words.
-// Run it with the path of the reference in MIDGE_REFERENCE: bun test/compare/config.ts [a word that the texts have]
+// Gives many configuration texts to Midge and nats-server, and lists the differences in result, digest or message.
+// Run it with the path of nats-server in MIDGE_REFERENCE: bun test/compare/config.ts [a word that the texts contain]
 
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -20,7 +20,7 @@ interface Verdicts {
   readonly theirs: string;
 }
 
-/** What the reference says of a value that it would rather have in quotes. */
+/** The errors that nats-server reports for a value that it requires to be quoted. */
 const wantedText =
   /not string$|must be a string|unsupported type|Floats must|Expected a digit|ISO8601|Zulu|out of the range|got '[a-z.]' instead|can not be found|an entry for the mapping|to string|to be (?:a |an array or )?string|to be a subject, or|, got int64/m;
 

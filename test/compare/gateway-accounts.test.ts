@@ -1,5 +1,5 @@
-// Accounts between regions, of ours and the reference in every mix: tokens that one region has are found from the others, what
-// accounts offer each other crosses, and reloads change accounts while gateways stand.
+// Tests accounts across gateways in every mix of Midge and nats-server. JWTs stored in one cluster are found from the others,
+// exports cross gateways, and reloads change accounts while gateways stay connected.
 
 import { describe, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";

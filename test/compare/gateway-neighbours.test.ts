@@ -1,5 +1,5 @@
-// What hangs on superclusters: encrypted and learned ways between them, leaf nodes below them, queue groups that lose their
-// members nearby. Ours and the reference on either side.
+// Tests superclusters with TLS, discovered gateways, attached leaf nodes, and queue groups that lose their local members. Midge
+// and nats-server run on either side.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

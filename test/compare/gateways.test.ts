@@ -1,5 +1,5 @@
-// Superclusters of two and three clusters, ours and the reference in every mix: whoever dials whom, messages cross where they
-// are wanted, and clients cannot tell where the others are connected.
+// Tests superclusters of two and three clusters in every mix of Midge and nats-server. Whichever server dials, messages must
+// reach the clusters with interest, and clients must behave the same wherever they are connected.
 
 import { describe, expect, test } from "bun:test";
 import { connect, type Msg, type NatsConnection } from "@nats-io/transport-node";
@@ -9,7 +9,7 @@ import { Supercluster } from "../support/supercluster.ts";
 import { waitUntil } from "../support/wait-until.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
-/** A word for each cluster with a letter for each server: m is ours, r the reference. The others dial the first. */
+/** One word per cluster and one letter per server: m is Midge and r is nats-server. The others dial the first. */
 const mixes: readonly string[] = hasReference
   ? ["m r", "r m", "mm rr", "rr mm", "m r r", "r m m", "mr r m"]
   : ["m m", "mm m m"];
@@ -110,7 +110,7 @@ async function passesPublishes(
   }
 }
 
-/** One member has it, in the publisher's cluster; when nobody is left there, in another. */
+/** Checks that one queue member receives the message: in the publisher's cluster, or in another if none is left there. */
 async function staysNear(
   talk: ReplicaMessage,
   crews: readonly (readonly string[][])[],
@@ -132,7 +132,7 @@ async function staysNear(
 
 test.skipIf(!hasReference)(`a second region with streams is warned of${skipNote}`, async () => {
   const config = 'jetstream { store_dir: "js" }';
-  // The reference starts JetStream in a cluster only with routes; nobody answers there.
+  // nats-server starts clustered JetStream only if it has routes. Nothing listens at this address.
   const routed = 'cluster { name: west, listen: "127.0.0.1:-1", routes: ["nats://127.0.0.1:9"] }';
   await using all = await Supercluster.start([
     { name: "east", commands: [serverCommand()], config },

@@ -23,7 +23,7 @@ const replacements: readonly (readonly [RegExp, string])[] = [
   [/("streams":\d+),"consumers":\d+,"limits"/g, '$1,"consumers":0,"limits"'],
 ];
 
-/** How far each source has come, which the reference tells in any order. */
+/** The progress of each source, which nats-server lists in arbitrary order. */
 const sourceStates = /"sources":\[([^\]]*"lag":[^\]]*)\]/g;
 
 function normalized(json: string): string {

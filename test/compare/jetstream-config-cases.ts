@@ -1,4 +1,4 @@
-// Texts about streams to read with this server and with the reference, for config.ts beside it.
+// Lists the JetStream configuration texts that config.ts gives to both Midge and nats-server.
 
 const values: readonly string[] =
   '5|-1|true|false|x|""|"10G"|"10X"|K|1.5|[a ]|{}|{a: 1}|1GB|always|2m|"5"|enabled|disabled|aes|chacha|no_extend'.split(

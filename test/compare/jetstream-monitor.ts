@@ -1,5 +1,5 @@
-// Compares what this server and the reference tell of JetStream: the same streams and consumers on both, then every page
-// and request about them. Members and their types must be the same, values need not.
+// Compares JetStream monitoring with nats-server. It creates the same streams and consumers on both, then queries every endpoint
+// and request about them. Fields and their types must match, but values need not.
 // Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/jetstream-monitor.ts
 
 import { jetstream, jetstreamManager } from "@nats-io/jetstream";

@@ -416,8 +416,8 @@ function alone(requests: readonly ApiRequest[]): readonly ApiRequest[] {
   return requests.flatMap((request): readonly ApiRequest[] => [request, ["STREAM.DELETE.S", ""]]);
 }
 
-/** In order: what is made in one group the next ones use. */
-/** What the reference corrected in the course of 2.14 and 2.15. */
+/** The groups run in order, and later ones use what earlier ones create. */
+/** Behaviour that nats-server corrected during 2.14 and 2.15. */
 const corrected: readonly ApiRequest[] = [
   stream("FIX", '"subjects":["fix.*"],"allow_msg_counter":true,"allow_msg_schedules":true'),
   stream("FIX", '"subjects":["fix.*"],"allow_msg_schedules":true,"discard":"new"'),

@@ -1,4 +1,4 @@
-// The same bytes from a played leaf node to Midge and to the reference, the same lines back.
+// Sends the same bytes from a fake leaf node to Midge and nats-server, and expects the same lines back.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { leafnodePortOf } from "../support/leafnode-pair.ts";
@@ -117,7 +117,7 @@ const talks: readonly ReplicaMessage[] = [
   },
 ];
 
-/** What no two servers say alike, and what stands in no order. */
+/** Normalizes values that differ between any two servers, and lines that have no defined order. */
 function plain(text: string): string {
   const lines = text
     .replace(/INFO (\{.*\}) ?/g, (_line, json) => `INFO ${infoOf(json)}`)

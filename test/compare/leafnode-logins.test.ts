@@ -1,4 +1,5 @@
-// Every way of coming in as a leaf node, in every mix of Midge and the reference: what is published at the hub arrives below.
+// Tests every leaf node authentication method in every mix of Midge and nats-server. A message published at the hub must reach
+// the leaf node.
 
 import { describe, expect, test } from "bun:test";
 import { jetstreamManager } from "@nats-io/jetstream";

@@ -1,4 +1,4 @@
-// Who asks, as services on the other side of a leaf node's link are told, in every mix of Midge and the reference.
+// Tests the requester information that services receive across a leaf node link, in every mix of Midge and nats-server.
 
 import { describe, expect, test } from "bun:test";
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
@@ -57,7 +57,7 @@ async function startPair({ hubCommand, leafCommand }: PairOptions): Promise<
   return { open, [Symbol.asyncDispose]: () => resources.disposeAsync() };
 }
 
-/** The first that is told, unless that names the account `passed`. */
+/** Returns the first requester information received, unless it names the account `passed`. */
 async function heardBy(
   service: NatsConnection,
   asker: NatsConnection,

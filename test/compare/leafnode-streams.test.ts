@@ -1,5 +1,5 @@
-// Streams of two domains with a leaf node's link between them: asked by the name of the domain, mirrored, and complete after
-// the link was down, in every mix of Midge and the reference.
+// Tests two JetStream domains joined by a leaf node link, in every mix of Midge and nats-server. Streams are addressed by domain,
+// mirrored, and complete after an outage of the link.
 
 import { describe, expect, test } from "bun:test";
 import { type JetStreamManager, jetstream, jetstreamManager } from "@nats-io/jetstream";

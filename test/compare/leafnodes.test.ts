@@ -1,4 +1,4 @@
-// Leaf nodes and hubs in every mix of Midge and the reference.
+// Tests leaf nodes and hubs in every mix of Midge and nats-server.
 
 import { describe, expect, test } from "bun:test";
 import {

@@ -1,4 +1,4 @@
-// Texts about links between servers to read with this server and with the reference, for config.ts beside it.
+// Lists the configuration texts for server-to-server links that config.ts gives to both Midge and nats-server.
 
 const seed = "SUACSSL3UAHUDXKFSNVUZRF5UHPMWZ6BFDTJ7M6USDXIEDNPPQYYYCU3VY";
 

@@ -1,4 +1,4 @@
-// Links between servers that are encrypted, ours and the reference's on either side.
+// Tests TLS on server-to-server links with Midge and nats-server on either side.
 
 import { describe, expect, test } from "bun:test";
 import { connect } from "@nats-io/transport-node";

@@ -1,5 +1,5 @@
-// Compares what this server and the reference tell about themselves: the same clients on both, then every page over
-// HTTP and from the system account, and the events meanwhile. Members and their types must be the same, values need not.
+// Compares monitoring with nats-server. It connects the same clients to both, queries every endpoint over HTTP and from the
+// system account, and collects the events. Fields and their types must match, but values need not.
 // Run: MIDGE_REFERENCE=/path/to/nats-server bun test/compare/monitor.ts
 
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -113,11 +113,11 @@ const requests: readonly SystemRequest[] = [
 
 /** Differences that are meant, as members of any page. */
 const meant: readonly RegExp[] = [
-  // The reference was built without a commit; ours stands for the product's name.
+  // nats-server was built without a commit, and Midge reports the product's name in this field.
   /\.git_commit\b/,
 ];
 
-/** Asked or heard, and not compared: at a reload the reference lets everybody connect anew, here those who may stay do. */
+/** Events that are not compared. On a reload, nats-server makes all clients reconnect, while Midge keeps authorized ones. */
 const notCompared = /^event \$SYS\..*ACCOUNT\.SYS\./;
 
 /** Of each kind of event the members, however many there were. */

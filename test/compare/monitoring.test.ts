@@ -22,7 +22,7 @@ server_tags: [ "one", "two" ]
 
 /** Fields that only one of them has, each with its reason. */
 const different: readonly RegExp[] = [
-  // Of the reference's own runtime and version.
+  // These fields depend on the runtime and version of nats-server.
   /^\.(?:git_commit|go|gomemlimit|gomaxprocs|config_digest|metadata|version)\b/,
   // Answers that are under way between accounts: Midge does not list them.
   /^\.account_detail\.responses\b/,

@@ -71,7 +71,7 @@ const configs: Readonly<Record<string, string>> = {
   "bad-pending.conf": "max_payload: 1MB\nmax_pending: 100KB\n",
 };
 
-/** What the reference finds only when it starts; Midge finds it with -t too. */
+/** Errors that nats-server detects only at startup. Midge also detects them with -t. */
 const checkedAtStart: ReadonlySet<string> = new Set(["no-auth-user.conf", "bad-pending.conf"]);
 
 const commandLines: readonly (readonly string[])[] = [

@@ -31,7 +31,7 @@ system_account: SYS
 `;
 const config = `jetstream { store_dir: js, max_mem: 1G, max_file: 1G }\n${accounts}`;
 
-/** Where the reference does not keep to them either, and clients expect what it says. */
+/** Schema violations that nats-server also has, and that clients expect. */
 const meant: readonly RegExp[] = [
   // A refusal that has empty lists, too, counts as both.
   /_(names|list|pause)_response must match exactly one schema in oneOf \{"passingSchemas":\[0,1\]\}/,
@@ -246,7 +246,7 @@ async function playAdministration(mesh: ServerMesh, judge: Judge): Promise<void>
 }
 
 async function playCluster(judge: Judge): Promise<void> {
-  // The first has no routes, without which the reference has no cluster of streams.
+  // The first server has no routes, and nats-server requires routes for clustered JetStream.
   const first = { config: accounts };
   await using mesh = await ServerMesh.start([first, { config }, { config }, { config }]);
   await playAll(mesh.at(1), judge, 3);

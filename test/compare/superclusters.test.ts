@@ -1,5 +1,5 @@
-// JetStream of two regions with three servers each: where streams are, who answers, and what is refused is as in the reference. Streams
-// that move between regions are played in test/simulation/streams: those of the reference do not always arrive.
+// Compares JetStream with nats-server in two clusters of three servers: placement, which server responds, and what is rejected.
+// Moves between clusters are tested in test/simulation/streams, because they do not always complete in nats-server.
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";
@@ -101,7 +101,7 @@ interface StreamsPage {
   };
 }
 
-/** As whoever leads sees it. */
+/** Whether all servers have joined, according to the meta leader. */
 async function haveMet({ servers }: Supercluster): Promise<boolean> {
   const pages = await Promise.all(servers.map((server) => server.page("/jsz")));
   return pages.some((page) => {

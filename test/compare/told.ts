@@ -5,7 +5,7 @@ import { type ServerProcess, serverCommand } from "../support/server-process.ts"
 
 const answerMillis = 700;
 
-/** Subject below $SYS.REQ, who asks, and the body; `ID` stands for the server's id. */
+/** The subject below $SYS.REQ, the requesting user and the body. `ID` is replaced by the server's id. */
 export type SystemRequest = readonly [subject: string, user: string, body: object | string];
 
 /** What one server told, by what it was asked. */

@@ -1,5 +1,5 @@
-// Traces of messages that pass several servers, ours and the reference in every mix: what they tell must not depend on which
-// server tells it.
+// Tests traces of messages that cross several servers, in every mix of Midge and nats-server. The trace events must not depend on
+// which implementation sends them.
 
 import { describe, expect, test } from "bun:test";
 import { connect, headers, type NatsConnection } from "@nats-io/transport-node";
@@ -36,7 +36,7 @@ function told({ server, request, hops, events }: TraceEvent): object {
   return { name: server.name, header, hops, events: shown };
 }
 
-/** What two servers tell of a message with these headers. */
+/** Returns the trace events of two servers for a message with these headers. */
 async function tracesOf(
   [from, to]: readonly [NatsConnection, NatsConnection],
   subject: string,
@@ -121,7 +121,7 @@ async function overRoute(mix: string): Promise<readonly object[]> {
   }
 }
 
-/** What two servers tell of an answer whose requester has only just begun to listen. */
+/** Returns the trace events of two servers for a response whose requester has only just subscribed. */
 async function tracedAnswer(
   asking: NatsConnection,
   answering: NatsConnection,

@@ -1,5 +1,5 @@
-// Three servers on loopback that are killed, paused, cut off and restarted one after the other, while official clients publish to streams with
-// replicas and consume them. Everything that was acknowledged is written down, and compared with what is there in the end.
+// Runs three servers on loopback that are killed, paused, partitioned and restarted in turn, while official clients publish to
+// and consume from replicated streams. Every acknowledged message is recorded and checked at the end.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -18,7 +18,7 @@ const consumer = "C";
 const timeoutMillis = 60_000;
 const burst = 50;
 
-/** An acknowledgement that took longer is told of. */
+/** Acknowledgements that take longer than this are reported. */
 const longMillis = 3000;
 
 type Way = "kill" | "pause" | "cut" | "restart" | "stepdown" | "scale";
@@ -60,7 +60,7 @@ export class ClusterWorld implements AsyncDisposable {
   /** No publisher waits for an acknowledgement any more: only now is it known what the consumer has to get. */
   #isAllPublished = false;
   #longestGapMillis = 0;
-  /** The stream has one replica, or had until then: nobody stands in for its server. */
+  /** Until this time the stream has only one replica, so no other server can take over. */
   #aloneUntil = 0;
 
   constructor(seed: number) {
@@ -164,7 +164,7 @@ export class ClusterWorld implements AsyncDisposable {
     this.#servers[at] = null;
   }
 
-  /** One after the other: the next one fails when all are there again. */
+  /** Injects one fault at a time. The next begins only when all servers are back. */
   async #fail(end: number): Promise<void> {
     while (performance.now() < end) {
       await Bun.sleep(1000 + this.#dice.below(3000));

@@ -1,5 +1,5 @@
-// The wall clock jumps forwards and backwards under streams and consumers: nothing is lost before its time, nothing stays
-// for good, and what is waited for by time that goes by does not notice.
+// Tests streams and consumers while the wall clock jumps forwards and backwards. Nothing may expire early or never, and timeouts
+// based on elapsed time must be unaffected.
 
 import { describe, expect, test } from "bun:test";
 import { ConsumerRig, type Received, seconds } from "../unit/jetstream/consumer/consumer-rig.ts";

@@ -1,5 +1,5 @@
-// Damaged files of one asset, as a whole server meets them at its start: the others are served, what is damaged is told
-// of, and nothing is removed.
+// Tests a server that starts with damaged files in one stream or consumer. It must serve the others, report the damage and delete
+// nothing.
 
 import { expect, test } from "bun:test";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";

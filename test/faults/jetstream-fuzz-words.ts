@@ -1,5 +1,5 @@
-// The vocabulary of the fuzz of JetStream's wire: names and values that requests and headers know, and some that none knows.
-// What is made of them stands in jetstream-fuzz-makers.ts.
+// Lists the vocabulary of the JetStream protocol fuzzer: valid and invalid names and values for requests and headers.
+// jetstream-fuzz-makers.ts builds the inputs from them.
 
 export const oddities: readonly [string, ...string[]] = [
   "",

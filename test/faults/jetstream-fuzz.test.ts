@@ -55,7 +55,7 @@ async function furnish(client: RawClient): Promise<void> {
   await client.roundTrip();
 }
 
-/** Everybody else's work goes on: publish, acknowledgement, fetch. */
+/** Checks that other clients can still publish, receive acknowledgements and fetch. */
 async function checkSane(client: RawClient, number: number): Promise<void> {
   const acknowledged = await ask(client, "sane.a", `${number}`);
   expect(JSON.parse(acknowledged)).toMatchObject({ stream: "SANE", seq: number });

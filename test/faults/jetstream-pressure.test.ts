@@ -1,5 +1,5 @@
-// Too much of what clients may ask for, and clients that vanish or stop reading in the middle of it: memory stays bounded,
-// the server goes on answering, others lose nothing.
+// Tests excessive requests, and clients that disconnect or stop reading midway. Memory must stay bounded, the server must keep
+// responding, and other clients must lose nothing.
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -102,7 +102,7 @@ describe("many", () => {
       num_waiting: 0,
       num_ack_pending: count,
     });
-    // The same again, and then nobody is there any more.
+    // Repeat the requests, then disconnect the client.
     client.send(ask(count));
     await waitUntil("all waiting again", async () => {
       return (await admin.consumer("W", "c"))["num_waiting"] === count;
@@ -225,7 +225,7 @@ describe("clients that vanish or stop reading", () => {
     });
     await waitUntil("all for the other", () => other.received.split("MSG F.a").length > count);
     expect((server.memoryBytes() - before) / mebibyte).toBeLessThan(128);
-    // Every request that came, and every stall that a heartbeat tells of, is answered now.
+    // Respond to every request received, and to every stall that a heartbeat reports.
     let answered = 0;
     await waitUntil(
       "all for the first",

@@ -1,5 +1,5 @@
-// The server dies without a word under load and comes back on the same port: official clients find it again, subscribe
-// again and go on; nothing of the dead process stands in the way of the new one.
+// Kills the server under load and restarts it on the same port. Official clients must reconnect, resubscribe and continue, and
+// nothing left by the old process may block the new one.
 
 import { expect, test } from "bun:test";
 import { connect, type NatsConnection } from "@nats-io/transport-node";

@@ -84,7 +84,7 @@ async function checkKey(round: Round, key: KeyLedger): Promise<void> {
   const wanted = key.values.slice(-kept.length);
   const isLong = kept.length === Math.min(3, key.values.length);
   const isSame = kept.every((one, at) => one === wanted[at]);
-  // A deletion that nobody answered looks as one that was never asked for, where none was there before.
+  // If the key had no value, an unacknowledged deletion is indistinguishable from no deletion.
   if (kept.length > 0 && uncertain !== null && !(isLong && isSame)) {
     round.world.faults.push(`${key.key}: history ${kept.join(", ")}, wanted ${wanted.join(", ")}`);
   }

@@ -9,7 +9,7 @@ interface Settling {
   readonly ledger: ConsumerLedger;
   /** Acknowledged messages leave the stream. */
   readonly isWorkQueue: boolean;
-  /** Settles everything for good, so that nothing is left pending. */
+  /** Settles every message permanently, so that nothing is left pending. */
   readonly isDraining: boolean;
 }
 

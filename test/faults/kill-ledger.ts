@@ -1,5 +1,5 @@
-// What a stream must, may and must not hold, from what its publishers and purgers were told. Every body carries its own
-// identity and a digest of all of it. It knows neither servers nor connections.
+// Tracks which messages a stream must, may and must not hold, based on the responses to publishes and purges. Every message body
+// carries its own identity and a digest.
 
 import type { Dice } from "../fuzz/delivery-dice.ts";
 
@@ -15,7 +15,7 @@ export function bodyOf(identity: string, dice: Dice): string {
   return digest(text) + text;
 }
 
-/** Null when the body is not as somebody made it. */
+/** Returns null if the body is corrupt. */
 export function identityOf(body: string): string | null {
   const text = body.slice(digestLength);
   const space = text.indexOf(" ");
@@ -42,7 +42,7 @@ export interface FoundMessage {
   readonly body: string;
 }
 
-/** Whether a removal reaches a message; the sequence is null where nobody knows it yet. */
+/** Whether a removal covers a message. The sequence is null if it is not known yet. */
 export type Covers = (subject: string, sequence: number | null) => boolean;
 
 export class Removal {
@@ -154,7 +154,7 @@ export class StreamLedger {
     return removal;
   }
 
-  /** Answered: what was stored before it was asked for is gone for good, unless the removal spares some. */
+  /** Records an acknowledged removal. Messages stored before the request are permanently gone, unless the removal spares some. */
   removed(removal: Removal, mustBeGone = true): void {
     this.#clock += 1;
     removal.isOver = true;
@@ -179,7 +179,7 @@ export class StreamLedger {
     this.#removals.length = 0;
   }
 
-  /** Compares with all that the stream holds. Afterwards everything is settled: stored, or gone for good. */
+  /** Compares the ledger with the stream's contents. Afterwards, every message is known to be either stored or deleted. */
   check(found: readonly FoundMessage[], lastSequence: number): void {
     const seen = new Set<string>();
     let former = 0;

@@ -1,4 +1,4 @@
-// The publishers of a round: each goes on until the server is dead and writes into the ledgers what it was told.
+// Implements the publishers of a round. Each runs until the server dies, and records the responses in the ledgers.
 
 import { JetStreamApiError } from "@nats-io/jetstream";
 import { Kvm } from "@nats-io/kv";
@@ -72,7 +72,9 @@ async function publishId(round: Round, one: MessageId): Promise<void> {
   one.sequence = answer.seq;
 }
 
-/** First sends again what the last life left open and some that it answered, then goes on with new ids, some sent twice. */
+/**
+ * Resends the unacknowledged messages of the previous round and some acknowledged ones, then sends new ids, some of them twice.
+ */
 export async function publishWithIds(round: Round): Promise<void> {
   const { world, dice } = round;
   const again = world.messageIds.filter((one) => one.sequence === 0 || dice.onceIn(10));
@@ -91,7 +93,7 @@ export async function publishWithIds(round: Round): Promise<void> {
   }
 }
 
-/** One writer of one subject, who says what must stand there; now and then wrongly. */
+/** Publishes as the only writer of a subject, with an expectation header that is sometimes deliberately wrong. */
 export async function publishExpecting(round: Round, subject: string): Promise<void> {
   const { world, dice } = round;
   const { events } = world;
@@ -146,7 +148,7 @@ export async function publishBatches(round: Round): Promise<void> {
   }
 }
 
-/** Puts and deletes on its own keys, one after the other on each. */
+/** Puts and deletes its own keys, with one operation at a time on each key. */
 export async function putKeys(round: Round, keys: readonly KeyLedger[]): Promise<void> {
   const { world, dice } = round;
   const bucket = await round.asked("bucket", new Kvm(round.client).open("kill"));

@@ -43,7 +43,7 @@ export interface KillReport {
   readonly slowestStartMillis: number;
   readonly faults: readonly string[];
   readonly counts: Readonly<Record<string, number>>;
-  /** Lines of the server's logs that speak of damage or a fault of its own. */
+  /** Lines in the server's logs that report damage or an internal error. */
   readonly complaints: readonly string[];
 }
 
@@ -58,7 +58,7 @@ export async function killOver(options: KillOptions): Promise<KillReport> {
 
 /** The machine may be busy with other things. */
 const startMillis = 120_000;
-/** What a start has to tell of a file in which a write was under way. */
+/** The line that the server logs at startup for a file with an interrupted write. */
 const cutWrite = /JetStream: (.+): truncating the last \d+ bytes, which were never acknowledged$/;
 /** The system ends a write of a killed process between two pages. */
 const pageBytes = 4096;
@@ -156,7 +156,7 @@ class KillRun {
     await round.connection.close();
   }
 
-  /** Everybody at work until the server dies, usually without a word. */
+  /** Runs all clients until the server ends, usually by being killed. */
   async #live(): Promise<void> {
     const server = await this.#running();
     const rounds = await Promise.all(

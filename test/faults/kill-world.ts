@@ -1,5 +1,5 @@
-// What the rounds of killing work on: the streams, buckets and consumers that live through all of them, and the ledgers of
-// what their clients were told. A round is one life of the server as its clients see it.
+// Holds the state that persists across the rounds of the kill test: streams, buckets, consumers, and the ledgers of the responses
+// that clients received. A round is one lifetime of the server process.
 
 import {
   AckPolicy,

@@ -97,7 +97,7 @@ describe("a full table of file descriptors", () => {
       );
       opening.push(one);
     }
-    // Some get in, the others wait in the backlog or are closed: nobody has to be told, nobody may crash the server.
+    // Some clients connect, and the others wait in the backlog or are closed. They need no error, but the server must not crash.
     await waitUntil("clients until the table is full", () => clients.length >= limit / 4, 8000);
     await Promise.all(clients.slice(0, 10).map((client) => client.roundTrip()));
     expect(server.isRunning).toBe(true);

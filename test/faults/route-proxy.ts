@@ -1,5 +1,5 @@
-// Stands before the cluster port of one server, so that what passes between servers can be held up, one way or both, as in a network
-// that is cut. Who dials it tells by its first words. Nothing is lost: it comes when the way is open again, or its sender gives up.
+// Proxies one server's cluster port, so that traffic can be held in one or both directions as in a partition. The dialling server
+// is identified by its first bytes. Held data is delivered when the partition heals, unless its sender has given up.
 
 import { connect, createServer, type Server, type Socket } from "node:net";
 

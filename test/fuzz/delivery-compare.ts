@@ -25,7 +25,7 @@ function played(fabric: Fabric, steps: readonly Step[]): DeliveryRunner {
   return runner;
 }
 
-/** Lines that tell of chunks, of when one flushes and of the fabric's whole life, not of what was said here. */
+/** Transcript lines that depend on chunking, flush timing or the fabric's earlier history, rather than on this sequence. */
 const incidental = /^(?:pending|stall|totals|dice)|waits for (?:rows|a flush)$/;
 
 /** What one fabric showed of this sequence alone. */

@@ -1,4 +1,4 @@
-// What the fuzz found, shortened and kept for good.
+// Lists the sequences that the fuzzer found, minimized and kept as regression tests.
 
 import type { Step } from "./delivery-step.ts";
 
@@ -98,7 +98,7 @@ export const foundByFuzz: readonly (readonly Step[])[] = [
       cuts: [],
     },
   ],
-  // A mapped message has its size written anew.
+  // The size of a mapped message is formatted again.
   [
     { kind: "mapped", account: 0, patterns: ["map.*", "*.a.*"] },
     {

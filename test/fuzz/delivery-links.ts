@@ -61,7 +61,7 @@ export interface LinkStep {
         readonly queues: readonly string[];
         readonly headers: string;
         readonly body: string;
-        /** 0: nobody follows it. */
+        /** 0 means that the message is not traced. */
         readonly hops: number;
         readonly isMappedFromHub?: boolean;
       }
@@ -290,7 +290,7 @@ export class DeliveryLinks {
         sent += text(this.#fabric.outboxBytes(slot), this.#fabric.outboxOffset(slot), length);
         this.#fabric.took(slot, length);
       }
-      // Interest is told in the order of a table, or of what left together.
+      // The order of interest updates depends on table order and on which subscriptions were removed together.
       const interest = sent.match(interestLine) ?? [];
       if (sent !== "") {
         const rest = sent.replaceAll(interestLine, "");

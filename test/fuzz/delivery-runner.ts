@@ -226,8 +226,8 @@ export class DeliveryRunner {
   }
 
   /**
-   * A client may be in the middle of a message. What its control line was judged by is then changed by nobody:
-   * those options come with a CONNECT.
+   * A client may be in the middle of a message. The options that validated its control line must not change then, because in
+   * practice they only change with a CONNECT.
    */
   #changeOptions(player: Player, change: OptionChange): void {
     const { connected, headers, pedantic, maxPayload, maxControlLine } = player.options;
@@ -491,7 +491,7 @@ export class DeliveryRunner {
     this.#transcript.note(countersText(this.#fabric.accountCounters(account)));
   }
 
-  /** What waits where tells of every byte written, long before it is read. */
+  /** Records the outbox sizes, which reveal every written byte long before it is read. */
   #noteSizes(): void {
     const sizes = [...this.#transcript.players].map(
       ([number, { slot }]) => `${number}:${this.#fabric.pendingBytes(slot)}`,

@@ -60,13 +60,13 @@ export type Step =
   | {
       readonly kind: "publish";
       readonly account: number;
-      /** -1 is nobody. */
+      /** -1 means no client. */
       readonly client: number;
       readonly subject: string;
       readonly reply: string;
       readonly headers: string;
       readonly body: string;
-      /** Given, it is delivered: nobody publishes it, and this is shown. "" shows the subject itself. */
+      /** If set, the message is delivered rather than published, and subscribers see this subject. "" shows the real subject. */
       readonly shown?: string;
     }
   | {
@@ -95,7 +95,7 @@ export type OptionChange = Partial<Omit<SlotOptions, "account" | "permissions">>
 export const clientCount = 5;
 export const receiverCount = 8;
 
-/** Mostly the same one, so that there is somebody to meet. */
+/** Usually picks the same account, so that publishers and subscribers meet. */
 function account(dice: Dice): number {
   return dice.onceIn(4) ? dice.below(accountCount) : 0;
 }

@@ -1,4 +1,4 @@
-// What a broker asks for at the end of a turn: who was written to, who has too much, whose interest changed.
+// Collects what a broker reads from the fabric at the end of a turn: touched slots, overflowing slots and interest changes.
 
 import { type Fabric, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
 import type { Transcript } from "./delivery-transcript.ts";

@@ -107,7 +107,7 @@ test("every message is the same behind its bytes", () => {
   }
 });
 
-/** What one member does with messages that nobody sane sends. */
+/** Feeds one member a message that no correct peer would send. */
 function annoy(node: RaftNode, messages: AnyMessage, random: SimulatedRandom): void {
   const bytes = bytesOf(messages.next());
   if (random.isOne(2)) {

@@ -1,4 +1,5 @@
-// Frames from other servers, broken in any way: what can be read is what somebody could have written, and a server goes on.
+// Fuzzes replication frames from other servers. Any frame that decodes must be one that could have been encoded, and the server
+// must keep running.
 
 import { expect, test } from "bun:test";
 import type { MemberId } from "../../src/raft/members.ts";

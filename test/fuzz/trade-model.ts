@@ -14,7 +14,7 @@ export interface Taking {
   readonly subject: string;
   /** It is called `here.<subject>` in the importing account. */
   readonly isRenamed: boolean;
-  /** Its activation was signed by the exporter, by somebody else, or is not there. */
+  /** Whether the activation JWT is signed by the exporter, signed by another key, or missing. */
   readonly token: "good" | "forged" | "none";
 }
 
@@ -71,7 +71,7 @@ export function reachable(
       return;
     }
     found.add(`${place} ${name}`);
-    // A service goes to whoever offers it, and on from there.
+    // A request goes to the account that exports the service, and follows that account's imports in turn.
     for (const taking of traders[place]?.takings ?? []) {
       const there = taking.isRenamed ? name.slice(renamed.length) : name;
       const isMeant = !taking.isRenamed || name.startsWith(renamed);

@@ -1,5 +1,9 @@
-// Simulated runs for as long as one likes: bun test/simulation/long.ts --minutes 60 [--runs 10000] [--seed 1] [--only raft,replication]. Each kind gets
-// its share of the time. What failed is told with its seed, and the rest goes on; the end code is then 1.
+// Runs simulations for a given time:
+//
+//   bun test/simulation/long.ts --minutes 60 [--runs 10000] [--seed 1] [--only raft,replication]
+//
+// Each kind of simulation gets a share of the time. A failure is reported with its seed, the remaining runs continue, and the
+// exit code is 1.
 
 import { runCluster } from "./cluster/cluster-run.ts";
 import { MetaRun } from "./meta/meta-run.ts";

@@ -112,7 +112,7 @@ class WirePeer implements SubscribingPeer, SocketHandlers {
     const own = this.#isLeafnode ? { name: `leaf${Math.random()}` } : { protocol: 1 };
     const fields = { verbose: false, ...own, ...fieldsOf(credentials, this.info["nonce"]) };
     await this.#send(`CONNECT ${JSON.stringify(fields)}\r\n`);
-    // A client is told its account after the first PONG.
+    // A client learns its account after the first PONG.
     return (await this.isOpen()) ? this : null;
   }
 

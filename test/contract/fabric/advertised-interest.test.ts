@@ -1,4 +1,4 @@
-// What links are told of who listens here: what changes, and what stood there before them.
+// Tests the interest that is advertised to links: changes, and subscriptions that existed before the link.
 
 import { beforeEach, expect, test } from "bun:test";
 import { interestSource } from "../../../src/wasm/fabric.ts";

@@ -1,4 +1,4 @@
-// Messages from inside that wait for a ticket: who gets them, when, and in which order.
+// Tests deferred replies that wait for a ticket: their receivers, timing and order.
 
 import { expect, test } from "bun:test";
 import fc from "fast-check";

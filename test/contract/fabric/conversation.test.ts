@@ -1,4 +1,5 @@
-// The ops that somebody above decides, and going on behind them: CONNECT, early ops, the first PING, PONG, hold.
+// Tests the operations that the fabric passes to its caller, and resuming after them: CONNECT, early operations, the first PING,
+// PONG and holding input.
 
 import { expect, test } from "bun:test";
 import { opKind, outcome } from "../../../src/wasm/fabric.ts";

@@ -1,4 +1,4 @@
-// Who gets a message, and the frames they get, byte for byte.
+// Tests which subscribers receive a message, and the exact bytes of their frames.
 
 import { expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric.ts";

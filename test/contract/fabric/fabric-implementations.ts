@@ -20,7 +20,7 @@ export const plainImplementation: FabricImplementation = {
   create: (seed) => new PlainFabric(seed),
 };
 
-/** Each takes four gigabytes of addresses, so the ones that nobody holds any more must be gone first. */
+/** Each instance reserves 4 GiB of address space, so unreferenced ones must be collected first. */
 function createWasm(module: WebAssembly.Module, seed: number): Fabric {
   for (let attempt = 0; attempt < 10; attempt += 1) {
     try {

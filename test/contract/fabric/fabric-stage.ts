@@ -72,8 +72,8 @@ export class Client {
   }
 
   /**
-   * Hands a chunk in and goes on until all is taken. Gives what stood in the way, in order: ops as text,
-   * "rows" and "stalled by <slot>". `act` answers an op before the client is resumed.
+   * Ingests a chunk and resumes until all of it is consumed. Returns the interruptions in order: operations as text, "rows" and
+   * "stalled by <slot>". `act` handles an operation before the client is resumed.
    */
   send(chunk: string | Uint8Array, act?: (op: PendingOp) => void): string[] {
     const { fabric } = this.#stage;

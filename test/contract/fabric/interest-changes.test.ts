@@ -1,4 +1,4 @@
-// What is told of interest that changed: who links and push consumers listen to.
+// Tests the reports of changed interest that links and push consumers rely on.
 
 import { beforeEach, describe, expect, test } from "bun:test";
 import { type InterestChange, interestSource } from "../../../src/wasm/fabric.ts";

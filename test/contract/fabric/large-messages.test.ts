@@ -1,5 +1,5 @@
-// Large messages to several receivers, whose outboxes may share one copy: each gets every byte, however slowly it reads,
-// whoever leaves, and all memory comes back.
+// Tests large messages to several receivers whose outboxes may share one copy. Each receiver must get every byte, even if it
+// reads slowly or others disconnect, and all memory must be released.
 
 import { expect, test } from "bun:test";
 import type { Fabric } from "../../../src/wasm/fabric.ts";

@@ -1,4 +1,5 @@
-// Answers over the link of a leaf node: who was asked may answer, whatever permissions say, in the number and time they name.
+// Tests responses over a leaf node link. The receiver of a request may respond despite its permission lists, within the count and
+// time limits of `allow_responses`.
 
 import { beforeEach, expect, test } from "bun:test";
 import { type LinkKind, linkKind } from "../../../src/wasm/links.ts";

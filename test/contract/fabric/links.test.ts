@@ -1,4 +1,4 @@
-// Messages from other servers and to them: who gets what came from whom, and how the lines are written.
+// Tests messages to and from other servers: which links receive a message from each source, and how the lines are written.
 
 import { beforeEach, expect, test } from "bun:test";
 import { interestSource } from "../../../src/wasm/fabric.ts";

@@ -1,4 +1,4 @@
-// The 503 for a request that nobody answers: who gets it, on which subscription, and what it does not count as.
+// Tests the 503 status for a request without responders: its receiver, its subscription, and its exclusion from statistics.
 
 import { expect, test } from "bun:test";
 import { noSlot } from "../../../src/wasm/fabric.ts";

@@ -1,4 +1,4 @@
-// Bytes out: what waits for a socket, who was touched, who stalls its publishers, who is too slow; and the counters.
+// Tests outboxes: pending bytes, the list of touched slots, stalled publishers, slow consumers and the counters.
 
 import { expect, test } from "bun:test";
 import { noSlot, type SlotIndex } from "../../../src/wasm/fabric.ts";

@@ -1,5 +1,5 @@
-// What the twin has none of: who wants a subject is remembered for others that share its beginning. Only speed depends on it,
-// so nothing but the statistics tells when it is lost.
+// Tests the match cache for subjects with a common prefix, which the twin does not have. It only affects speed, so only the
+// statistics reveal when it stops working.
 
 import { describe, expect, test } from "bun:test";
 import { wasmImplementationsFound } from "./fabric-implementations.ts";

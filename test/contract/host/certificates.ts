@@ -1,5 +1,5 @@
-// Certificates for tests, made by openssl for the years 2020 to 2119: an authority, a server and a client that it signed, a
-// stranger with the client's name whom another one signed, and clients whom nobody may let in. Their keys open nothing.
+// Provides test certificates, created with openssl for the years 2020 to 2119: a CA, a server and a client that it signed, a
+// certificate with the client's name from another CA, and clients that must be rejected. The keys are used only in tests.
 
 export interface Certified {
   readonly certificate: string;
@@ -129,7 +129,7 @@ n5u/+eLhTmqBALNfFAqNNTpAxOehRANCAASS5u9/JZrNT8wR8wObArEiUoWJPGuV
 `,
 };
 
-/** With the client's name, signed by nobody else. */
+/** A self-signed certificate with the client's name. */
 export const selfSigned: Certified = {
   certificate: `-----BEGIN CERTIFICATE-----
 MIIBdjCCARygAwIBAgIUAZ22RDFnpi0SZ19nQuHyrG2+RhYwCgYIKoZIzj0EAwIw

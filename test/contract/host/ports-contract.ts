@@ -27,7 +27,7 @@ export function clockContract(name: string, clock: Clock): void {
         const nanos = clock.wallNanos();
         const after = clock.wallMillis();
         expect(Number.isInteger(before)).toBe(true);
-        // Somebody who looked at the clock before must not find an earlier time.
+        // The time must not be earlier than a previous reading of the clock.
         if (nanos < BigInt(before) * 1_000_000n || nanos > BigInt(after + 2) * 1_000_000n) {
           expect([before, nanos, after]).toBeNull();
         }

@@ -18,7 +18,7 @@ const disk = new SimulatedDisk({ random, timers: time, capacity: 1 << 30 });
 const directory = "/data";
 let isOver = false;
 
-/** Lets simulated time go on while a test waits. */
+/** Advances simulated time while a test waits. */
 async function keepGoing(): Promise<void> {
   while (!isOver) {
     await time.run(1);

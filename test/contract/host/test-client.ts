@@ -85,7 +85,7 @@ export class TestClient implements SocketHandlers {
   }
 }
 
-/** A server's side that keeps all it was told, for a test to look at. */
+/** The server side of a connection, which records all events for a test to inspect. */
 export class Recorder extends TestClient {
   #drains = 0;
   /** What this side does in the turn that bytes reach it. */

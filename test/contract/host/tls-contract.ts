@@ -1,4 +1,4 @@
-// What every host promises of connections that turn to TLS after they spoke in clear.
+// Defines the tests that every host must pass for connections that upgrade from plaintext to TLS.
 
 import { afterEach, describe, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
@@ -36,7 +36,7 @@ function pemOf(der: Uint8Array): string {
 
 type Outcome = TlsSession | NetworkError;
 
-/** One side: in clear first, then secured; what became of that, and what it heard since. */
+/** One side of a connection. It records the plaintext phase, the result of the upgrade and the data received afterwards. */
 class Side {
   readonly plain: Recorder = new Recorder();
   readonly secured: Recorder = new Recorder();
@@ -68,7 +68,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       }
     });
 
-    /** Both sides, after the server greeted in clear as this protocol does. */
+    /** Returns both sides after the server has sent its plaintext greeting, as in the NATS protocol. */
     async function greet(): Promise<{ near: Side; far: Side }> {
       const near = new Side();
       const far = new Side();
@@ -158,7 +158,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       async (_, shown) => {
         const { near, far } = await join({ verifiesPeer: true }, shown);
         expect(await near.outcome).toBeInstanceOf(NetworkError);
-        // To the client the server had agreed already: it is told behind that.
+        // The client already considers the handshake complete, so it learns of the rejection afterwards.
         await far.secured.until(() => far.secured.closes === 1);
         expect(near.secured.closes).toBe(0);
       },

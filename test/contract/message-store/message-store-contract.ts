@@ -65,7 +65,7 @@ export function newMessage(fields: Partial<NewMessage>): NewMessage {
 }
 
 function withText(headers: string, body: string, fields: Partial<NewMessage>): NewMessage {
-  // The bytes stand in the middle of others, as they do in a window of the fabric.
+  // The message is surrounded by other bytes, as it is in the fabric's input window.
   const bytes = encoder.encode(`..${headers}${body}..`);
   return newMessage({
     headerBytes: bytes,

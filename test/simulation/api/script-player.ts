@@ -70,7 +70,7 @@ export class ScriptPlayer {
     return transcript;
   }
 
-  /** Sends the requests at once through different servers, or one after the other in `order`. Returns the replies to each. */
+  /** Sends the requests concurrently through different servers, or sequentially in `order`. Returns the replies to each. */
   async race(steps: readonly RequestStep[], order: readonly number[] | null): Promise<unknown[]> {
     const requests: Outgoing[] = [];
     for (const step of steps) {

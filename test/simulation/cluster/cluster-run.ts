@@ -129,7 +129,7 @@ class ClusterRun {
     }
   }
 
-  /** Each cluster is sent a message once at most, and only when somebody there is to get it. */
+  /** Checks that each cluster is sent a message at most once, and only if it has a subscriber for it. */
   #checkCrossings(sent: readonly Sent[]): void {
     const subjectOf = new Map(sent.map(({ id, subject }) => [id, subject]));
     const seen = new Set<string>();

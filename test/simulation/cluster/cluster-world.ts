@@ -1,4 +1,4 @@
-// Servers of one cluster on simulated machines, each with a client beside it. Whoever starts is told of some of the others.
+// Runs a cluster on simulated machines, with one client for each server. Each server is configured with routes to some others.
 
 import { defaultClusterOptions } from "../../../src/config/options/cluster-options.ts";
 import type { LinkUrl } from "../../../src/config/options/link-options.ts";
@@ -45,7 +45,7 @@ export class ClusterWorld implements World {
     this.size = 2 + random.below(4);
     this.#clusterName = random.below(3) === 0 ? null : "mesh";
     const indexes = Array.from({ length: this.size }, (_, index) => index);
-    // One that all others know, and whatever else somebody wrote down.
+    // Every other server has a route to the first, plus a random selection of further routes.
     this.#routes = indexes.map((own) =>
       indexes.filter((other) => (other === 0 && own !== 0) || random.below(4) === 0).map(urlOf),
     );

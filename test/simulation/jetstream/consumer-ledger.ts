@@ -53,7 +53,7 @@ export class ConsumerLedger {
     this.#confirmed.set(sequence, millis);
   }
 
-  /** Its stream begins anew. */
+  /** Resets the ledger because the stream was recreated. */
   forget(): void {
     this.#delivered.clear();
     this.#confirmed.clear();

@@ -61,7 +61,7 @@ export class StreamConsumer {
         // A server that has no stream to offer says so at once.
         await this.#play.sleep(20);
       }
-      // Whoever was given something may be given it again, when it did not acknowledge.
+      // A delivered message may be redelivered if it was not acknowledged.
       idle = this.#play.isCalm && isIdle && !(await this.#hasPending(client)) ? idle + 1 : 0;
     }
   }
@@ -130,7 +130,7 @@ export class StreamConsumer {
     }
   }
 
-  /** Whoever connects anew knows nothing of what came before. */
+  /** Resets the listener's state after a reconnect. */
   #renew(listener: Listener): void {
     if (listener.connection !== listener.client.connections) {
       listener.connection = listener.client.connections;

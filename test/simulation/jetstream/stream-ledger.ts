@@ -35,7 +35,7 @@ export class StreamLedger {
   /** Of each body in an atomic batch the whole of it. */
   readonly #batches: Map<string, readonly Published[]> = new Map();
   readonly #now: () => number;
-  /** Somebody asked for their removal, by an acknowledgement too. */
+  /** Sequences whose removal was requested, including by an acknowledgement. */
   readonly #mayBeGone: Set<number> = new Set();
   /** All who keep it for themselves may have acknowledged it. */
   readonly #mayBeDone: Set<number> = new Set();
@@ -79,7 +79,7 @@ export class StreamLedger {
     }
   }
 
-  /** Its stream was in memory, and the process ended: it begins anew. */
+  /** Resets the ledger because the process ended and the stream was stored in memory. */
   forget(): void {
     this.mayForgetIds();
     this.#known.clear();
@@ -212,7 +212,7 @@ export class StreamLedger {
     }
   }
 
-  /** Somebody wanted it away, it was acknowledged, or newer ones took its place. */
+  /** Whether the message may have been deleted, acknowledged or displaced by newer ones. */
   mayBeMissing(sequence: number): boolean {
     return this.#mayMiss(this.#known.get(sequence) ?? { sequence, subject: "", body: "" });
   }
@@ -255,7 +255,7 @@ export class StreamLedger {
     return maxAgeMillis > 0 && this.#now() - asked >= maxAgeMillis + timeoutMillis;
   }
 
-  /** At most: of some sequences nobody knows what they held. */
+  /** An upper bound, because the contents of some sequences are unknown. */
   #bytesFrom(sequence: number): number {
     let bytes = (this.#last - sequence + 1) * (longestBody + maxOverhead);
     for (const other of this.#known.values()) {
@@ -268,7 +268,7 @@ export class StreamLedger {
     return this.#mayBeGone.has(sequence) || sequence < this.#purgeAskedBelow;
   }
 
-  /** At most: of some sequences nobody knows what they held. */
+  /** An upper bound, because the contents of some sequences are unknown. */
   #newerOnSubject(sequence: number, subject: string): number {
     let newer = this.#last - sequence;
     for (const other of this.#known.values()) {

@@ -26,7 +26,7 @@ export class StreamPlay {
   readonly #clients: SimulatedHost;
   readonly #server: string;
   readonly #ackedBy: Map<number, Set<string>> = new Map();
-  /** Nothing fails any more, and nobody publishes. */
+  /** Set once faults and publishing have stopped. */
   isCalm = false;
   /** Stream and consumers were made. */
   isReady = false;

@@ -69,7 +69,7 @@ export class StreamPublisher {
     const id = idOf(messages[0]?.body ?? "");
     const last = messages.length - 1;
     if (random.isOne(4)) {
-      // Given up: nobody may ever see this one.
+      // This batch is abandoned, so its message must never become visible.
       this.#add({ subject: subjects[0], body: `${id}-given-up` }, `${id}.given-up`, 0);
     }
     for (let attempt = 0; ; attempt++) {

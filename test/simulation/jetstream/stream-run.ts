@@ -21,7 +21,7 @@ const serverAddress = "10.0.0.1";
 const clientAddress = "10.0.0.2";
 const stormyMillis = 12_000;
 const calmMillis = 60_000;
-/** Ten times what a run needs: some that go wrong go on at one moment for ever. */
+/** Ten times what a run needs. It ends failing runs that loop forever without advancing time. */
 const maxEvents = 300_000;
 /** More than the links ever take. */
 const onTheWayMillis = 100;
@@ -145,7 +145,7 @@ export class StreamRun {
     return this.#play.rules.storage === "memory";
   }
 
-  /** What a server has to live with until somebody starts it again. */
+  /** Injects a fault that the server must endure until it is restarted. */
   async #problem(): Promise<void> {
     const { disk } = this.#machine;
     const kind = this.#play.random.pick(["sync", "write", "full", "connections"] as const);
@@ -157,7 +157,7 @@ export class StreamRun {
       const { free, total } = disk.space();
       disk.capacity = total - free + this.#play.random.below(20_000);
     } else {
-      // Once, or for good.
+      // The fault occurs either once or permanently.
       let left = this.#play.random.pick([1, Number.POSITIVE_INFINITY]);
       disk.fault = (action) => {
         left -= action === kind ? 1 : 0;
@@ -241,7 +241,7 @@ export class StreamRun {
     };
   }
 
-  /** Whoever publishes waits until the consumers are there: some streams keep only what these want. */
+  /** Publishers wait until the consumers exist, because some streams only keep messages that a consumer is interested in. */
   async #make(client: SimulatedClient, stream: StreamConfig): Promise<void> {
     const play = this.#play;
     const { lives } = play.counts;
@@ -277,7 +277,7 @@ export class StreamRun {
     await this.#play.insist(client, "$JS.API.STREAM.UPDATE.S", JSON.stringify(stream));
   }
 
-  // --- whoever looks, and takes away
+  // --- readers and deleters
 
   async #read(): Promise<void> {
     const client = this.#play.connect("R");

@@ -1,4 +1,4 @@
-// Streams below a hub that copy one of its own, while the hub comes and goes, or is away for long: they end complete.
+// Tests leaf node streams that copy a stream of the hub while the hub flaps or has a long outage. They must end up complete.
 
 import { expect, test } from "bun:test";
 import {
@@ -53,7 +53,7 @@ class Pair {
     return this.simulation.time.run(millis);
   }
 
-  /** The answer to a request, while time goes on. */
+  /** Sends a request and advances time until the reply arrives. */
   async ask(client: SimulatedClient, subject: string, body: object): Promise<string> {
     const answer = client.request(subject, JSON.stringify(body));
     await this.pass(2500);

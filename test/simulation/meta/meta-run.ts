@@ -99,7 +99,7 @@ export class MetaRun {
     const group = `S-${this.#names}`;
     const initialMembers = this.#choose(group, this.#random.pick([1, 3]), []);
     if (initialMembers.length === 0) {
-      // Nobody is known yet.
+      // No servers are known yet.
       return;
     }
     const stream = {

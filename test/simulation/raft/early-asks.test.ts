@@ -1,4 +1,4 @@
-// Two members learn one after the other that their leader is gone: who asks first need not ask again.
+// Tests two members that detect the loss of their leader at different times. The first to request votes need not ask again.
 
 import { expect, test } from "bun:test";
 import { RaftLog } from "../../../src/raft/log.ts";

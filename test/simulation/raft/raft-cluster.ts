@@ -1,5 +1,5 @@
-// A group in one process, whose messages, disks and time go on only when a test says so. What leaves a member goes through its
-// bytes; the checker looks at every step.
+// Runs a Raft group in one process. Messages, disks and time advance only when the test says so. Every message is encoded and
+// decoded, and the checker examines every step.
 
 import { unreachable } from "../../../src/base/assert.ts";
 import type { IntegerSource } from "../../../src/base/ids.ts";
@@ -20,7 +20,7 @@ export interface Letter {
   readonly bytes: Uint8Array;
 }
 
-/** Hears of what members do. */
+/** Called for each action of a member. */
 export type OnAction = (station: RaftStation, action: Action) => void;
 
 export class RaftCluster {
@@ -49,7 +49,7 @@ export class RaftCluster {
     }
   }
 
-  /** It has nothing, and waits for somebody who tells it. */
+  /** Adds an empty member that waits to be contacted. */
   join(id: MemberId): RaftStation {
     return this.#place(new RaftStation(id, this.#draw(id)));
   }

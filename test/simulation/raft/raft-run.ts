@@ -1,4 +1,4 @@
-// One run of a group from a seed: anything may fail for a while, then nothing does, and the group has to go on.
+// Simulates one Raft group from a seed. Random faults occur for a while, and after they stop the group must make progress.
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import type { Action } from "../../../src/raft/action.ts";
@@ -11,7 +11,7 @@ import type { RaftStation } from "./raft-station.ts";
 const maxVoters = 7;
 const maxHistory = 600;
 const maxSteps = 2000;
-/** Ticks within which a healed group must go on. */
+/** The number of ticks within which a healed group must make progress. */
 const minElectionTicks = 300;
 const maxLetters = 400;
 

@@ -1,5 +1,6 @@
-// Groups of three to seven members from thousands of seeds: messages are lost, late, doubled and out of order, disks forget and
-// get damaged, members come and go. Nothing that must hold ever breaks; and when the faults end, the group goes on.
+// Tests Raft groups of three to seven members with thousands of seeds. Messages are lost, delayed, duplicated and reordered,
+// disks lose or corrupt data, and membership changes. All invariants must hold, and the group must make progress after the faults
+// end.
 
 import { test } from "bun:test";
 import { RaftRun } from "./raft-run.ts";

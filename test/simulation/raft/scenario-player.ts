@@ -1,19 +1,26 @@
-// Plays a scenario: lines that begin with ">" are done, one after the other, and what comes of each is written below it. After
-// each line messages arrive and disks sync until nothing moves, but for what the scenario holds back.
+// Plays a Raft scenario. Lines that begin with ">" are commands, and the result of each is written below it. After each command,
+// messages are delivered and disks sync until the group is idle, except for what the scenario holds back.
 //
-//   members 1 2 3            a group is founded          join 4           somebody without anything
-//   campaign 1               wants to lead               tick 9           time goes on, for all who care
-//   fill 1                   proposes long entries until one is refused
-//   propose 1 a              read 1                      hand 1 2         1 hands over to 2
-//   change 1 voters 1 2 4 learners 5                     show             what everybody has
-//   apart 1 2 | 3 4 5        they neither reach nor hear each other       together
-//   drop 1>2                 lost, and nobody notices    hold 1>2         kept until: free 1>2
-//   drop 1>2 append          only messages of that kind; the same for hold and free
-//   slow 1                   the disk of 1 does not sync until: sync 1
-//   crash 1                  what was not synced is gone start 1
-//   blink 1                  both so fast that nobody notices
-//   damage 1 5               an entry cannot be read     lose 1 5         all from 5 on is gone
-//   break 1                  the disk fails              compact 1        the log gives away what the state has
+//   members 1 2 3                  bootstrap a group
+//   join 4                         add an empty server
+//   campaign 1                     1 starts an election
+//   tick 9                         advance time
+//   fill 1                         propose long entries until one is rejected
+//   propose 1 a, read 1            propose an entry, request a read
+//   hand 1 2                       1 transfers leadership to 2
+//   change 1 voters 1 2 4 learners 5
+//   show                           print the state of every member
+//   apart 1 2 | 3 4 5              partition the group until: together
+//   drop 1>2                       silently drop messages
+//   hold 1>2                       delay messages until: free 1>2
+//   drop 1>2 append                only messages of that kind; the same for hold and free
+//   slow 1                         the disk of 1 does not sync until: sync 1
+//   crash 1                        stop 1 and lose its unsynced data; restart it with: start 1
+//   blink 1                        crash and restart so fast that no peer notices
+//   damage 1 5                     make entry 5 unreadable
+//   lose 1 5                       lose all entries from 5 on
+//   break 1                        the disk fails
+//   compact 1                      drop the log entries that the state already covers
 
 import { utf8Bytes, utf8Text } from "../../../src/base/bytes.ts";
 import type { Action } from "../../../src/raft/action.ts";
@@ -39,7 +46,7 @@ export class ScenarioPlayer {
   readonly #copies: (readonly [RaftStation, MemberId])[] = [];
 
   constructor() {
-    // Who has the lower number has less patience.
+    // Members with lower numbers have shorter election timeouts.
     this.#cluster = new RaftCluster((id) => ({ below: (bound) => Number(id) % bound }));
     this.#cluster.onAction = (station, action) => this.#onAction(station, action);
   }

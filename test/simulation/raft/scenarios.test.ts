@@ -1,5 +1,5 @@
-// What went wrong in other systems, and must not here: each file of scenarios/ is one case, with the transcript that it gives.
-// MIDGE_TRANSCRIPTS=write writes them anew; the difference is then read line by line.
+// Tests Raft against failures known from other systems. Each file in scenarios/ is one case with its expected transcript.
+// MIDGE_TRANSCRIPTS=write regenerates the transcripts; review the difference line by line.
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -21,7 +21,7 @@ export const journalDirectory = "/data/raft";
 const segmentBytes = 20_000;
 
 function ignore(): void {
-  // Nobody reads it.
+  // The output is not used.
 }
 
 /** What a group was, as text. */

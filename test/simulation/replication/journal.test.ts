@@ -46,7 +46,7 @@ function checkDamaged(stage: JournalStage): number {
     const { log, state } = saved;
     const entries = log.from(log.marker.index + 1, Number.POSITIVE_INFINITY);
     const readable = entries.filter(({ kind }) => kind !== entryKind.damaged);
-    // What replaced an entry may be lost, and the entry back: whoever is recovering has it replaced again.
+    // A replacement entry may be lost so that the old entry reappears. Recovery then replaces it again.
     const written = new Set(versions.flatMap((version) => version.entries));
     expect(readable.map(pictureOfEntry).filter((picture) => !written.has(picture))).toEqual([]);
     const isWhole = readable.length === entries.length && state.lostTerm === 0;
@@ -112,7 +112,7 @@ test("what several sectors had is missed, and no vote is given twice", () => {
     const files = [...stage.disk.files()].filter(([name]) =>
       name.startsWith(`${journalDirectory}/`),
     );
-    // The last batch stays: what nothing is left of there was never written, as far as anybody can tell.
+    // The last batch is left intact, because losing all of it is indistinguishable from never having written it.
     const [path, bytes] = stage.random.pick(files);
     const place = segmentHeadBytes + stage.random.below((bytes.length - segmentHeadBytes) / 2);
     const length = Math.min(stage.random.below(3000), (bytes.length - place) / 2);

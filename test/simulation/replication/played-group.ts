@@ -1,5 +1,5 @@
-// A replicated store as the test knows it: where its replicas should be, and everything that was ever committed. Somebody has to
-// order replicas to be made, moved and forgotten; here it is this.
+// Models a replicated store for the test: where its replicas should be, and everything that was ever committed. It also takes the
+// role of the meta leader in creating, moving and removing replicas.
 
 import { utf8Text } from "../../../src/base/bytes.ts";
 import { allOf, type MemberId } from "../../../src/raft/members.ts";
@@ -16,7 +16,7 @@ export class PlayedGroup {
   readonly #places: Set<ReplicatedServer> = new Set();
   readonly #history: Map<number, string> = new Map();
   #initialMembers: readonly MemberId[] = [];
-  /** The highest index of which somebody was told that it is committed. */
+  /** The highest index that was acknowledged as committed. */
   acknowledged = 0;
 
   constructor(name: string) {
@@ -176,7 +176,7 @@ export class PlayedGroup {
     );
   }
 
-  /** For whoever wonders why it does not go on. */
+  /** Describes the replicas' state, to diagnose a group that makes no progress. */
   get told(): string {
     const replicas = [...this.replicas].map(([id, server]) => {
       const group = server.group(this.name);

@@ -19,7 +19,7 @@ export class ReplicatedRun {
   readonly #random: SimulatedRandom;
   readonly #servers: readonly ReplicatedServer[];
   readonly #groups: readonly PlayedGroup[];
-  /** It lost something that only others have: until it has that back nobody else may lose anything. */
+  /** The server that has lost data. No other server may lose data until it has recovered. */
   #hurt: ReplicatedServer | null = null;
   #puts = 0;
 
@@ -92,7 +92,7 @@ export class ReplicatedRun {
     }
   }
 
-  /** A replica goes to a server that has none, while everything goes on. */
+  /** Moves a replica to a server that has none, while the workload continues. */
   #move(group: PlayedGroup): void {
     const used = [...group.replicas.values()];
     const free = this.#servers.filter((server) => !used.includes(server) && server.running);

@@ -19,7 +19,7 @@ const directory = "/data/raft";
 const stateDirectory = "/data/state";
 const segmentBytes = 30_000;
 
-/** What comes while a process is stopped waits until it goes on. */
+/** Queues events while a process is paused, until it resumes. */
 class Pause {
   #isPaused = false;
   readonly #waiting: (() => void)[] = [];

@@ -1,5 +1,5 @@
-// A stream on three servers, as the committer and the replica of src/jetstream/replica have it, over a group: whoever publishes on
-// the leader is answered when a majority has the message, and all have the same.
+// Tests the committer and replica of src/jetstream/replica on three servers. A publish on the leader is acknowledged once a
+// quorum has the message, and all replicas end up identical.
 
 import { expect, test } from "bun:test";
 import { LogCommitter } from "../../../src/jetstream/replica/log-committer.ts";

@@ -95,7 +95,7 @@ test("a group that is written to without a pause sends its replicas one frame fo
     trio.put("one", `${value}`);
     trio.advance(1);
   }
-  // Beats go to both, and what is committed last is told by itself.
+  // Heartbeats go to both followers, and the final commit index is sent in a separate frame.
   const beats = 2 * 5;
   expect(syncs() - before).toBeLessThan(200);
   expect(frames).toBeLessThanOrEqual(2 * (syncs() - before) + beats);

@@ -1,4 +1,4 @@
-// A stream whose replicas live on three servers: what was committed is on all of them, whoever led it and whoever died.
+// Tests a stream replicated on three servers. Committed messages must reach all of them despite leader changes and crashes.
 
 import { describe, expect, test } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";

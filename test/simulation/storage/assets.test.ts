@@ -1,5 +1,5 @@
-// Streams and consumers are made, described anew and removed while the power goes: what was answered is so afterwards, and
-// what was not is the one or the other.
+// Creates, updates and deletes streams and consumers during power losses. Acknowledged changes must persist, and unacknowledged
+// ones must be applied completely or not at all.
 
 import { expect, test } from "bun:test";
 import { BunCiphers } from "../../../src/host/bun-ciphers.ts";
@@ -31,7 +31,7 @@ class AssetStage {
 
   constructor(seed: number) {
     this.random = new SimulatedRandom(seed);
-    // So small that the journal of what was described is written anew all the time.
+    // Limits so small that the journal of stored configurations is rewritten constantly.
     const smallFilesBytes = this.random.pick([0, 300, 1 << 20]);
     this.#variety = {
       smallFilesBytes,

@@ -134,7 +134,7 @@ function missingIn(found: Found): readonly number[] {
   return [...stored.keys()].filter((sequence) => !found.messages.has(sequence));
 }
 
-/** Nothing but what was stored, or was stored and removed while that is told to be in doubt. */
+/** Checks that the store holds only messages that were stored. A removed one may reappear only if a loss is reported. */
 function checkContents(found: Found): void {
   for (const [sequence, text] of found.messages) {
     const isRisen = removed.includes(sequence) && found.lost !== null;
@@ -183,7 +183,7 @@ function eachByte(
   expect(length).toBeGreaterThan(100);
 }
 
-/** What is missing is what is told to be lost, and no more than that; no sequence is given again. */
+/** Checks that exactly the missing messages are reported as lost, and that no sequence is reused. */
 function checkLosses(found: Found, max: number): void {
   const missing = missingIn(found);
   const told = [...(found.lost?.sequences ?? [])].sort((one, other) => one - other);

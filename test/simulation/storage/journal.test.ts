@@ -15,7 +15,7 @@ const encoder: TextEncoder = new TextEncoder();
 const decoder: TextDecoder = new TextDecoder();
 const consumerDirectory: string = `${storeDirectory}/A/streams/S/consumers/C`;
 
-/** What stands in the journal: the snapshot and the changes behind it. */
+/** The contents of the journal: the snapshot and the changes after it. */
 type State = readonly string[];
 
 function stateOf(journal: StateJournal): State {

@@ -121,7 +121,7 @@ test("a segment that has yet to get its footer is not written anew", async () =>
       }
     }
     await stage.settle();
-    // For a mark the next segment is begun; nobody ends the turn in which it would be written.
+    // The next segment is started for a mark, but the turn that would write it never ends.
     await stage.advance(longEnoughMillis);
     await stage.settle();
     stage.stores.commitTurn();

@@ -1,4 +1,4 @@
-// Messages longer than a block in a file store: each is a block of its own.
+// Tests file store messages that are longer than a block. Each occupies a separate block.
 
 import { expect, test } from "bun:test";
 import { readFileSync } from "node:fs";

@@ -1,5 +1,5 @@
-// A file store whose power goes at any moment, over and over, from thousands of seeds: what was durable is there again,
-// what is there was stored, and the store goes on.
+// Tests a file store under repeated power losses, with thousands of seeds. Durable messages must survive, only stored messages
+// may appear, and the store must keep working.
 
 import { expect, test } from "bun:test";
 import type { SegmentLimits } from "../../../src/storage/segment/segment-size.ts";

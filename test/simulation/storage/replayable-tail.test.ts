@@ -1,5 +1,5 @@
-// Stores of replicas: what they did not sync is told again by the log that they follow. After a loss of power they are what they were at
-// some moment, and never have a hole that nothing would fill.
+// Tests the stores of replicas, whose unsynced data is replayed from the Raft log. After a power loss, a store must equal one of
+// its earlier states, and never have a gap that replay would not fill.
 
 import { expect, test } from "bun:test";
 import type { MessageStore } from "../../../src/jetstream/store/message-store.ts";

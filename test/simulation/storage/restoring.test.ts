@@ -1,5 +1,4 @@
-// Messages that damage took, given back by somebody who still has them: they are there as if nothing had been, at once and after the
-// next start.
+// Tests restoring damaged messages from another copy. They must be readable immediately and after the next restart.
 
 import { expect, test } from "bun:test";
 import type { MessageStore, NewMessage } from "../../../src/jetstream/store/message-store.ts";
@@ -84,7 +83,7 @@ test.each([false, true])("what was lost is there again, sealed: %p", async (isSe
     }
     expected ??= seen(store);
     expect([path, at, seen(store)]).toEqual([path, at, expected]);
-    // Then it is written anew.
+    // The damaged data is then rewritten.
     await time.run(200);
     stores.commitTurn();
     await time.run(3000);

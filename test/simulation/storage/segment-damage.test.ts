@@ -1,5 +1,5 @@
-// A log of several segments, of which one is cut, or gone: what it held is told as lost, with and without a checkpoint, and
-// the others have all of theirs.
+// Tests a log in which one of several segments is truncated or missing. Its messages must be reported as lost, with or without a
+// checkpoint, and the other segments must keep all of theirs.
 
 import { describe, expect, test } from "bun:test";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
@@ -50,7 +50,7 @@ async function filesOf(): Promise<Map<string, Uint8Array>> {
   return disk.files();
 }
 
-/** Throws when what is missing is not what is told. Gives how many messages are there. */
+/** Throws if the missing messages differ from those reported as lost. Returns the number of remaining messages. */
 function check(files: ReadonlyMap<string, Uint8Array>): number {
   const time = new SimulatedTime();
   const disk = SimulatedDisk.holding(files, { random: new SimulatedRandom(1), timers: time });

@@ -309,7 +309,7 @@ export class ClusterFaults {
     await this.#run(300);
   }
 
-  /** Takes a server down while the others go on, often until it can only catch up from a snapshot. */
+  /** Takes a server down while the others continue, often until it can only catch up from a snapshot. */
   async #fallBehind(at: number): Promise<void> {
     await this.#end(at);
     await this.#cluster.pause(2500);

@@ -24,7 +24,7 @@ class FastPublisher {
     this.#world = world;
     for (const at of [0, 1, 2]) {
       world.cluster.client(at).subscribe("fast.answers.>", ({ body }) => {
-        // Nobody may lead: that is a status without a body.
+        // If there is no leader, the reply is a status without a body.
         this.#answers.push(JSON.parse(body || "{}") as Answer);
       });
     }
@@ -65,7 +65,7 @@ class FastPublisher {
         break;
       }
     }
-    // Whoever leads now does not know the batch: the stream says what is there.
+    // The new leader does not know the batch, so the stream's state shows what was stored.
     await this.#world.cluster.pause(waitMillis);
     const { state } = await this.#world.info("FAST");
     this.#stored = state.last_seq;

@@ -1,5 +1,5 @@
-// What users do with a stream's features, a little at a time, and what must be true in the end: each story on a stream of its own, whoever
-// leads it meanwhile.
+// Defines stories that use a stream feature step by step and then check the result. Each runs on a separate stream, whose leader
+// may change meanwhile.
 
 import { expect } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";
@@ -83,7 +83,7 @@ export class World {
         into.add(body);
       }
       quiet = bodies.length === 0 ? quiet + 1 : 0;
-      // Nobody may respond, and at once.
+      // The request may fail immediately with no responders.
       await this.cluster.pause(500);
     }
   }
@@ -292,7 +292,7 @@ function batches(): Story {
   };
 }
 
-/** Messages go on to come to where they are to be delivered, under other subjects than they were sent on. */
+/** Messages must keep arriving at the delivery subject, which differs from the subjects that they were published on. */
 function pushed(): Story {
   const received = new Set<string>();
   let next = 0;
@@ -337,7 +337,7 @@ function pushed(): Story {
   };
 }
 
-/** One that was given no name for good stays as long as it is used, and no longer; one that is paused stays so. */
+/** An ephemeral consumer must exist exactly as long as it is used, and a paused consumer must stay paused. */
 function consumers(): Story {
   const done = new Set<string>();
   let next = 0;

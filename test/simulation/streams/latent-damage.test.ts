@@ -1,4 +1,4 @@
-// Damage that a start does not find, and the leader meets when somebody reads: it is never taken for a message that is gone.
+// Tests damage that startup does not detect and the leader finds on a read. It must never be mistaken for a deleted message.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";

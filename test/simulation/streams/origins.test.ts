@@ -1,5 +1,5 @@
-// A mirror and a stream with a source, all with replicas: they have each message of their origin once and in order, whoever led what and
-// was killed or stepped down meanwhile.
+// Tests a replicated mirror and a replicated stream with a source. Both must hold each message of their origin once and in order,
+// even if leaders are killed or step down.
 
 import { expect, test } from "bun:test";
 import type { Received } from "../host/simulated-client.ts";

@@ -26,7 +26,7 @@ interface Page {
   readonly data: { readonly account_details?: readonly { stream_detail?: StreamDetail[] }[] };
 }
 
-/** By server, what it has of the stream; null: not everybody says it now. */
+/** Returns each server's state of the stream, or null if not all servers report it yet. */
 async function replicasOf(
   cluster: StreamCluster,
   stream: string,

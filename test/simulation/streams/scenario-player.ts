@@ -1,24 +1,24 @@
-// Plays a scenario on a cluster of three servers: lines that begin with ">" are done, and what comes of each is written below it. A
-// server is named by what it is for the stream: leader, follower or other, which is the second follower; or by what it was at the
-// last "roles": first, second, third.
+// Plays a scenario on a three-server cluster. Lines that begin with ">" are commands, and the result of each is written below it.
+// A server is named by its role for the stream (leader, follower, or other for the second follower), or by its role at the last
+// "roles" command (first, second, third).
 //
-//   wait 15                             seconds; behind 10 without anything new logs keep nothing that is written down
-//   stream max_msgs=5                   with three replicas
-//   consumer                            that is pulled from, and acknowledged to
-//   publish a b c                       each until it is acknowledged, or refused
-//   try a                               once
-//   at once a b c, stepdown             all in the same moment, and then something else before any answer
-//   take 3                              from the consumer, and acknowledge     keep 3   the same without that
-//   ack a                               of one that was kept; who leads now may know nothing of its delivery, and says nothing
-//   read follower                       the last message, as its replica gives it; read cut: the one that was cut off last
+//   wait 15                             seconds; after 10 idle seconds, logs drop the entries that are persisted elsewhere
+//   stream max_msgs=5                   create a stream with three replicas
+//   consumer                            create a pull consumer with acknowledgements
+//   publish a b c                       retry each message until it is acknowledged or rejected
+//   try a                               publish once
+//   at once a b c, stepdown             publish concurrently, then run another command before any reply
+//   take 3                              fetch from the consumer and acknowledge; keep 3 does not acknowledge
+//   ack a                               acknowledge a kept message; a new leader may not know the delivery and stay silent
+//   read follower                       read the last message from that replica; read cut: from the last one cut off
 //   kill leader   power leader   wipe leader   cut leader   restart leader     power all
-//   damage leader meta                  one bit in a file whose path has that in it, and its process ends
-//   damage leader messages/0 abc        the same, in the message
-//   start                               all that do not run, and the network is whole; start first: that one
-//   stepdown   remove follower          another one leads, or gets the replica
-//   flood other                         its client wants very much from another server, and does not read it
-//   streams                             which there are
-//   same                                what all replicas have, when nothing happens any more
+//   damage leader meta                  flip one bit in a file whose path contains this text, and end the process
+//   damage leader messages/0 abc        the same, within that message
+//   start                               start all stopped servers and heal the network; start first: only that one
+//   stepdown   remove follower          transfer leadership, or move the replica to another server
+//   flood other                         its client requests a lot of data from another server and does not read it
+//   streams                             list the streams
+//   same                                print what all replicas hold once the cluster is idle
 
 import type { Received } from "../host/simulated-client.ts";
 import { agreedReplica } from "./replica-comparison.ts";
@@ -159,7 +159,7 @@ export class ScenarioPlayer {
     const all = words.split(" ").map((word) => this.#publishOne(word));
     await this.#do(next);
     const places = await Promise.all(all);
-    // In which order they come is nobody's promise.
+    // The order of arrival is not guaranteed.
     return places
       .map((place) => Number.parseInt(place, 10))
       .sort((one, other) => one - other)

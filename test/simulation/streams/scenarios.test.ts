@@ -1,5 +1,5 @@
-// What went wrong with streams in other systems, and must not here: each file of scenarios/ is one case, with the transcript that it
-// gives. What shows in a group alone stands in test/simulation/raft/scenarios. MIDGE_TRANSCRIPTS=write writes them anew.
+// Tests streams against failures known from other systems. Each file in scenarios/ is one case with its expected transcript.
+// Cases that only need a Raft group are in test/simulation/raft/scenarios. MIDGE_TRANSCRIPTS=write regenerates the transcripts.
 
 import { expect, test } from "bun:test";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -34,7 +34,7 @@ export class StreamCluster {
   readonly simulation: Simulation;
   readonly #servers: (Server | null)[] = names.map(() => null);
   readonly #clients: Map<string, SimulatedClient> = new Map();
-  /** What the processes that were started last said that somebody should look at. */
+  /** The warnings and errors logged by the most recently started processes. */
   readonly #complaints: (readonly string[])[] = [];
 
   /** As each server was configured last. */
@@ -256,7 +256,7 @@ export class StreamCluster {
     throw new Error(`${subject}: ${last}`);
   }
 
-  /** Lets time go on while the story is told. */
+  /** Advances time while the story runs. */
   async play(story: () => Promise<void>): Promise<void> {
     const { time } = this.simulation;
     const end = time.monotonicMillis() + maxMillis;

@@ -116,7 +116,7 @@ test.each(seeds)(
       );
       servers.cutOffCluster("west");
       const info = await servers.ask(3, "$JS.API.STREAM.INFO.M", "", success);
-      // All of its replicas do, so that nobody misses the one that led it.
+      // All replicas respond, so the loss of the leader goes unnoticed.
       servers.kill(servers.at(info.cluster.leader));
       const last = '{"last_by_subj":"o.a"}';
       for (const at of servers.alive.filter((one) => regions[one] === "west")) {

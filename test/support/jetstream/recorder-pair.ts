@@ -1,4 +1,4 @@
-// Forwards each change of a ledger to two recorders, one after the other.
+// Forwards each change of a ledger to two recorders in turn.
 
 import type { LedgerRecorder } from "../../../src/jetstream/consumer/state/consumer-ledger.ts";
 

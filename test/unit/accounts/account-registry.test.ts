@@ -54,7 +54,7 @@ describe("which accounts exist", () => {
   });
 });
 
-/** What the reference prints with -t behind file, line and column. */
+/** The messages that nats-server prints with -t, after the file, line and column. */
 const refusals: readonly (readonly [string, readonly AccountOptions[], string])[] = [
   [
     "a service import from an unknown account",

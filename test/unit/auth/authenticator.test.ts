@@ -102,7 +102,7 @@ interface Scenario {
   readonly admitted: Readonly<Record<string, string>>;
 }
 
-// As the reference server 2.15.1 answered each of these, save where noted.
+// The expected results are those of nats-server 2.15.1, except where noted.
 const scenarios: readonly Scenario[] = [
   {
     what: "nothing configured",
@@ -159,7 +159,7 @@ const scenarios: readonly Scenario[] = [
     admitted: { A: `${byKeyOrNothing} a b aAndKey` },
   },
   {
-    // The reference locks everybody out here, holding the hash against itself.
+    // nats-server rejects every client here, because it checks the hash against itself.
     what: "no_auth_user with a hash",
     options: { noAuthUser: "b", accounts: [account("A", { users: [hashedB] })] },
     announced: [false, false],

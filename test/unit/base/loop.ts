@@ -1,4 +1,4 @@
-// An event loop for tests, whose clock goes on by what is done alone.
+// Provides an event loop for tests, whose clock advances only through simulated work.
 
 import { TurnWork } from "../../../src/base/turn-work.ts";
 

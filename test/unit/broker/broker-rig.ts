@@ -135,7 +135,7 @@ export class FakeSocket implements Socket {
   room: number = Number.POSITIVE_INFINITY;
   isPaused = false;
   isShutDown = false;
-  /** What the server gave as the reason of the end; null while it goes on. */
+  /** The reason that the server gave for closing, or null while the connection is open. */
   endReason: string | null = null;
   isEnded = false;
   isReset = false;
@@ -199,7 +199,7 @@ export class FakeSocket implements Socket {
     }
   }
 
-  /** The peer read so much: there is room again, and the server is told if it waits. */
+  /** Simulates the peer reading this many bytes, and notifies the server if it is waiting for a drain. */
   makeRoom(bytes: number): void {
     this.room += bytes;
     if (this.#wantsDrain && this.room > 0) {

@@ -18,7 +18,7 @@ describeFabrics("streams of other accounts", ({ create }) => {
     ]);
   }
 
-  /** What a subscriber in B sees of what is published in A; as the reference delivered it. */
+  /** What a subscriber in B receives of the messages published in A, as observed with nats-server. */
   const cases: readonly (readonly [string, readonly string[], readonly string[]])[] = [
     ["p.foo.>", ["foo.a", "foo.a.b", "bar.1.2"], ["p.foo.a", "p.foo.a.b"]],
     ["p.foo.*", ["foo.a", "foo.a.b"], ["p.foo.a"]],

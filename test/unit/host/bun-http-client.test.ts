@@ -3,7 +3,7 @@ import { BunHttpClient } from "../../../src/host/bun-http-client.ts";
 import type { TlsSettings } from "../../../src/ports/tls.ts";
 import { authority, client, server, stranger } from "../../contract/host/certificates.ts";
 
-/** It lets in only who shows a certificate. */
+/** This server requires a client certificate. */
 const stub = Bun.serve({
   hostname: "127.0.0.1",
   port: 0,

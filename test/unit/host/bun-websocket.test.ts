@@ -22,7 +22,7 @@ const serving: WebsocketServing = {
   secure: null,
 };
 
-/** A server's side that keeps all it was told. */
+/** The server side of a connection, which records all events. */
 class Kept implements WireHandlers {
   readonly heard: string[] = [];
   readonly chunks: Uint8Array[] = [];

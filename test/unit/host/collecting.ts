@@ -1,11 +1,11 @@
-// Run by bun-memory.test.ts as a process of its own: the test's is allowed more WASM memories than a program, and much
-// garbage there is others'.
+// Runs as a separate process for bun-memory.test.ts. The test process is allowed more WASM memories than a normal program, and
+// holds garbage from other tests.
 
 import { BunMemory } from "../../../src/host/bun-memory.ts";
 
 const memory = new BunMemory();
 
-/** Says so when objects that outlived two collections are freed while the program goes on. */
+/** Reports when objects that survived two collections are freed while the program keeps running. */
 async function collectInBackground(): Promise<void> {
   // A server has such a memory, too.
   const fabric = new WebAssembly.Memory({ initial: 1, maximum: 1 });
@@ -21,7 +21,7 @@ async function collectInBackground(): Promise<void> {
   memory.collect();
   old.fill(null);
   memory.collectInBackground();
-  // Bun does not wake up to tell of it.
+  // Bun does not wake up by itself to report the collection.
   const awake = setInterval(() => undefined, 10);
   process.stdout.write(`${await promise}, ${fabric.buffer.byteLength}\n`);
   clearInterval(awake);

@@ -5,7 +5,7 @@ import { LoopTurns } from "../../../src/host/loop-turns.ts";
 
 const chunkBytes = 512 * 1024;
 
-/** An event loop whose time goes on by what receivers do with bytes. */
+/** An event loop whose clock advances as receivers process bytes. */
 class Loop {
   now = 0;
   longestMillis = 0;
@@ -242,7 +242,7 @@ describe("sockets that give very much", () => {
     for (let turn = 0; peer.taken < 500 * chunkBytes; turn++) {
       expect(turn).toBeLessThan(5000);
       peer.beRead();
-      // As a publisher that was held, and goes on.
+      // Pause and resume, like a publisher that was stalled.
       peer.reading.pause();
       if (peer.reading.resume()) {
         peer.resumeReading();

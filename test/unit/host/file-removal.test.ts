@@ -14,7 +14,7 @@ function fileOf(name: string, bytes: number): string {
   return path;
 }
 
-/** Closes when it is told to. */
+/** Each close completes only when the test calls its pending callback. */
 function rig(): { removal: FileRemoval; pending: (() => void)[] } {
   const pending: (() => void)[] = [];
   const removal = new FileRemoval(20_000, (descriptor, onClosed) => {

@@ -4,7 +4,7 @@ import { SharedSyncs } from "../../../src/host/shared-syncs.ts";
 import type { OnSynced } from "../../../src/ports/disk.ts";
 
 interface Stage {
-  /** Wants `key` synced, under a name; gives whether a sync of its own was made. */
+  /** Requests a sync of `key` under a name. Returns whether a separate sync was started. */
   readonly want: (key: string, name: string) => boolean;
   /** Syncs that began and did not end, by the name of who began them. */
   readonly running: Map<string, OnSynced>;

@@ -455,7 +455,7 @@ describe("a storage that fails", () => {
   });
 });
 
-/** Closing is told by promises. */
+/** Lets promises settle, because closing completes asynchronously. */
 async function settled(rig: EngineRig): Promise<void> {
   for (let round = 0; round < 10; round++) {
     await Promise.resolve();

@@ -1,4 +1,4 @@
-// What a server with JetStream tells of it, for pages that show it.
+// Provides sample JetStream status for the tests of monitoring endpoints.
 
 import type { JetStreamStats } from "../../../src/system/jetstream-stats.ts";
 

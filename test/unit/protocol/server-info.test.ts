@@ -9,7 +9,7 @@ function line(said: Partial<ServerInfo>): string {
 }
 
 describe("INFO", () => {
-  // As the reference server 2.15.1 wrote them.
+  // The expected lines are those that nats-server 2.15.1 wrote.
   test("is written as the reference writes it", () => {
     expect(
       line({

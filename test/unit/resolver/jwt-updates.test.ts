@@ -54,7 +54,7 @@ describe("tokens that come from other servers", () => {
     };
   }
 
-  /** Everything that waits for the disk goes on. */
+  /** Lets all pending disk operations complete. */
   async function settle(): Promise<void> {
     for (let turn = 0; turn < 20; turn++) {
       await new Promise((resolve) => setImmediate(resolve));

@@ -13,7 +13,7 @@ import { within } from "../../support/wait-until.ts";
 
 const loopback = "127.0.0.1";
 
-/** Every look at its clock takes a second, so that each stream is found again in a turn of its own. */
+/** Every clock reading takes a second, so that each stream is recovered in a separate turn. */
 function slowHost(): Host {
   const bun = new BunHost();
   const { fabricModule, checksumModule, fabricBytes, clock } = bun;

@@ -36,7 +36,7 @@ function treeOf(...subjects: readonly string[]): SubjectTree {
   return tree;
 }
 
-/** What each walk gives in one go, and what it gives when it begins anew behind every subject. */
+/** Checks that a walk gives the same result in one pass as when it is restarted after every subject. */
 function alsoInParts(walk: (visit: SubjectVisit, after?: string) => void): readonly string[] {
   const whole: string[] = [];
   walk((_, subject) => {

@@ -2,7 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { parseQueuePattern, SubscribeRules } from "../../../src/subjects/subscribe-rules.ts";
 
 describe("rules for subscribing", () => {
-  // Answers of the reference server 2.15.1 to these rules, save where a test says otherwise.
+  // The expected results are those of nats-server 2.15.1, except where a test says otherwise.
   const rules = new SubscribeRules(
     ["foo.*", "q v1.*", "q2.>", "q2 w", "_INBOX.>"],
     ["foo.b", "foo.z q", "foo.x.>"],

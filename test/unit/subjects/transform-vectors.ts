@@ -1,6 +1,6 @@
-// What the reference server 2.15.1 published: source, destination, subject, result. Taken by running it with these
-// mappings and listening on `>`. Left out: a partition of a subject without wildcards, for which it hashes the empty text or
-// the subject, whichever other mappings it happens to look at first.
+// Lists subject transforms as nats-server 2.15.1 performed them: source, destination, subject and result. They were recorded by
+// running it with these mappings and subscribing to `>`. Partitioning a subject without wildcards is omitted, because nats-server
+// hashes either the empty string or the subject, depending on which other mappings it examines first.
 
 export const transformVectors: readonly (readonly [string, string, string, string])[] = [
   [

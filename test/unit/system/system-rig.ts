@@ -233,7 +233,7 @@ export class SystemRig {
   }
 }
 
-/** The `server` part as it stands in what the server says, at the time the clock was made. */
+/** The `server` field of the server's system messages, at the clock's initial time. */
 export function stampOf(seq: number): Record<string, unknown> {
   return {
     name: "ears",

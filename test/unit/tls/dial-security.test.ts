@@ -38,7 +38,7 @@ afterEach(() => {
   }
 });
 
-/** Somebody who begins with the handshake and then says hello. */
+/** Starts a server that performs the TLS handshake first and then sends a greeting. */
 function listen(certificate: string): number {
   const quiet: SocketHandlers = { data() {}, drain() {}, close() {} };
   const settings = settingsOf(certificate);

@@ -8,7 +8,7 @@ import { chunkKind, S2Chunks } from "../../../src/wasm/s2-chunks.ts";
 import { plainDecode, plainEncode, plainSum } from "../../reference/plain-s2.ts";
 import { debugModules } from "../../support/debug-modules.ts";
 
-/** What stands in a chunk behind its kind and length. */
+/** Builds the part of a chunk that follows its type and length. */
 function bodyOf(sum: number, content: Uint8Array): Uint8Array {
   const body = new Uint8Array(4 + content.length);
   new DataView(body.buffer).setUint32(0, sum, true);

@@ -35,7 +35,7 @@ const question: CalloutRequest = {
   userTags: [],
 };
 
-/** Their keys take much time: nobody asks for one who seals nothing. */
+/** These keys are slow to create, so none may be requested unless encryption is used. */
 class UnusedBoxes extends BunBoxes {
   override x25519PublicKey(): Uint8Array {
     throw new Error("a key is made for nobody");

@@ -17,7 +17,7 @@ function refusalOf(text: string): string | null {
   return decoded.ok ? null : decoded.refusal;
 }
 
-/** As the first version had it: only the claims are signed, and the kind stands beside them. */
+/** Builds a version 1 JWT, in which only the claims are signed and the type is a top-level field. */
 function formerToken(): string {
   const encode = (value: unknown): string =>
     Buffer.from(JSON.stringify(value)).toString("base64url");

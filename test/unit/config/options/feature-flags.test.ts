@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { featureFlagLines } from "../../../../src/config/options/feature-flags.ts";
 
-/** As the reference logs them. */
+/** The expected lines are those that nats-server logs. */
 test("flags that are set are told of at the start, unknown ones apart", () => {
   expect(featureFlagLines({})).toEqual([]);
   const flags = { js_snapshot_sources: false, js_ack_fc_v2: true, b: true, a: false };

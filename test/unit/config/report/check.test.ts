@@ -11,7 +11,7 @@ function diagnosticsFor(
   return checkConfig({ config: fileName }, ports).remarks.map(diagnosticText);
 }
 
-/** Nothing is doubtful in what stands behind it. */
+/** A prefix that prevents unrelated warnings about the text after it. */
 const quiet = "listen: 127.0.0.1:4222\n";
 
 describe("errors", () => {

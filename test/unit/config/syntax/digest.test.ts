@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { load } from "../loading.ts";
 
-/** Digests that the reference prints for the same texts. */
+/** The digests that nats-server prints for the same texts. */
 const known: readonly (readonly [string, string])[] = [
   ["port: 4222", "797533ebd0dfba7d34a0f9337ecf147e442871f48ddfd07ed751575a5737267e"],
   ['{"port": 4222}', "797533ebd0dfba7d34a0f9337ecf147e442871f48ddfd07ed751575a5737267e"],

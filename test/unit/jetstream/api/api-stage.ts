@@ -1,5 +1,5 @@
-// A stage for the API: one account whose engine is plain maps, an account client that remembers what it was told, a clock that
-// stands still, and turns that end when the test says so.
+// Provides a test fixture for the JetStream API: one account with an engine of plain maps, an account client that records its
+// calls, a fixed clock, and turns that the test ends.
 
 import { TurnWork } from "../../../../src/base/turn-work.ts";
 import type {
@@ -285,7 +285,7 @@ export class StageAccount implements ApiAccount {
 export class Stage {
   readonly account: StageAccount = new StageAccount("A");
   readonly system: StageAccount = new StageAccount("$SYS");
-  /** Somebody of the system account is connected. */
+  /** Whether a client of the system account is connected. */
   hasWatchers = false;
   readonly warnings: string[] = [];
   /** Of the whole server. */
@@ -307,7 +307,7 @@ export class Stage {
     this.router.open(this.system);
   }
 
-  /** The answer to one request; null: none (yet). Throws when nobody listens. */
+  /** Returns the reply to a request, or null if there is none yet. Throws if the subject has no subscriber. */
   ask(
     subject: string,
     body: string | Uint8Array = "",

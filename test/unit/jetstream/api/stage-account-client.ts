@@ -1,4 +1,4 @@
-// One account as the API speaks to it, which remembers what it was told; and messages as they come to it.
+// Provides an account client for API tests that records what the API sends, and builds incoming messages.
 
 import type { Answers } from "../../../../src/base/answers.ts";
 import type { OutgoingMessage } from "../../../../src/base/outgoing-message.ts";

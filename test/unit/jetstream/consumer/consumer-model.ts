@@ -40,7 +40,7 @@ export class ConsumerModel {
   readonly messages: ModelMessage[] = [];
   now: number;
   lastSequence = 0;
-  /** What clients were told. */
+  /** The messages sent to clients. */
   told: string[] = [];
   pending: Waiting[] = [];
   exceeded: number[] = [];
@@ -143,7 +143,7 @@ export class ConsumerModel {
     this.now = until;
   }
 
-  /** Requests are gone, and what was to be delivered again stands in order. */
+  /** A restart drops pull requests and puts the pending redeliveries in order. */
   restart(): void {
     this.requests = [];
     for (const waiting of this.pending) {

@@ -155,7 +155,7 @@ export class ConsumerRig {
     return this;
   }
 
-  /** Whoever listens on a subject. */
+  /** Creates a subscriber on the subject. */
   inbox(subject: string): Inbox {
     return new Inbox(this, subject);
   }
@@ -170,7 +170,7 @@ export class ConsumerRig {
     this.time.turn();
   }
 
-  /** The same, and the turn goes on. */
+  /** The same, without ending the turn. */
   ask(
     inbox: Inbox,
     wanted: string | Readonly<Record<string, unknown>>,
@@ -217,7 +217,7 @@ export class ConsumerRig {
     this.start();
   }
 
-  /** Another consumer goes on over the rig's stream as it is now, with what a replica knew of this one. */
+  /** Replaces the consumer with a new one on the current stream, starting from a replica's snapshot. */
   takeOver(snapshot: Uint8Array): void {
     void this.consumer.stop();
     this.journal = this.#open({ snapshot, changes: [] });
@@ -302,7 +302,7 @@ export class Inbox {
     );
   }
 
-  /** In a turn of its own. */
+  /** Unsubscribes in a separate turn. */
   close(): void {
     this.#subscription?.[Symbol.dispose]();
     this.#subscription = null;

@@ -1,4 +1,4 @@
-// Pull consumers: requests, what they get, and what they are told when they get nothing.
+// Tests pull consumers: requests, the messages that they receive, and the statuses sent when there are none.
 
 import { expect, test } from "bun:test";
 import { headerBlock } from "../../../../src/protocol/headers.ts";

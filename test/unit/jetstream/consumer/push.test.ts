@@ -1,4 +1,4 @@
-// Push consumers: active while somebody listens, held back by flow control, heard of when it is quiet.
+// Tests push consumers: delivery while there is interest, flow control and idle heartbeats.
 
 import { expect, test } from "bun:test";
 import { headerBlock } from "../../../../src/protocol/headers.ts";

@@ -116,7 +116,7 @@ test("who may have lost its vote makes room for another one on its server", () =
 
 test("the state comes back from its bytes, and no others are taken for it", () => {
   const state = stateOf(server("a"), server("b"), stream, moved, released);
-  // Somebody saw to them; of a state that is new each stream is looked at anyway.
+  // Treat the changes as handled. They are not encoded, because every stream of a restored state is examined anyway.
   state.changed.clear();
   const bytes = state.encode();
   expect(MetaState.decode(bytes)).toEqual(state);

@@ -1,4 +1,4 @@
-// A stream goes on where it was never led: on a store that has nothing but what the entries say.
+// Tests a stream taken over by a server that never led it, with a store built only from log entries.
 
 import { expect, test } from "bun:test";
 import { StreamReplica } from "../../../../src/jetstream/replica/stream-replica.ts";

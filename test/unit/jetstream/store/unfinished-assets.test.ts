@@ -1,5 +1,5 @@
-// What a sudden end leaves of the creation of a stream or a consumer: nothing that stands in the way; and what has lost
-// its description in any other way stays where it is and is told of.
+// Tests that a crash while creating a stream or consumer leaves nothing that blocks a retry. An asset that lost its stored
+// configuration in any other way must be kept and reported.
 
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

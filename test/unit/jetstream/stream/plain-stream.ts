@@ -1,5 +1,5 @@
-// A stream in obvious code: a list of messages and the rules read one after the other. Nothing of it is fast, and nothing
-// of it is shared with the stream it is compared to.
+// Implements a simple, slow model of a stream: a list of messages with the rules applied in order. It shares no code with the
+// stream that it is compared to.
 
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
 

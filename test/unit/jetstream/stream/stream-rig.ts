@@ -132,7 +132,7 @@ export class BreakableStore extends MemoryStore {
   }
 }
 
-/** Interest that changed is told this often. */
+/** The interval at which interest changes are reported. */
 const turnMillis = 50;
 
 export class StreamRig {
@@ -141,7 +141,7 @@ export class StreamRig {
   readonly accountClient: BrokerAccountClient;
   readonly store: BreakableStore;
   readonly failures: string[] = [];
-  /** What the budget was told: messages, bytes. */
+  /** The messages and bytes reported to the budget. */
   readonly usage: { messages: number; bytes: number } = { messages: 0, bytes: 0 };
   /** Answers every publish, when set. */
   overBudget: ApiError | null = null;
@@ -271,7 +271,7 @@ export class StreamRig {
     return heard;
   }
 
-  /** Publishes what came with one chunk of a client; each answer goes to an inbox of its own, "" wants none. */
+  /** Publishes messages as one chunk from a client. Each reply goes to a separate inbox, and "" requests no reply. */
   askTogether(publishes: readonly TogetherPublished[]): void {
     for (const { subject, body, headers = {}, reply } of publishes) {
       const entries = Object.entries(headers);

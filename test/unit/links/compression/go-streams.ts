@@ -1,4 +1,4 @@
-// Streams as the Go library for S2 writes them, in each of its modes: what servers of the reference send on their links.
+// Contains streams written by the Go S2 library in each of its modes, as nats-server sends them on its links.
 
 export interface GoStream {
   readonly name: string;
@@ -19,7 +19,7 @@ export const mixed: string = Array.from({ length: 400 }, (_, index) =>
   String.fromCharCode(32 + (((index * index * 31) >> 3) % 90)),
 ).join("");
 
-/** Of "lines, fast" and "mixed, uncompressed" every flush is a stream of its own. */
+/** In "lines, fast" and "mixed, uncompressed", every flush is a separate stream. */
 export const goStreams: readonly GoStream[] = [
   {
     name: "lines, fast",

@@ -1,4 +1,4 @@
-// A server with gateways among played servers of other clusters: who is let in, who is dialled, and what passes.
+// Tests gateways against fake servers of other clusters: which are accepted, which are dialled, and which messages cross.
 
 import { describe, expect, test } from "bun:test";
 import {

@@ -1,4 +1,4 @@
-// A server among played leaf nodes and hubs: who comes in, who is left, and when it comes back.
+// Tests a server against fake leaf nodes and hubs: accepting, disconnecting and reconnecting.
 
 import { describe, expect, test } from "bun:test";
 import { emptyAccount } from "../../../../src/config/options/options.ts";

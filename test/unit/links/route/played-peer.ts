@@ -1,5 +1,4 @@
-// Another server of the cluster, played: it sends the lines it is told to, and keeps what comes back. It answers PING by
-// itself.
+// Implements a fake cluster peer that sends scripted lines and records what it receives. It responds to PING automatically.
 
 import {
   emptyLinkConnect,
@@ -107,7 +106,7 @@ export class PlayedPeer implements SocketHandlers {
       .map((line) => line.replace(/^(INFO|CONNECT) .*$/, "$1"));
   }
 
-  /** The last INFO it was told. */
+  /** The last INFO that it received. */
   info(): Record<string, unknown> {
     const found = [...this.#text.matchAll(/^INFO (.*)\r$/gm)].at(-1)?.[1] ?? "{}";
     return JSON.parse(found) as Record<string, unknown>;

@@ -1,4 +1,4 @@
-// A server of a cluster among played ones: who is let in, who is told of whom, what is wanted where.
+// Tests routes against fake peers: which are accepted, how peers are advertised, and how interest propagates.
 
 import { describe, expect, test } from "bun:test";
 import { defaultOptions, emptyAccount } from "../../../../src/config/options/options.ts";

@@ -359,7 +359,7 @@ describe("a backup of the first version", () => {
     const long = "c".repeat(120);
     const described = (name: string): string =>
       `{"Created":"2026-11-23T03:26:01Z","Name":"${name}","durable_name":"${name}","ack_policy":"explicit"}`;
-    // As the reference wrote it: ten messages wait, the floor is 4.
+    // Written by nats-server: ten messages are pending, and the ack floor is 4.
     const waiting =
       "160200040f140a94c99db00d0404040807040b0a040101040303040505040706040908040a090402020400";
     const restored = new Restored();
@@ -421,7 +421,7 @@ describe("a backup of the first version", () => {
   });
 
   test("with a single changed bit in a block is refused", () => {
-    // No checksum of the reference looks at the lengths of subject and headers.
+    // The checksums of nats-server do not cover the lengths of the subject and headers.
     const unchecked = new Set<number>();
     const view = new DataView(first.buffer);
     for (let at = 0; at < first.length; at += view.getUint32(at, true) % 0x8000_0000) {

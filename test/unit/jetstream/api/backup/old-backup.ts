@@ -1,4 +1,4 @@
-// Makes backups of the first version as the reference made them: message blocks with their checksums, in a tar.
+// Builds version 1 backups as nats-server did: a tar archive of message blocks with their checksums.
 
 import { HighwayHash } from "../../../../../src/jetstream/api/backup/highway-hash.ts";
 import { S2StreamWriter } from "../../../../../src/storage/block/s2-stream.ts";

@@ -105,7 +105,7 @@ class World {
     this.#again = this.rig.listen("again.>");
   }
 
-  /** What anybody can see of it. */
+  /** All of its observable state. */
   get told(): unknown {
     const { rig } = this;
     const { stream, usage } = rig;
