@@ -416,7 +416,6 @@ function alone(requests: readonly ApiRequest[]): readonly ApiRequest[] {
   return requests.flatMap((request): readonly ApiRequest[] => [request, ["STREAM.DELETE.S", ""]]);
 }
 
-/** The groups run in order, and later ones use what earlier ones create. */
 /** Behaviour that nats-server corrected during 2.14 and 2.15. */
 const corrected: readonly ApiRequest[] = [
   stream("FIX", '"subjects":["fix.*"],"allow_msg_counter":true,"allow_msg_schedules":true'),
@@ -452,6 +451,7 @@ function ofFix(name: string, filter: string, more: string): string {
   return `{"stream_name":"FIX","config":{${config}}}`;
 }
 
+/** The groups run in order, and later ones use what earlier ones create. */
 export const requestGroups: Readonly<Record<string, readonly ApiRequest[]>> = {
   "the account, and what is no request": accountAndJson,
   "streams that cannot be": alone(badStreams),

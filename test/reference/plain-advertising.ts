@@ -1,4 +1,4 @@
-// Links hear who listens here: what changed, and what stood there when they came.
+// Advertises subscription interest to links: the existing interest when a link connects, and changes afterwards.
 
 import { assert } from "../../src/base/assert.ts";
 import { type AccountIndex, interestSource, type SlotIndex } from "../../src/wasm/fabric.ts";
@@ -9,7 +9,9 @@ import type { PlainSlot, PlainState } from "./plain-state.ts";
 
 const { local, route, gateway, leaf, hub, serviceImport, leafOnly } = interestSource;
 
-/** Whose interest each kind hears of; a route that takes origins hears of leaf nodes apart. */
+/**
+ * The sources of interest advertised to each kind of link. A route that accepts origins receives leaf node interest separately.
+ */
 const hears = {
   [linkKind.route]: [local, leaf],
   [linkKind.gateway]: [local, leaf, route, hub],
@@ -17,10 +19,10 @@ const hears = {
   [linkKind.hub]: [local, leaf, serviceImport, leafOnly],
 } as const;
 
-/** No permission keeps these from leaf nodes. */
+/** These subjects are allowed on leaf node links regardless of permissions. */
 const exempt = /^(?:\$LDS\.|_GR_\.|_R_\..)/s;
 
-/** FNV-1a of the name, as servers agree on it. */
+/** Computes the FNV-1a hash of the name, which all servers must compute identically. */
 function hashOf(name: string): number {
   let hash = 0x811c9dc5;
   for (const byte of Buffer.from(name, "latin1")) {
@@ -34,14 +36,14 @@ interface ToldLink {
   readonly link: LinkOptions;
   readonly share: AccountShare;
   hasMore: boolean;
-  /** Gateways hear of each account before its interest. */
+  /** The accounts already announced. A gateway must learn of each account before its interest. */
   readonly introduced: Set<AccountIndex>;
 }
 
 export class PlainTelling {
   readonly #state: PlainState;
   readonly #told: Map<SlotIndex, ToldLink> = new Map();
-  /** Null: there are no gateways. */
+  /** Null if there are no gateways. */
   introduction: string | null = null;
 
   constructor(state: PlainState) {
@@ -75,7 +77,7 @@ export class PlainTelling {
       : slot.options.account === account;
   }
 
-  /** Whether the link may hear of it: nothing goes back to where it came from. */
+  /** Whether the subscription may be advertised on the link. Interest is never sent back to its source. */
   #isFor({ slot, link }: ToldLink, one: PlainSubscription): boolean {
     const behind = one.link?.cluster ?? "";
     const near =
@@ -115,7 +117,7 @@ export class PlainTelling {
     }
     const all = this.#weightFor(told, account, subject, queue);
     const isWeighed = queue !== "" && link.kind !== linkKind.gateway;
-    // While others want it, one more or less is no news.
+    // Plain interest is only advertised for the first subscriber and the last.
     if (isWeighed ? all + before > 0 : (before === 0) === all > 0) {
       this.#write(told, account, { subject, queue, weight: all, origin: "" });
     }
@@ -183,7 +185,7 @@ export class PlainTelling {
     for (const one of this.#state.interest.ofAccount(account)) {
       if (this.#isFor(told, one)) {
         const origin = isApart ? one.origin : "";
-        // The cluster's present weight is said for each of its members.
+        // The cluster's current weight is sent once for each of its members.
         const key = [one.subject, one.queue, origin, origin === "" ? "" : one.ref];
         lines.set(JSON.stringify(key), one);
       }
@@ -198,7 +200,7 @@ export class PlainTelling {
     }
   }
 
-  /** All gateways that do not know it yet hear of it at once. */
+  /** Announces the account to all gateways that do not know it yet. */
   #introduce(account: AccountIndex): void {
     const { name } = this.#state.account(account);
     for (const { slot, link, introduced } of this.#told.values()) {
@@ -264,7 +266,7 @@ export function isOfLeaf({ kind }: LinkOptions): boolean {
   return kind === linkKind.leaf || kind === linkKind.hub;
 }
 
-/** What may come from the other side is what it may be asked for. */
+/** Whether interest in the subject may be advertised, which is the case if the peer may publish to it. */
 export function mayAsk(
   state: PlainState,
   slot: PlainSlot,

@@ -1,5 +1,5 @@
-// One message to everybody who wants it: matching, queue groups, frames, rows, and the 503 when nobody does.
-// It knows no parsing and asks no publish permissions.
+// Delivers one message to all its subscribers: matching, queue groups, frames, rows, and the 503 status if there are none. It
+// does no parsing and checks no publish permissions.
 
 import type { SlotIndex } from "../../src/wasm/fabric.ts";
 import { type PlainSubscription, primaryOf, shownSubject } from "./plain-interest.ts";
@@ -13,13 +13,13 @@ import {
 import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 import { matches } from "./plain-subject.ts";
 
-/** The slots that took the message and now hold more than the stall limit, in the order of delivery. */
+/** The result of a delivery. `full` lists the receiving slots that are now above the stall limit, in delivery order. */
 export interface Delivery {
   readonly receivers: number;
   readonly full: readonly SlotIndex[];
 }
 
-/** Plain subscriptions first, oldest first; then one member of each queue group, oldest group first. */
+/** Delivers to plain subscriptions first, oldest first, and then to one member of each queue group, oldest group first. */
 export function deliver(state: PlainState, given: Message, source: Source = fromHere): Delivery {
   const full: SlotIndex[] = [];
   let message = given;
@@ -41,7 +41,7 @@ export function deliver(state: PlainState, given: Message, source: Source = from
       )
     : deliverHere(state, message, matched, full);
   const receivers = delivered + (from.skipsHub === true ? 1 : 0);
-  // The publisher may be gone when rows that it caused are still being routed.
+  // The publisher may have disconnected while rows that it caused are still being routed.
   const publisher = state.slots.get(message.origin);
   if (receivers === 0 && message.reply !== "" && publisher !== undefined) {
     writeNoResponders(state, publisher, message.reply, message.subject);
@@ -76,14 +76,14 @@ function deliverHere(
   return receivers;
 }
 
-/** False when this subscription does not take the message. */
+/** Returns false if this subscription does not accept the message. */
 function offer(
   state: PlainState,
   message: Message,
   subscription: PlainSubscription,
   full: SlotIndex[],
 ): boolean {
-  // A limit reached by this very message through another shadow of the same subscription.
+  // This message may already have reached the subscription's limit through another of its shadows.
   if (subscription.isRemoved || (message.skipsShadows === true && subscription.primary !== null)) {
     return false;
   }
@@ -156,7 +156,7 @@ function rememberReply(state: PlainState, slot: PlainSlot, reply: string): void 
   }
 }
 
-/** Only to a slot that asked for it and has a plain subscription of its own that the reply matches. */
+/** Writes the 503 status, if the slot requested it and has a plain subscription that matches the reply subject. */
 export function writeNoResponders(
   state: PlainState,
   slot: PlainSlot,

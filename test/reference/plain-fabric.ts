@@ -1,5 +1,5 @@
-// The plain twin of the fast path: the same interface as the WASM fabric, written to be obviously right and slow.
-// Where a caller breaks the interface's rules it throws, so that unit tests on it find the fault.
+// Implements the twin: the interface of the WASM fabric in slow, obviously correct TypeScript. It throws if a caller breaks the
+// rules of the interface, so that unit tests find the mistake.
 
 import type { Answers } from "../../src/base/answers.ts";
 import { assert } from "../../src/base/assert.ts";
@@ -53,14 +53,14 @@ export class PlainFabric implements Fabric {
   readonly #state: PlainState;
   readonly #ingress: PlainIngress;
   readonly links: PlainLinks;
-  /** The slot whose window is not finished: nobody else may ingest until it is done or held. */
+  /** The slot whose input window is unfinished. No other slot may ingest until it is done or held. */
   #active: SlotIndex = noSlot;
   readonly #held = new Set<SlotIndex>();
   #stalledBy: SlotIndex = noSlot;
   readonly #answers: Map<Answers, AccountIndex> = new Map();
-  /** The first receiver too full for a message from inside. */
+  /** The first receiver that was too full for a message from the server itself. */
   #internalStall: SlotIndex = noSlot;
-  /** Numbers are never given twice, so that a stale one is found out. */
+  /** Indexes are never reused, so that stale ones are detected. */
   #lastAccount = 0;
   #lastSlot = 0;
   #lastPermissions = 0;
@@ -366,7 +366,7 @@ export class PlainFabric implements Fabric {
     return { subscriptions: count, inserts, removes, matches, ...withoutCache };
   }
 
-  // --- messages from inside
+  // --- messages from the server itself
 
   publish(options: PublishOptions): number {
     const { account, subject, reply, headers, body } = options;
@@ -461,7 +461,7 @@ export class PlainFabric implements Fabric {
     return this.#state.slot(slot).outbox.pending;
   }
 
-  /** Its memory is the collector's business. */
+  /** The twin leaves the management of outbox memory to the garbage collector. */
   readonly outboxMemory: OutboxMemory = {
     blockBytes: 0,
     takenBytes: () => 0,

@@ -1,4 +1,5 @@
-// Answers across gateways: replies that carry where they go back to, and what is remembered of them.
+// Routes responses across gateways. It wraps reply subjects in a prefix that names their origin, and remembers the wrapped
+// subjects that it receives.
 
 import type { AccountIndex, SlotIndex } from "../../src/wasm/fabric.ts";
 import { linkKind } from "../../src/wasm/links.ts";
@@ -16,7 +17,7 @@ interface Remembered {
 }
 
 export class PlainGatewayReplies {
-  /** This server's cluster and own hash; null: there are no gateways. */
+  /** The hashes of this server's cluster and of the server itself, or null if there are no gateways. */
   name: readonly [cluster: string, server: string] | null = null;
   advertiseReply: (account: AccountIndex, reply: string, weight: number) => void = () => undefined;
   readonly #state: PlainState;
@@ -39,7 +40,7 @@ export class PlainGatewayReplies {
       : { cluster, server, bare };
   }
 
-  /** What replies of a message from here begin with on gateways: "" when who listens there did so for a while. */
+  /** Returns the prefix for a local message's reply subject on gateways, or "" if no subscription to it is recent. */
   wrapFor(account: AccountIndex, reply: string): string {
     if (this.name === null || reply === "") {
       return "";
@@ -113,7 +114,7 @@ export class PlainGatewayReplies {
     return isUsable ? back : null;
   }
 
-  /** The wrapped subject of an answer that is awaited behind a gateway, and the way there. */
+  /** For a response that is awaited across a gateway, returns its wrapped subject and the link to send it on. */
   answer(
     account: AccountIndex,
     subject: string,
@@ -154,7 +155,7 @@ export class PlainGatewayReplies {
     }
   }
 
-  /** The newest link of that kind to whom this hash belongs. */
+  /** Returns the newest link of this kind whose peer has this hash. */
   peer(hash: string, kind: number, account: AccountIndex): PlainSlot | null {
     const found = [...this.#state.slots.values()].filter(
       ({ link, options }) =>

@@ -1,4 +1,5 @@
-// Messages from links and to them: who may get what came from whom, one member of each queue group, one line a link.
+// Handles messages to and from links. It decides which links may receive a message from each source, picks one member of each
+// queue group, and writes one line per link.
 
 import { assert } from "../../src/base/assert.ts";
 import { interestSource, noSlot, type SlotIndex } from "../../src/wasm/fabric.ts";
@@ -31,7 +32,7 @@ import type { Message, PlainSlot, PlainState } from "./plain-state.ts";
 type Kind = 0 | LinkOptions["kind"];
 const { route, gateway, leaf, hub } = linkKind;
 
-/** From a kind to those that may get it. */
+/** For each kind of source, the kinds of link that may receive its messages. */
 const hops: Readonly<Record<Kind, readonly Kind[]>> = {
   0: [route, gateway, leaf, hub],
   [route]: [leaf],
@@ -43,15 +44,15 @@ const hops: Readonly<Record<Kind, readonly Kind[]>> = {
 /** Where a message came from. */
 export interface Source {
   readonly kind: Kind;
-  /** The cluster of the leaf node it first came from, or "". */
+  /** The cluster of the leaf node where the message originated, or "". */
   readonly cluster: string;
-  /** Null: all groups, as it came from here. */
+  /** The queue groups to deliver to. Null means all groups, as for a local message. */
   readonly queues: readonly string[] | null;
   /** The hub that it came from, if an import or a mapping of this server changed it. */
   readonly changedFrom?: LinkOptions;
   /** That hub's account. */
   readonly hubAccount?: LinkMessage["account"];
-  /** A mapping did, so its reply was already examined as that of a link's message. */
+  /** Set if a mapping changed it, in which case its reply subject was already checked as that of a link's message. */
   readonly isMapped?: boolean;
   /** Another server of the cluster sends it to the hub. */
   readonly skipsHub?: boolean;
@@ -107,7 +108,7 @@ export class LinkDelivery {
     return { ...this.#message, subject: shownSubject(one, this.#message.subject) };
   }
 
-  /** Gives how many receivers and links got it. */
+  /** Returns the number of receivers and links that got the message. */
   deliver(matched: readonly PlainSubscription[], full: SlotIndex[]): number {
     if (this.#message.reply !== "" && matched.some(({ link }) => link !== undefined)) {
       this.#state.interest.feed.tellLinks();
@@ -214,7 +215,7 @@ export class LinkDelivery {
     );
   }
 
-  /** 0 is never. */
+  /** The priority of a queue member: lower numbers are tried first, and 0 means that it is never chosen. */
   #choiceOf(one: PlainSubscription): number {
     if (one.link === undefined) {
       return 1;
@@ -235,7 +236,7 @@ export class LinkDelivery {
     return kind === route && one.link.cluster === "" ? 1 : 2;
   }
 
-  /** Of several clusters the nearest gets it. */
+  /** Delivers across a gateway, to the cluster with the lowest round-trip time. */
   #deliverFar(members: readonly PlainSubscription[]): boolean {
     const distanceOf = ({ slot }: PlainSubscription): number => this.#state.slot(slot).distance;
     const [nearest] = members
@@ -245,7 +246,7 @@ export class LinkDelivery {
   }
 
   #deliverTo(members: readonly PlainSubscription[], choice: number): boolean {
-    // Each as often as it has members there.
+    // Each candidate is weighted by its number of remote members.
     const candidates = members.filter((one) => this.#choiceOf(one) === choice);
     const total = candidates.reduce((sum, one) => sum + (one.link?.weight ?? 1), 0);
     const isImportGroup = members[0]?.queue.startsWith(importGroupPrefix) === true;
@@ -260,7 +261,7 @@ export class LinkDelivery {
     );
   }
 
-  /** What the link is sent as headers; null when the message is not for it. */
+  /** Returns the headers to send on the link, or null if the message must not be sent to it. */
   #headersFor({ link }: PlainSlot): string | null {
     const { followed } = this.#state;
     if (followed === null) {
@@ -272,7 +273,7 @@ export class LinkDelivery {
       : this.#renamed(link, `${followed.headers}${followed.hops}\r\n\r\n`);
   }
 
-  /** Our hub hears who asks by the name that the account has there. */
+  /** On a link to the hub, rewrites the requester's account to the name that it has on the hub. */
   #renamed(link: LinkOptions | null, headers: string): string {
     return link?.kind !== hub || this.#message.reply === ""
       ? headers
@@ -308,7 +309,7 @@ export class LinkDelivery {
     return sent;
   }
 
-  /** Whatever else there is: this one slot is sent it. */
+  /** Sends the message to this slot, regardless of interest. */
   sendTo(slot: PlainSlot): void {
     const headers = this.#headersFor(slot);
     if (headers !== null && !this.#state.refusesFrames(slot)) {
@@ -385,7 +386,7 @@ function sendWrapped(
   new LinkDelivery(state, { ...message, subject }, from, nobody).sendTo(to);
 }
 
-/** Whether a gateway waits for this answer: it goes there, and nowhere else. */
+/** Sends a response that is awaited across a gateway there, and returns whether it did. It is then delivered nowhere else. */
 export function answersByGateway(state: PlainState, message: Message): boolean {
   const answer = state.gatewayReplies.answer(message.account, message.subject);
   if (answer !== null) {
@@ -409,7 +410,7 @@ export function returnsToHub(state: PlainState, message: Message): boolean {
   return isSent;
 }
 
-/** An answer on its way back; null when it was passed on, else its bare subject. */
+/** Handles a response with a wrapped subject. Returns null if it was forwarded, and otherwise the unwrapped subject. */
 function takeWrapped(
   state: PlainState,
   slot: PlainSlot,
@@ -439,7 +440,7 @@ function takeWrapped(
   return next === null ? bare : passTo(next);
 }
 
-/** What stands behind the `@` of an acknowledgement subject is what clients are shown. */
+/** Splits an acknowledgement subject at `@`. The part after it is the subject that clients see. */
 function splitReply(reply: string): Pick<Message, "reply" | "shown"> {
   const found = /^(\$JS\.ACK\.(?:[^.]*\.){6}.*?)@(.+)$/s.exec(reply);
   return found === null ? { reply } : { reply: found[1] ?? "", shown: found[2] ?? "" };
@@ -588,7 +589,9 @@ export class PlainLinks implements Links {
   }
 }
 
-/** Counts a message of a link in; gives what is delivered, and where it came from. Null: it was passed on, or dropped. */
+/**
+ * Counts a message from a link, and returns the message to deliver and its source. Returns null if it was forwarded or dropped.
+ */
 export function arrived(
   state: PlainState,
   slot: PlainSlot,
