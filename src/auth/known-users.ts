@@ -24,7 +24,7 @@ export class KnownUsers {
     return list;
   }
 
-  /** Null if the leafnodes block has no users of its own. */
+  /** Null if the leafnodes block defines no users. */
   ofLeafnodes(options: Options): UserList | null {
     return listLeafnodeUsers(options, this.#passwords);
   }

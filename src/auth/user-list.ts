@@ -39,7 +39,7 @@ const defaultResponses = { max: 1, millis: 2 * 60 * 1000 };
 export function listUsers(options: Options, passwords: Passwords): Gradual<UserList> {
   const { users, defaultPermissions } = options.authorization;
   const groups = [...options.accounts, { name: globalAccount, users, defaultPermissions }];
-  // Leaf nodes log in as these users only if the leafnodes block has none of its own.
+  // Leaf nodes log in as these users only if the leafnodes block defines none.
   const types = certificateTypes.filter(
     (type) =>
       mapsCertificates(options, type) && !(isLeafnode(type) && options.leafnodes?.authorization),

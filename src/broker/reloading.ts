@@ -9,7 +9,10 @@ import { violation } from "../protocol/violation.ts";
 import type { Broker } from "./broker.ts";
 import type { OpenConnection } from "./connection/connection-registry.ts";
 
-/** `former` accepted the open connections; the broker already has the new authenticator. */
+/**
+ * Checks the open connections again after credentials or accounts have changed. `former` is the authenticator that accepted
+ * them; the broker already has the new one.
+ */
 export function renewTenancy(
   broker: Broker,
   former: Authenticator,

@@ -1,4 +1,4 @@
-// Upgrades a plaintext connection of Bun's to TLS. Bun is told to complete the handshake whatever certificate the peer
+// Upgrades a plaintext Bun socket to TLS. Bun is configured to complete the handshake whatever certificate the peer
 // presents; `verifyPeer` then decides, before any application data is read or written.
 
 import type { X509Certificate } from "node:crypto";

@@ -12,7 +12,7 @@ const requiredLevel = "_nats.req.level";
 const serverVersion = "_nats.ver";
 const serverLevel = "_nats.level";
 
-/** Report how many dead letters are not stored yet, and why. These keys appear in replies only while that lasts. */
+/** These keys report how many dead letters are waiting to be stored, and why. Replies have them only while any are waiting. */
 const lettersWaiting = "midge.dead_letter.waiting";
 const lettersProblem = "midge.dead_letter.problem";
 const levelOf = { v2_11: 1, v2_12: 2, v2_14: 4 } as const;

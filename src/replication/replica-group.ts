@@ -363,7 +363,7 @@ export class ReplicaGroup {
     }
   }
 
-  /** Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, one after the other. */
+  /** Reports that a member is reachable. That may complete a quorum, so the voters campaign soon, at staggered times. */
   connected(id: MemberId): void {
     this.withNode((node) => node.onPeerActive(id));
     this.#turnTicks = 1 + Math.max(this.members.voters.indexOf(this.id), 0) * turnTicks;

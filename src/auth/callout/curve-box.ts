@@ -23,8 +23,8 @@ export class CurveBox {
   }
 
   /**
-   * The public xkey. It is derived on first use, because that costs as much as thousands of messages and most servers never need
-   * it.
+   * The public xkey. It is derived on first use, because that takes as much CPU time as routing thousands of messages and most
+   * servers never need it.
    */
   get publicKey(): string {
     this.#publicKey ||= encodePublicNkey("curve", this.#boxes.x25519PublicKey(this.#secret));

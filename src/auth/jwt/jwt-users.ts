@@ -103,7 +103,7 @@ export class JwtUsers {
     const { subject, grants } = user.value;
     const prove = (validated: JwtAuthResult, isBearer: boolean): JwtAuthResult => {
       if (!validated.ok) {
-        // A new login gets the generic error. Only established connections are told that the user was revoked.
+        // A new login gets the generic error. Only established connections get the error that says the user was revoked.
         return denied(validated.refusal.detail);
       }
       const { crypto } = this.#deps;

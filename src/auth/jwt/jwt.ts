@@ -134,7 +134,7 @@ function algorithmOf(header: JsonObject): Result<string, string> {
     : refused("unexpected algorithm");
 }
 
-/** Generic JWTs have no version of their own, so they take the version implied by the header. */
+/** Generic JWTs have no version field, so they take the version implied by the header. */
 function readClaims(object: JsonObject, headerVersion: number): Result<Jwt, string> {
   const fields = new Fields(object);
   const nats = fields.object("nats") ?? {};

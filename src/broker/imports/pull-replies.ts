@@ -1,6 +1,6 @@
 // Gives JetStream pull requests that cross a service import a reply subscription that ends with the requester's interest.
 // Other responses share one permanent `_R_` subscription per account. A consumer would take that for a live client and
-// deliver messages that nobody receives, on this server or any other.
+// deliver messages that no client receives, on this server or any other.
 
 import type { Fabric, SubscriptionRef } from "../../wasm/fabric.ts";
 import type { ReplyForwarder } from "./service-import-forwarder.ts";

@@ -473,7 +473,7 @@ export class ReplyForwarder implements Subscriber {
     return { account, from, to: to ?? nowhere, allowsTrace: false, answersTo: () => nowhere };
   }
 
-  /** A response may have a reply subject of its own, which then gets an `_R_` subject in the original requester's account. */
+  /** A response may itself have a reply subject, which then gets an `_R_` subject in the original requester's account. */
   #hopBack(message: PassingMessage, answered: PendingResponse, origin: SlotIndex): HopStart {
     const { rows } = this.#shared.fabric;
     const row = message.row;

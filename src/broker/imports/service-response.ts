@@ -70,7 +70,7 @@ export class PendingResponse {
   /** Whether an empty message ends the response. */
   endsByEmpty = true;
   measurement: Measurement | null = null;
-  /** For a pull request: the prefix of its `_R_` subject, which has a subscription of its own. */
+  /** For a pull request: the prefix of its `_R_` subject, which has a dedicated subscription. */
   pullPrefix: string | null = null;
   usedAtMillis: number;
   isLive = true;

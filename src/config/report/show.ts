@@ -129,7 +129,7 @@ function formatRow(
   return [{ key, value: String(value ?? ""), from: `${from}${over}` }];
 }
 
-/** Yields the given flags that have no row of their own. */
+/** Yields the given flags that have no row in the report. */
 function* formatFlags(flags: Flags): Iterable<ShownValue> {
   const shown = new Set<string>([
     ...rows.flatMap(({ flag }) => flag ?? []),

@@ -18,7 +18,7 @@ import { decodePermissions, subjectError } from "./permissions.ts";
 
 type Reading = ClusterOptions & {
   readonly name: string | null;
-  /** The permissions from the authorization block. They apply only if the cluster block has none of its own. */
+  /** The permissions from the authorization block. They apply only if the cluster block defines none. */
   readonly loginPermissions: ClusterOptions["permissions"];
 };
 

@@ -123,7 +123,7 @@ function decodeConnectionTypes(
   return connectionTypes.filter((type) => types.includes(type));
 }
 
-/** Applies the default permissions to the users that have none of their own. */
+/** Applies the default permissions to the users that define none. */
 export function withDefaults(
   users: readonly UserOptions[],
   permissions: PermissionOptions | null,

@@ -68,7 +68,7 @@ export class Cursor {
     return this.#text.slice(start, this.#at);
   }
 
-  /** Skips the match of a sticky pattern. A regular expression is fast at once, whereas a loop must first be JIT-compiled. */
+  /** Skips the match of a sticky pattern. A regular expression is fast from its first use; a loop is slow until JIT-compiled. */
   skip(pattern: RegExp): void {
     pattern.lastIndex = this.#at;
     if (pattern.test(this.#text)) {

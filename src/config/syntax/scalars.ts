@@ -89,7 +89,7 @@ function escaped(cursor: Cursor, first: string): string {
   return parts.text();
 }
 
-/** Reads a block string, which ends at a closing parenthesis on a line of its own. */
+/** Reads a block string, which ends at a closing parenthesis on a line by itself. */
 function blockString(cursor: Cursor): Token {
   cursor.take();
   const start = cursor.mark();

@@ -87,7 +87,7 @@ export class SessionClient {
         close: () => this.#closed(),
       }),
       address,
-      // `maxPending` already bounds the buffered data, so the pipe needs no limit of its own.
+      // `maxPending` already bounds the buffered data, so the pipe needs no separate limit.
       capacity: Number.POSITIVE_INFINITY,
     });
   }

@@ -110,7 +110,7 @@ export class SessionPages implements Disposable {
     if (error !== null || !word.test(inboxPrefix)) {
       return refusal(forbidden, error ?? "invalid inbox prefix");
     }
-    // Only the server can tell whether the fields prove anything, so it is told whether it may accept an anonymous login.
+    // Only the authenticator knows whether these credentials include a secret, so `requiresSecret` leaves that check to it.
     const anonymousError = policy.isPortGuarded ? null : openRefusal(request, policy.clientHost);
     const requiresSecret = anonymousError !== null;
     const found = await this.#sessions.finish({

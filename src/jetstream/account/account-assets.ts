@@ -1,5 +1,5 @@
 // Holds one account's JetStream on this server: its limits, its usage and its streams. On a standalone server it also validates
-// and carries out stream requests, one after the other for each name; in a cluster the meta leader does that.
+// and carries out stream requests, serially for each stream name; in a cluster the meta leader does that.
 
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { messageOf } from "../../base/server-error.ts";

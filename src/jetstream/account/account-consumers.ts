@@ -50,7 +50,7 @@ export interface ConsumersDeps {
   readonly stream: StreamAccess;
   readonly advisories: Advisories;
   readonly resources: AccountResources;
-  /** Set for a replicated stream. Its Raft log then stores the consumers, which have no files of their own. */
+  /** Set for a replicated stream. Its Raft log then stores the consumers, which have no separate files. */
   readonly log?: ConsumerLog;
 }
 

@@ -32,7 +32,7 @@ export interface AnswerForm {
   readonly type: string;
   /** Fields that error replies carry too, because they are never omitted. */
   readonly always?: Readonly<Record<string, unknown>>;
-  /** The request publishes its own advisories, which name the client. */
+  /** True if executing the request publishes advisories that name the client, so the client's details must be collected. */
   readonly isAnnounced?: boolean;
 }
 
@@ -47,11 +47,14 @@ export class ApiCall {
   readonly #form: AnswerForm;
   readonly #operation: ApiOperation;
   readonly #onResult: (result: ExecutionResult) => void;
-  /** The subject on which watchers are shown the reply; "" when there are none. */
+  /** The system account subject that gets a copy of the reply (see api-watch.ts); "" if no tool is watching the API. */
   readonly #shownReply: string = "";
   onAnswered: () => void = () => undefined;
   #isAnswered = false;
-  /** See `StreamChange.isObserved`. The meta leader sends any refusal. */
+  /**
+   * True if a meta leader of the previous release makes the change, and this server only reports the result. That leader sends
+   * any error reply, so `refuse` sends none.
+   */
   isObserved = false;
 
   constructor(
@@ -154,7 +157,7 @@ export class ApiCall {
     return stream;
   }
 
-  /** The requesting client; null if nothing needed that information when the request was accepted. */
+  /** The requesting client; null if its details were not collected, because no advisory, watcher or other server needed them. */
   get client(): ClientInfo | null {
     const { client } = this.#operation;
     return client && { ...client, alts: undefined };

@@ -307,7 +307,7 @@ export class ApiRouter {
     );
   }
 
-  /** Fetches the account if necessary. The system account stands in for one that does not exist. */
+  /** Fetches the account if necessary. If the account does not exist, the system account is used instead. */
   #withAccount(name: string, use: (account: ApiAccount) => void, onClosed?: () => void): void {
     const { fetchAccount, requestQueueLimit, systemClient } = this.#context;
     const proceed = (): void => {

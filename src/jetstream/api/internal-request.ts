@@ -1,4 +1,5 @@
-// Sends the API requests that a clustered server makes on behalf of an account. Leaders of any release reply to them.
+// Sends the API requests that a clustered server makes on behalf of an account. They are ordinary API requests, so a
+// leader that runs an earlier release also replies to them.
 
 import { Fields, isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { goJson } from "../../base/go-json.ts";

@@ -1,6 +1,6 @@
 // Implements the stream catalog of a cluster, which is kept in the meta group's log. The meta leader validates a change against
 // the applied state and its own proposals in flight, proposes it, and after the commit asks the stream's leader for the info to
-// reply with. Changes to one stream run one after the other.
+// reply with. Changes to one stream run serially.
 
 import { readableText } from "../../base/byte-text.ts";
 import { goJson, omitEmpty } from "../../base/go-json.ts";

@@ -1,6 +1,6 @@
 // Gets each request executed by exactly one server of the cluster. The server that accepted a request owns it until it has a
 // result: it offers the request to one server at a time, and to another one only after that server has declined it. A server that
-// declines keeps nothing, so no request can run twice, or long after its client was told that it failed.
+// declines keeps nothing, so no request can run twice, or long after its client has received an error.
 
 import { isJsonObject, type JsonObject, parseJsonObject } from "../../base/decode.ts";
 import { isClientInfo } from "../../broker/imports/request-info.ts";

@@ -496,7 +496,7 @@ export class LocalReplicas implements ReplicaHost {
     }
   }
 
-  /** The second half of a demotion, which also runs after a crash: the consumers get files of their own. */
+  /** The second half of a demotion, which also runs after a crash: each consumer gets its own state files. */
   async #openDemoted(replica: Replica, { description }: MetaStream): Promise<void> {
     const { id, place } = replica;
     const {

@@ -1,7 +1,7 @@
 // Publishes the messages that a consumer gives up on to its dead letter subject, and acknowledges each once its dead letter is
-// durable. Until then the ledger lists the message as exceeded, so after a crash or a leader change it is sent again with the
-// same message ID and stored only once. A message that expires before its first delivery stays in the stream until its dead
-// letter is stored.
+// durable. Until then the consumer's delivery state lists the message in `ledger.exceeded`, so after a crash or a leader change
+// it is sent again with the same message ID and stored only once. A message that expires before its first delivery stays in the
+// stream until its dead letter is stored.
 
 import { readableText } from "../../base/byte-text.ts";
 import { bigNanosPerMicro, microsPerMilli } from "../../base/time-units.ts";
@@ -25,7 +25,10 @@ import { StoredLetters } from "./stored-letters.ts";
 const maxInFlight = 64;
 /** The timeout for a publish acknowledgement. */
 const answerWithinMillis = 5000;
-/** When #released grows beyond this, removed messages are pruned from it. A stream holds no more messages than this at a time. */
+/**
+ * When #released grows beyond this, removed messages are pruned from it. A stream keeps at most this many expired messages
+ * waiting for their dead letters (`maxHeld` in held-messages.ts).
+ */
 const maxRemembered = 1000;
 /** The interval at which a persistent failure is logged. */
 const logIntervalMillis = 60_000;
@@ -122,7 +125,8 @@ export class DeadLetters implements RemovalGuard {
     if (ledger.exceeded.has(sequence)) {
       return !this.#isEnded(sequence);
     }
-    // Up to `resume`, a `last_per_subject` consumer skips most messages, so they get no dead letter.
+    // Up to the sequence `resume`, a `last_per_subject` consumer delivers only the last message of each subject. Messages in
+    // that range get no dead letter if they expire undelivered.
     const isPassed = sequence < cursor.next || sequence <= cursor.resume;
     if (isPassed || this.#released.has(sequence)) {
       return false;

@@ -142,7 +142,7 @@ export class LogCommitter implements Committer {
     }
   }
 
-  /** This server no longer leads the stream. Uncommitted entries may be lost, so no client is told that they succeeded. */
+  /** This server no longer leads the stream. Uncommitted entries may be lost, so they are not acknowledged to clients. */
   abandon(): void {
     const awaiting = this.#awaitingApply;
     this.#proposals = [];

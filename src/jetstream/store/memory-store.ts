@@ -20,7 +20,7 @@ import type { SubjectFilter } from "./subject-filter.ts";
 
 export interface MemoryStoreOptions {
   readonly firstSequence: number;
-  /** How message sizes are accounted. A memory store can stand in for a file store. */
+  /** How message sizes are accounted. A memory store can be used in place of a file store. */
   readonly cost: "file" | "memory";
   /** The fastest byte copy that the runtime offers. */
   readonly copyBytes?: CopyBytes;

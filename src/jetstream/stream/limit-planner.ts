@@ -58,7 +58,7 @@ export class LimitPlanner {
       return;
     }
     this.#failedReads = this.#store.failedReads;
-    // While a backlog is being removed, a publish only makes room for itself and one more.
+    // While a backlog is being removed in steps, a publish evicts at most one message more than it adds.
     const extra = this.#isBehind ? 1 : Number.POSITIVE_INFINITY;
     if (this.#config.maxMessagesPerSubject > 0) {
       this.#enforceSubjectsOf(entry, extra);
@@ -99,7 +99,7 @@ export class LimitPlanner {
     });
   }
 
-  /** Calls back when the stream is within its limits, or nothing more can be done about that here. */
+  /** Calls back when the stream is within its limits, or when this server can evict no more messages. */
   whenEnforced(onDone: () => void): void {
     if (this.#isBehind) {
       this.#waiting.push(onDone);
@@ -182,7 +182,7 @@ export class LimitPlanner {
     return evicted;
   }
 
-  /** After a failed read the view may count too much, so nothing more is evicted in this round. */
+  /** After a failed read the view may overstate the stream's size, so nothing more is evicted in this round. */
   #evict(sequence: number): boolean {
     return sequence > 0 && !this.#isUnreadable && this.#committer.evict(sequence);
   }

@@ -97,7 +97,7 @@ export class LinkCompression {
     }
   }
 
-  /** Before the first PONG, the time since the connection opened stands in for the round-trip time. */
+  /** Before the first PONG, the time since the connection opened is used as the round-trip time. */
   #byRoundTrip(): WritingMode {
     const { roundTripMillis, startMillis } = this.#connection;
     const sinceStart = this.#host.clock.monotonicMillis() - startMillis;

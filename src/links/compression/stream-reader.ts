@@ -39,7 +39,7 @@ export class StreamReader {
     this.#rest = this.#rest.length === 0 ? bytes : concatBytes([this.#rest, bytes]);
   }
 
-  /** Returns the next chunk's data in a buffer of its own. Null if more input is needed or the stream is corrupt. */
+  /** Returns the next chunk's data in a separate buffer. Null if more input is needed or the stream is corrupt. */
   next(): Uint8Array | null {
     while (!this.#isDamaged) {
       const body = this.#nextBody();

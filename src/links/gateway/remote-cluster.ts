@@ -17,7 +17,7 @@ const dialTimeoutMillis = 1000;
 const maxUrls = 256;
 
 export interface ClusterDialDeps extends Omit<DiallerDeps, "network"> {
-  /** Each cluster may be dialled with certificates of its own. */
+  /** Each cluster may be dialled with different certificates. */
   networkFor(cluster: string, configured: readonly LinkUrl[]): DiallerDeps["network"];
   readonly log: Log;
   readonly options: () => Options;

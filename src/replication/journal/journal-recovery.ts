@@ -161,7 +161,7 @@ class JournalRecovery {
     walk.run();
     const { batches } = walk;
     this.#hasPlaintext ||= walk.hasPlaintext;
-    // A gap in the batch numbers cannot reveal that the oldest segment was emptied.
+    // If the oldest segment lost all its batches, the remaining batch numbers have no gap, so check for an emptied segment here.
     this.#hasLost ||=
       !isLast && batches.length === 0 && (end > segmentHeadBytes || bytes.length < end);
     const last = batches.at(-1);

@@ -5,7 +5,7 @@ import { fieldOffset, readUint64, recordKind } from "../log/record.ts";
 import type { BlockBuffers } from "./block-buffers.ts";
 import type { Cached } from "./block-cache.ts";
 
-/** The target size of a block, and so the amount read to load one message. A longer record gets a block of its own. */
+/** The target size of a block, and so the amount read to load one message. A longer record gets a separate block. */
 export const blockBytes: number = 8 * 1024;
 /** The target size of a sealed block. Compression and encryption are more efficient on larger runs. */
 export const sealedBlockBytes: number = 64 * 1024;

@@ -253,8 +253,9 @@ export class LogCompaction {
   }
 
   /**
-   * Copies the messages below a sequence that the file did not contain. One that was not restored either is reported as missing:
-   * in the new file it would look removed. Returns false when the caller has to try again, or the rewrite was given up.
+   * Copies the live messages below the sequence `below` that are absent from the segment's file, using the records restored in
+   * memory. If one has no restored record, it is reported as missing and the rewrite is abandoned, because in the new file it
+   * would look removed. Returns false in that case, and also if this step's byte budget is used up and the caller must call again.
    */
   #copyRestored(work: Work, segment: Segment, below: number): boolean {
     const log = this.#log;
@@ -285,7 +286,7 @@ export class LogCompaction {
     }
   }
 
-  /** The damage may have hit tombstones. The segment's footer, or its state in memory, still has them. */
+  /** Copies the tombstones of a repaired segment from memory or its footer, because their records may have been damaged. */
   #copyKnownRemovals(work: Work, segment: Segment): void {
     if (!segment.isRepaired) {
       return;

@@ -1,4 +1,4 @@
-// Persists a consumer's ledger in a journal of its own. It collects the changes of a turn, appends them at its end, and replaces
+// Persists a consumer's ledger in a dedicated journal. It collects the changes of a turn, appends them at its end, and replaces
 // them with a snapshot when they have grown long.
 
 import type { StateJournal } from "../../store/state-journal.ts";

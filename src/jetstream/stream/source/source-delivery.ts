@@ -9,7 +9,7 @@ const tokenCount = 9;
 /** The long form has the domain and account hash after ACK, and may have more tokens at the end. */
 const longTokenCount = 11;
 const maxTokens = 16;
-/** The number of digits of a nanosecond timestamp below one microsecond. */
+/** The last three digits of a nanosecond timestamp are the fraction of a microsecond. */
 const restDigits = 3;
 
 export class SourceDelivery {
