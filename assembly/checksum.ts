@@ -1,5 +1,5 @@
-// What the checksum module offers: the XXH64 of bytes that lie in its memory. What lies elsewhere is copied into its window,
-// longer ones in several windows, all but the last of them full. Whole runs of records are sealed and checked in one call.
+// Exports the checksum module, which computes the XXH64 of bytes in its own memory. Other bytes are first copied into its input
+// window; longer input takes several windows, all full except the last. A run of records is sealed or verified in one call.
 
 import { addStripes, beginSum, finishSum, Sum } from "./record/checksum";
 import { checkRun, sealRun } from "./record/run";
@@ -18,38 +18,38 @@ export function windowBytes(): u32 {
   return WINDOW_BYTES;
 }
 
-/** Behind it the memory is the caller's: a multiple of the system's pages. */
+/** Start of the memory that the caller may use freely. It is aligned to the system's page size. */
 export function roomStart(): usize {
   return (windowBase + WINDOW_BYTES + 4095) & ~4095;
 }
 
-/** The checksum of bytes anywhere in the memory. */
+/** Returns the checksum of a range anywhere in the module's memory. */
 export function checksum(start: usize, length: u32): u64 {
   beginSum(sum);
   return finishSum(sum, start, length);
 }
 
-/** A new checksum, of several windows. */
+/** Starts a checksum that spans several windows. */
 export function begin(): void {
   beginSum(sum);
 }
 
-/** The whole window belongs to it. */
+/** Adds the whole window to the current checksum. */
 export function addWindow(): void {
   addStripes(sum, windowBase, WINDOW_BYTES);
 }
 
-/** The first bytes of the window are its last. */
+/** Adds the first `length` bytes of the window and returns the finished checksum. */
 export function finish(length: u32): u64 {
   return finishSum(sum, windowBase, length);
 }
 
-/** Writes the checksum of every record of the run that lies there. */
+/** Writes the checksum of every record in the range. */
 export function sealRecords(start: usize, length: u32, salt: u64): void {
   sealRun(sum, start, length, salt);
 }
 
-/** How many of the bytes that lie there are whole records whose checksums are right, before the first that is not. */
+/** Returns the number of leading bytes in the range that are complete records with valid checksums. */
 export function checkRecords(start: usize, length: u32, salt: u64): u32 {
   return checkRun(sum, start, length, salt);
 }

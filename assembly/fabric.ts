@@ -1,5 +1,5 @@
-// What the fabric module offers, one function each. Handles are addresses of records, slots and accounts are numbers
-// from 1. TypeScript stages every text it hands over; src/wasm/wasm-fabric.ts is the only caller.
+// Exports the functions of the fabric, the server's WASM core. Handles are addresses of records; slots and accounts are numbered
+// from 1. TypeScript stages every string that it passes in. The only caller is src/wasm/wasm-fabric.ts.
 
 import {
   append,
@@ -189,7 +189,7 @@ export function closeAccount(account: Account): void {
   freeAccount(account);
 }
 
-/** The set (or 0) is the account's from now on. */
+/** Sets the account's pattern set of mapped subjects (0 for none). The account takes ownership of it. */
 export function setMapped(account: Account, set: u32): void {
   if (account.mapped != 0) {
     freeSet(changetype<PatternSet>(<usize>account.mapped));
@@ -253,7 +253,7 @@ export function closePermissions(set: PermissionSet): void {
 
 // --- slots
 
-/** 0 when there are too many. */
+/** Returns a new slot's index, or 0 if all slots are in use. */
 export function openSlot(): u32 {
   const slot = takeSlot();
   return slot == null ? 0 : slot.index;
@@ -280,7 +280,7 @@ export function setSlotOptions(
   slot.maxControlLine = min(maxControlLine, CONTROL_LINE_MAX);
 }
 
-/** From now on nothing reaches it, and it is told nothing. */
+/** Stops delivering messages and advertising interest to the slot, and frees its buffers. */
 function silence(slot: Slot): void {
   if (cursor.slot == slot) {
     leave();
@@ -300,7 +300,7 @@ function silence(slot: Slot): void {
   slot.permissions = null;
 }
 
-/** False: some of its subscriptions are left, and it is to be closed again. */
+/** Closes a slot in slices. Returns false if subscriptions remain, in which case it must be called again. */
 export function closeSlot(index: u32): bool {
   const slot = slotAt(index);
   if (slot.flags & FLAG_OPEN) {
@@ -326,7 +326,7 @@ export function slotCounter(index: u32, which: u32): f64 {
   return <f64>load<u64>(changetype<usize>(slot) + offsetof<Slot>("inMessages") + (which << 3));
 }
 
-/** As slotCounter; account 0 is all accounts that were closed. */
+/** Like `slotCounter`. Account 0 is the total of all closed accounts. */
 export function accountCounter(account: usize, which: u32): f64 {
   const record = account == 0 ? totals : changetype<Account>(account);
   if (which == 4) {
@@ -366,7 +366,7 @@ export function resume(index: u32): i32 {
   return resumeSlot(slotAt(index), cursor.nowMillis);
 }
 
-/** The time that was told last. */
+/** Returns the time that was last passed in. */
 export function now(): f64 {
   return cursor.nowMillis;
 }
@@ -441,7 +441,7 @@ export function stage(length: u32): usize {
   return stageBytes(length);
 }
 
-/** Staged texts are free again, unless rows may point at them. */
+/** Frees the staged data, unless rows may still point to it. */
 export function unstage(): void {
   if (rowsWaiting() == 0) {
     clearStaging();
@@ -474,7 +474,7 @@ export function missingBlocks(wanted: u32): u32 {
   return keepWarm(wanted);
 }
 
-/** Its pages are to be made ready, then it is given to the warm ones. */
+/** Returns a cold block. The caller faults its pages in and then passes it to `giveWarm`. */
 export function takeCold(): usize {
   return takeColdBlock();
 }
@@ -483,7 +483,7 @@ export function giveWarm(block: usize): void {
   giveBlock(block);
 }
 
-/** Bytes of a block. */
+/** Returns the size of a large outbox block in bytes. */
 export function blockLength(): u32 {
   return <u32>LARGE_BLOCK;
 }

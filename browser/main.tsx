@@ -1,4 +1,4 @@
-// The dashboard: what stands around its pages, and which of them is shown.
+// Starts the dashboard. It renders the header and navigation, and selects the page to show.
 
 import { type JSX, render } from "preact";
 import { useEffect, useRef } from "preact/hooks";

@@ -1,5 +1,4 @@
-// CRC-32C, sixteen bytes a step: each byte of the sixteen has a table of its own, which says what it comes to once the
-// others have passed.
+// Computes CRC-32C with the slicing-by-16 method: each of the 16 bytes of a step has its own lookup table.
 
 const POLYNOMIAL: u32 = 0x82f63b78;
 const STRIDE: usize = 16;
@@ -31,7 +30,7 @@ function looked(tables: usize, place: usize, word: u32): u32 {
   );
 }
 
-/** Masked as snappy streams want it, for sums of data that holds sums. */
+/** Returns the CRC masked as the Snappy stream format requires, which makes it safe for data that itself contains CRCs. */
 export function maskedChecksum(tables: usize, start: usize, length: u32): u32 {
   let sum: u32 = 0xffffffff;
   let place = start;

@@ -1,18 +1,18 @@
-// Decodes one block of S2. Any bytes may come: what is no block, or would be longer than there is room, is told as such.
-// Reading and writing may go a few bytes beyond, where there is slack.
+// Decodes one S2 block. The input is untrusted: an invalid block, or one too large for the output, is reported as an error. Reads
+// and writes may run a few bytes past the end, into the buffers' slack.
 
 import { copyBytes } from "../memory/copy";
 
 const FAULT: i32 = -1;
-/** Matches are copied in strides of this. */
+/** Matches are copied this many bytes at a time. */
 const STRIDE: u32 = 16;
 
-/** Of an element: 0 literal bytes, 1 to 3 a copy of what came out before, with an offset of so many bytes (1, 2, 4). */
+/** Element types: 0 is a literal; 1 to 3 copy earlier output, with an offset of 1, 2 or 4 bytes. */
 const LITERAL: u32 = 0;
 const NEAR: u32 = 1;
 const FAR: u32 = 2;
 
-/** Copies what stands `offset` bytes before; the two may overlap, which repeats it. */
+/** Copies from `offset` bytes before the target. The ranges may overlap, which repeats the bytes. */
 function copyMatch(target: usize, offset: u32, length: u32): void {
   const end = target + length;
   let place = target;
@@ -31,7 +31,7 @@ function copyMatch(target: usize, offset: u32, length: u32): void {
   }
 }
 
-/** How many bytes a number of seven bits a byte takes; 0 when it is none of at most four. */
+/** Returns the size of a varint in bytes, or 0 if it is longer than four. */
 function varintBytes(place: usize): u32 {
   const ends = ~load<u32>(place) & 0x80808080;
   return ends == 0 ? 0 : (ctz<u32>(ends) >> 3) + 1;
@@ -45,18 +45,18 @@ function varint(place: usize, bytes: u32): u32 {
   return value;
 }
 
-/** Bytes of the tag, and of the length behind it if that does not fit. */
+/** Returns the size of a literal's header: the tag, plus the length bytes if the length does not fit in the tag. */
 function literalHead(tag: u32): u32 {
   return max(tag >> 2, 59) - 58;
 }
 
-/** One less than the length. */
+/** Returns the literal's length minus one. */
 function literalRest(place: usize, tag: u32): u32 {
   const value = tag >> 2;
   return value < 60 ? value : load<u32>(place, 1) & (<u32>0xffffffff >> ((63 - value) << 3));
 }
 
-/** A near copy without an offset comes from where the last one did. */
+/** Returns the offset of a near copy. 0 means that it repeats the previous offset. */
 function nearOffset(place: usize, tag: u32): u32 {
   return ((tag & 0xe0) << 3) | <u32>load<u8>(place, 1);
 }
@@ -69,7 +69,7 @@ function copyOffset(place: usize, tag: u32, last: u32): u32 {
   return (tag & 3) == FAR ? <u32>load<u16>(place, 1) : load<u32>(place, 1);
 }
 
-/** All bytes of the element. */
+/** Returns the encoded size of a copy element. */
 function copyHead(place: usize, tag: u32): u32 {
   if ((tag & 3) != NEAR) {
     return (tag & 3) == FAR ? 3 : 5;
@@ -92,7 +92,7 @@ function copyLength(place: usize, tag: u32): u32 {
   return code == 6 ? (more & 0xffff) + 260 : (more & 0xff) + 8;
 }
 
-/** Gives how many bytes came out, or -1. */
+/** Returns the decoded length, or -1 if the block is invalid or decodes to more than `max` bytes. */
 export function decodeBlock(start: usize, length: u32, target: usize, max: u32): i32 {
   const end = start + length;
   const head = varintBytes(start);
@@ -120,7 +120,7 @@ export function decodeBlock(start: usize, length: u32, target: usize, max: u32):
     offset = copyOffset(place, tag, offset);
     const count = copyLength(place, tag);
     place += copyHead(place, tag);
-    // An offset of 0 is beyond every one when it is one less.
+    // `offset - 1` wraps around for an offset of 0, so the same comparison rejects that too.
     if (place > end || offset - 1 >= <u32>(out - target) || count > <u32>(full - out)) {
       return FAULT;
     }

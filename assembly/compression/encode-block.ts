@@ -1,20 +1,20 @@
-// Encodes one block of S2, quickly rather than tightly: a table remembers where four bytes stood last, and who finds
-// nothing for a while looks less often.
+// Encodes one S2 block, favouring speed over ratio. A hash table records where each four-byte sequence was last seen, and the
+// search takes longer steps while it finds no match.
 
 import { copyBytes } from "../memory/copy";
 
 const TABLE_BITS: u32 = 14;
-/** Its first word is where the block before it ended: places below that mean nothing any more. */
+/** The table's first word is the position where the previous block ended. Entries below that position are stale. */
 export const TABLE_BYTES: usize = 4 + (4 << 14);
 
 const REACH: u32 = 65_535;
-/** The last bytes are not looked at, so that whole words can be read. */
+/** Matches are not searched for in the last bytes of the input, so that whole words can be read. */
 const MARGIN: u32 = 8;
-/** A block that does not shrink by so much of itself, a 32nd, is not worth decoding. */
+/** A block that shrinks by less than 1/32 of its size is not worth decoding. */
 const GAIN_SHIFT: u32 = 5;
-/** No element but its literal bytes is longer. */
+/** Upper bound on the size of an element, not counting literal data. */
 const ELEMENT_BYTES: u32 = 10;
-/** Steps grow by one byte with each so many places, as a shift, that were looked at in vain. */
+/** The search step grows by one byte after every 2^PATIENCE misses. */
 const PATIENCE: u32 = 5;
 
 function entryOf(table: usize, word: u32): usize {
@@ -48,7 +48,7 @@ function writeLiteral(target: usize, start: usize, length: u32): usize {
   return place + length;
 }
 
-/** A copy from where the last one came from; at least four bytes. */
+/** Writes a copy of at least four bytes that repeats the previous offset. */
 function writeRepeat(place: usize, length: u32): usize {
   if (length <= 8) {
     store<u16>(place, <u16>(((length - 4) << 2) | 1));
@@ -69,7 +69,7 @@ function writeRepeat(place: usize, length: u32): usize {
   return place + 5;
 }
 
-/** At least four bytes from `offset` before. */
+/** Writes a copy of at least four bytes from `offset` bytes back. */
 function writeCopy(place: usize, offset: u32, length: u32): usize {
   if (length < 12 && offset < 2048) {
     store<u8>(place, <u8>(((offset >> 8) << 5) | ((length - 4) << 2) | 1));
@@ -82,7 +82,7 @@ function writeCopy(place: usize, offset: u32, length: u32): usize {
   return length == first ? place + 3 : writeRepeat(place + 3, length - first);
 }
 
-/** How many bytes are the same from both places on; the earlier one is `from`. */
+/** Returns the length of the common prefix at `from` and `to`. `from` is the earlier position. */
 function alike(from: usize, to: usize, end: usize): u32 {
   let place = to;
   let other = from;
@@ -101,7 +101,7 @@ function alike(from: usize, to: usize, end: usize): u32 {
   return <u32>(place - to);
 }
 
-/** Where places of this block begin in the table; all before it are forgotten. */
+/** Returns the base of this block's positions in the table. Entries below the base are stale. */
 function beginTable(table: usize, length: u32): u32 {
   let base = load<u32>(table);
   if (base > 0x7fffffff || base == 0) {
@@ -112,13 +112,13 @@ function beginTable(table: usize, length: u32): u32 {
   return base;
 }
 
-/** Gives how many bytes came out; 0 when it does not pay, whatever was written then. */
+/** Returns the encoded length, or 0 if compression saves too little. The output is undefined in that case. */
 export function encodeBlock(table: usize, start: usize, length: u32, target: usize): u32 {
   const end = start + length;
   const full = target + length - (length >> GAIN_SHIFT);
   const base = beginTable(table, length);
   let out = writeVarint(target, length);
-  /** What stands from here on was not written yet. */
+  /** Start of the input that has not been encoded yet. */
   let rest = start;
   let place = start;
   let offset: u32 = 0;

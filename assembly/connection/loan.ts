@@ -1,9 +1,9 @@
-// A large message lies once in memory, where it was put together, and the outboxes that wait to send it share it: each
-// borrows it, and whoever gives it back last frees it. What is parsed from it, and what else is sent, is not known here.
+// Lets outboxes share a large message without copying it. The message stays in the buffer where it was assembled, each outbox
+// borrows a reference, and the last holder frees the buffer.
 
 import { alloc, free } from "../memory/arena";
 
-/** Owner and borrowers of a piece of the arena. */
+/** A reference count on an arena allocation. `holders` counts the owner and the borrowers. */
 @unmanaged
 class Loan {
   holders: u32;
@@ -12,26 +12,26 @@ class Loan {
 }
 
 /**
- * More is copied instead, which takes everybody's time: pieces of the arena are not given to the system when they idle, as blocks
- * of outboxes are.
+ * Limit on the total bytes on loan. Above it, messages are copied, which is slower: unlike outbox blocks, idle arena memory is
+ * never returned to the operating system.
  */
 const LENT_MOST: usize = 0x10000000;
 
-/** The piece that may be borrowed from now. */
+/** The buffer that may currently be borrowed. */
 let offered: usize = 0;
 let offeredBytes: usize = 0;
-/** Of the piece offered; 0 while nobody has borrowed it. */
+/** The loan of the offered buffer, or 0 until it is first borrowed. */
 let openLoan: usize = 0;
 let lentBytes: usize = 0;
 
-/** Its owner will take it back by `withdraw`. */
+/** Makes a buffer available for borrowing until its owner calls `withdraw`. */
 export function offer(piece: usize, bytes: usize): void {
   offered = piece;
   offeredBytes = bytes;
   openLoan = 0;
 }
 
-/** The owner reads the piece no more, and offers it no more. Gives what `endLoan` wants of him; 0: it is his alone. */
+/** Ends the offer. Returns the loan, which the owner must pass to `endLoan`, or 0 if the buffer was never borrowed. */
 export function withdraw(): usize {
   const loan = openLoan;
   offered = 0;
@@ -40,7 +40,7 @@ export function withdraw(): usize {
   return loan;
 }
 
-/** Gives the loan, to be ended by `endLoan`; 0: the bytes are not on offer, or too many are lent. */
+/** Returns a loan to be released with `endLoan`, or 0 if the range is not on offer or the limit on loans is reached. */
 export function borrow(start: usize, length: usize): usize {
   if (start < offered || start + length > offered + offeredBytes) {
     return 0;

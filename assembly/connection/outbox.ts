@@ -1,6 +1,6 @@
-// What waits for one socket: a chain of blocks. The first is small, so that a thousand idle connections with a word each
-// cost little; when it overflows, untaken, its bytes move into a large one. A large message is a block that lies elsewhere,
-// borrowed. An empty outbox owns no block.
+// Implements the outbox, a connection's output buffer, as a chain of blocks. The first block is small, so that many nearly idle
+// connections use little memory; if it fills up, its bytes move to a large block. A large message is added as a borrowed block
+// that points to a shared buffer. An empty outbox owns no block.
 
 import { alloc, free } from "../memory/arena";
 import { giveBlock, LARGE_BLOCK, takeBlock } from "../memory/blocks";
@@ -9,7 +9,7 @@ import { SLACK_BYTES } from "../memory/layout";
 import { borrow, endLoan } from "./loan";
 import { FLAG_OVERFLOWED, FLAG_TOUCHED, Slot, slotAt } from "./slot";
 
-/** The head of a block; start and end are addresses of its bytes. */
+/** A block's header. `start` and `end` are the addresses of its unsent bytes. */
 @unmanaged
 class Block {
   next: u32;
@@ -18,16 +18,16 @@ class Block {
   end: u32;
 }
 
-/** One whose bytes are borrowed; it has none of its own. */
+/** A block that points to borrowed bytes and has no storage of its own. */
 @unmanaged
 class BorrowedBlock extends Block {
   loan: u32;
 }
 
-/** Below this a copy costs less than a write of its own. */
+/** Below this size, copying is cheaper than a separate socket write. */
 const BORROWED_LEAST: usize = LARGE_BLOCK;
 
-/** One message of a few hundred bytes and its neighbours fit. */
+/** Fits a few messages of several hundred bytes. */
 const SMALL_BLOCK: usize = 2048;
 
 let firstTouched: u32 = 0;
@@ -47,14 +47,14 @@ export function outboxBytes(): usize {
   return blockBytes;
 }
 
-// A turn's output goes out when the open blocks are nearly full: a little later each would be written with a second,
-// short one behind it. Where very many share it, sooner: what waits should still be in the processor's cache.
+// Output is flushed when the open blocks are nearly full; any later, and each would need a second, short write. With very many
+// receivers it is flushed sooner, while the pending bytes are still in the CPU cache.
 const FLUSH_BYTES: usize = 0x38000;
 const FLUSH_BYTES_EACH: usize = 0x1c000;
 const FLUSH_BYTES_ENOUGH: usize = 0x100000;
 const FLUSH_BYTES_EACH_OF_MANY: usize = 0x4000;
 
-/** Enough waits for a flush before more is taken in. */
+/** Whether enough output is pending that it should be flushed before more input is parsed. */
 export function wantsFlush(): bool {
   const touched = <usize>touchedCount;
   const bytes = min(
@@ -76,7 +76,7 @@ function touch(slot: Slot): void {
   touchedCount++;
 }
 
-/** The next slot with new bytes, 0 when there is none. */
+/** Returns the next slot with new output, or 0 if there is none. */
 export function takeTouched(): u32 {
   const index = firstTouched;
   if (index == 0) {
@@ -112,7 +112,7 @@ function noteOverflow(slot: Slot): void {
   }
 }
 
-/** Whether a message may be added: what waits is not above the limit yet. */
+/** Whether a message may be added. If the pending bytes exceed the limit, marks the slot as overflowed. */
 export function hasRoom(slot: Slot): bool {
   if (slot.pending > maxPending) {
     noteOverflow(slot);
@@ -139,7 +139,7 @@ function addBlock(slot: Slot, bytes: usize): bool {
   return true;
 }
 
-/** Puts a block behind the others; where it is written to, the caller sets. */
+/** Appends a block to the chain. The caller sets the write pointer. */
 function link(slot: Slot, record: usize): void {
   if (slot.lastBlock != 0) {
     const last = changetype<Block>(<usize>slot.lastBlock);
@@ -151,7 +151,7 @@ function link(slot: Slot, record: usize): void {
   slot.lastBlock = <u32>record;
 }
 
-/** Appends bytes without copying them, if they are many and can be borrowed. False: nothing was done. */
+/** Appends a large range without copying it. Returns false, having done nothing, if it is too small or cannot be borrowed. */
 export function appendBorrowed(slot: Slot, source: usize, length: usize): bool {
   if (length < BORROWED_LEAST) {
     return false;
@@ -177,7 +177,7 @@ export function appendBorrowed(slot: Slot, source: usize, length: usize): bool {
   return true;
 }
 
-// Moves the bytes of a lone small block, of which nothing was taken, to the front of a large one.
+// Replaces the outbox's only block, a small one, with a large block that holds the same unsent bytes.
 function enlarge(slot: Slot): bool {
   const small = changetype<Block>(<usize>slot.firstBlock);
   const length = slot.writePointer - small.start;
@@ -223,7 +223,7 @@ function makeRoom(slot: Slot, length: usize): bool {
   return addBlock(slot, LARGE_BLOCK);
 }
 
-/** Appends bytes; hasRoom was asked before a message. False when memory is out: the slot is then overflowed. */
+/** Appends bytes. Call `hasRoom` before each message. When out of memory, marks the slot as overflowed and returns false. */
 export function append(slot: Slot, source: usize, length: usize): bool {
   if (<usize>slot.writePointer + length <= <usize>slot.writeEnd) {
     copyBytes(slot.writePointer, source, length);
@@ -257,7 +257,7 @@ function enlargesFor(slot: Slot): bool {
   return changetype<Block>(<usize>slot.firstBlock).bytes == <u32>SMALL_BLOCK && enlarge(slot);
 }
 
-/** So many bytes were appended: they wait, and the slot is on the list of this turn. */
+/** Counts appended bytes as pending, and adds the slot to the list that is flushed in this turn. */
 export function noteAppended(slot: Slot, length: usize): void {
   slot.pending += <u32>length;
   unflushed += length;
@@ -273,7 +273,7 @@ export function outboxStart(slot: Slot): usize {
   return slot.firstBlock == 0 ? 0 : changetype<Block>(<usize>slot.firstBlock).start;
 }
 
-/** Length of the first block's bytes. */
+/** Returns the number of unsent bytes in the first block. */
 export function outboxLength(slot: Slot): u32 {
   if (slot.firstBlock == 0) {
     return 0;
@@ -282,14 +282,14 @@ export function outboxLength(slot: Slot): u32 {
   return (slot.firstBlock == slot.lastBlock ? slot.writePointer : block.end) - block.start;
 }
 
-/** What sockets took since this was asked last; counts round. */
+/** Returns the bytes that sockets accepted since the previous call, modulo 2^32. */
 export function takenBytes(): u32 {
   const taken = takenLately;
   takenLately = 0;
   return taken;
 }
 
-/** The socket took so many bytes of the first block. */
+/** Records that the socket accepted `count` bytes of the first block. */
 export function took(slot: Slot, count: u32): void {
   takenLately += count;
   const block = changetype<Block>(<usize>slot.firstBlock);
@@ -310,7 +310,7 @@ export function took(slot: Slot, count: u32): void {
   freeBlock(block);
 }
 
-/** Frees what waits, and takes the slot off both lists. */
+/** Frees the pending output and removes the slot from the touched and overflowed lists. */
 export function dropOutbox(slot: Slot): void {
   while (slot.firstBlock != 0) {
     const block = changetype<Block>(<usize>slot.firstBlock);

@@ -1,11 +1,11 @@
-// One connection: account, flags, limits, counters, and the heads of what belongs to it.
+// Defines the slot, the record of one connection: its account, flags, limits, counters and the heads of its lists.
 
 import { SLOT_BYTES, SLOT_CAPACITY, slotsBase } from "../memory/layout";
 import { Account } from "../subject/account";
 import { PermissionSet } from "../subject/permission";
 import { QueueName } from "../subject/queue-name";
 
-/** Without it nobody delivers to the slot: it closes, and some of its subscriptions are left. */
+/** Cleared while a closing slot still has subscriptions, so that nothing more is delivered to it. */
 export const FLAG_OPEN: u32 = 1;
 export const FLAG_CONNECTED: u32 = 2;
 export const FLAG_VERBOSE: u32 = 4;
@@ -16,35 +16,35 @@ export const FLAG_NO_RESPONDERS: u32 = 64;
 export const FLAG_DECIDES_SUBSCRIPTIONS: u32 = 128;
 export const FLAG_REPORTS_FIRST_PING: u32 = 256;
 export const FLAG_SYSTEM: u32 = 512;
-/** What setSlotOptions replaces. */
+/** The flags that `setSlotOptions` replaces. */
 export const OPTION_FLAGS: u32 = 1022;
 export const FLAG_TOUCHED: u32 = 1024;
 export const FLAG_OVERFLOWED: u32 = 2048;
 export const FLAG_STUCK: u32 = 4096;
 export const FLAG_AWAITS_PONG: u32 = 8192;
-/** The kept bytes are a stretch of raw ops (hold), not one unfinished op. */
+/** The kept bytes are unparsed input saved by `hold`, not a single incomplete op. */
 export const FLAG_HELD: u32 = 16384;
-/** A parse error was reported: nothing more is taken. */
+/** A parse error was reported, so further input is ignored. */
 export const FLAG_BROKEN: u32 = 32768;
-/** The pedantic complaint about the unfinished op was written. */
+/** The pedantic-mode error for the incomplete op has already been sent. */
 export const FLAG_COMPLAINED: u32 = 65536;
 
-/** Lines to this link name the account; else the link belongs to one. */
+/** Protocol lines on this link name the account. Without this flag the link belongs to one account. */
 export const LINK_NAMES_ACCOUNT: u32 = 1;
-/** This route understands lines that tell from which cluster's leaf node a message came. */
+/** This route supports lines that name the origin cluster of a leaf node's message. */
 export const LINK_TAKES_ORIGIN: u32 = 2;
-/** This leaf node, or hub, is not told what other leaf nodes want, nor sent what they publish. */
+/** This leaf node or hub receives neither the interest nor the messages of other leaf nodes. */
 export const LINK_IS_ISOLATED: u32 = 4;
-/** It is told of accounts that have links of their own, too: not with this server. */
+/** The link also carries accounts that have dedicated routes, because there are none to this peer. */
 export const LINK_IS_ONLY: u32 = 8;
-/** The other server tells of traced messages itself. */
+/** The remote server reports message traces itself. */
 export const LINK_TAKES_TRACES: u32 = 16;
 /** The route leads to a nats-server, which applies imports and mappings to its own copy of each message from the hub. */
 export const LINK_IS_NATS_SERVER: u32 = 32;
 
 /**
- * A connection. Pending: the bytes in its outbox. Kept: unfinished bytes of the ingress; when `bodyNeed` is not 0 they
- * are an op of that length, of which `keptLength` bytes are there.
+ * A connection. `pending` is the number of bytes in its outbox. `kept` buffers incomplete input; when `bodyNeed` is not 0, that
+ * input is one op of this total length, of which `keptLength` bytes have arrived.
  *
  *   keptLength ≤ keptCapacity;  bodyNeed = 0 or keptLength ≤ bodyNeed
  */
@@ -83,27 +83,27 @@ export class Slot {
   replies: u32;
   index: u32;
   nextFree: u32;
-  // 128: when remembered replies were last searched for expired ones
+  // 128: when the allow_responses replies were last pruned
   prunedMillis: f64;
-  // 136: of a link (delivery/hops.ts); a client has kind 0 and nothing else of this
+  // 136: link fields (delivery/hops.ts). A client has kind 0 and uses none of the others.
   kind: u32;
   linkFlags: u32;
-  /** The other side's, of a leaf node or hub. */
+  /** The remote cluster's name, on a link to a leaf node or hub. */
   cluster: QueueName | null;
-  // 148: of a link that is told who listens here (subject/link-advertising.ts)
+  // 148: for a link that interest is advertised to (subject/link-advertising.ts)
   nextAdvertising: u32;
-  /** It is told of one in so many accounts: of those whose name's hash leaves `share`. 0: it is told nothing. */
+  /** The link carries the accounts whose name hash modulo `shares` equals `share`. 0: no interest is advertised to it. */
   shares: u32;
   share: u32;
-  // 160: how far it was told of what stood there before
+  // 160: progress in advertising the interest that existed when the link connected
   advertisePhase: u32;
   advertiseCursor: u32;
-  // 168: what answers across gateways find the other side by (delivery/gateway-replies.ts), or 0
+  // 168: the hash by which gateway replies address the remote side (delivery/gateway-replies.ts), or 0
   peer: u64;
   nextPeer: u32;
-  /** Of a gateway that is told: its number among them (subject/introduced-accounts.ts). */
+  /** The sequence number of a gateway that interest is advertised to (subject/introduced-accounts.ts). */
   gateway: u32;
-  /** The round trip to the other side in microseconds. */
+  /** The round-trip time to the remote side, in microseconds. */
   distance: u32;
   /** On a leaf cluster's link to its hub: the queue group in which service imports and mappings are advertised. */
   importGroup: QueueName | null;
@@ -120,7 +120,7 @@ export function slotAt(index: u32): Slot {
   return changetype<Slot>(slotsBase + <usize>index * SLOT_BYTES);
 }
 
-/** A cleared slot, or null when all are taken. */
+/** Returns a zeroed slot, or null if all slots are in use. */
 export function takeSlot(): Slot | null {
   let index = freeSlots;
   if (index != 0) {

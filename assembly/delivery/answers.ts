@@ -1,5 +1,5 @@
-// Messages from inside that may not leave yet: each waits for its ticket, and all whose ticket was reached leave in order.
-// What a ticket stands for is not known here.
+// Queues the server's responses, such as publish acknowledgements, until their tickets are reached, and then sends them in order.
+// The caller decides what a ticket means.
 
 import { alloc, free } from "../memory/arena";
 import { copyBytes } from "../memory/copy";
@@ -9,36 +9,36 @@ import { rowAt, rowCount } from "./handoff";
 import { deliverInternal } from "./internal";
 import { clearStaging, stage } from "./staging";
 
-// What becomes of an answer when what it tells of failed.
-/** Says something else. Its body is a number, written when it leaves. */
+// The kinds of response, which decide what `failAnswers` does with each.
+/** A response whose body is built from a number when it is sent. On failure, an error replaces it. */
 export const ANSWER_NUMBER: u32 = 0;
-/** Says something else. */
+/** A success response. On failure, an error replaces it. */
 export const ANSWER_PROMISE: u32 = 1;
-/** Leaves as it is. */
+/** A rejection. It is sent unchanged on failure. */
 export const ANSWER_REFUSAL: u32 = 2;
 
-/** Those of one stream, say. */
+/** One queue of responses, for example those of a stream. */
 @unmanaged
 export class Answers {
   count: u32;
-  /** The text before a number, and its length. */
+  /** The text that precedes the number in an ANSWER_NUMBER response, and its length. */
   text: u32;
   textLength: u32;
-  /** The piece that is read, and the place in it. */
+  /** The chunk being read, and the read position in it. */
   first: u32;
   readPlace: u32;
-  /** The piece that is written. */
+  /** The chunk being written. */
   last: u32;
   writePlace: u32;
   writeEnd: u32;
 }
 
-/** Answers one behind the other, in a piece of memory. */
+/** A chunk of memory that holds consecutive responses. */
 @unmanaged
 class Piece {
   next: u32;
   bytes: u32;
-  /** Behind the last answer, once the next piece was begun. */
+  /** The end of the last response. It is set when the next chunk is started. */
   end: u32;
   padding: u32;
 }
@@ -54,10 +54,10 @@ class Answer {
   // then subject, header block and body
 }
 
-/** Most streams have nothing to say: the first piece is small. */
+/** The first chunk is small, because most streams have few responses waiting. */
 const FIRST_PIECE: usize = 512;
 const LATER_PIECE: usize = 16384;
-/** A closing brace, and a number below 2^64. */
+/** Space for a number below 2^64 and a closing brace. */
 const NUMBER_BYTES: usize = 24;
 const CLOSING_BRACE: u8 = 125;
 
@@ -69,7 +69,7 @@ function sizeOf(partsLength: usize): usize {
   return (offsetof<Answer>() + partsLength + 7) & ~7;
 }
 
-/** 0 when memory is out. */
+/** Creates a queue. Returns 0 when out of memory. */
 export function openAnswers(): usize {
   const place = alloc(offsetof<Answers>());
   if (place != 0) {
@@ -86,7 +86,7 @@ function dropText(answers: Answers): void {
   }
 }
 
-/** What stands before every number. False when memory is out. */
+/** Sets the text that precedes every number. Returns false when out of memory. */
 export function setAnswerText(answers: Answers, start: usize, length: u32): bool {
   dropText(answers);
   const place = alloc(<usize>length + SLACK_BYTES);
@@ -145,7 +145,7 @@ function addPiece(answers: Answers, min: usize): bool {
   return true;
 }
 
-/** Room for an answer with parts of this length; null when memory is out. */
+/** Reserves space for a response with parts of this total length. Returns null when out of memory. */
 function take(answers: Answers, partsLength: usize): Answer | null {
   const size = sizeOf(partsLength);
   if (<usize>answers.writePlace + size > <usize>answers.writeEnd && !addPiece(answers, size)) {
@@ -157,7 +157,7 @@ function take(answers: Answers, partsLength: usize): Answer | null {
   return answer;
 }
 
-/** The answer is the text before numbers, this number, and a closing brace. False when memory is out. */
+/** Queues a response made of the queue's text, this number and a closing brace. Returns false when out of memory. */
 export function answerNumber(
   answers: Answers,
   ticket: f64,
@@ -179,7 +179,10 @@ export function answerNumber(
   return true;
 }
 
-/** A number for each of these rows that has a reply, counting up with the rows. Gives how many; -1 when memory is out. */
+/**
+ * Queues a numbered response for each row that has a reply subject; the number increases by one per row. Returns how many were
+ * queued, or -1 when out of memory.
+ */
 export function answerRows(
   answers: Answers,
   ticket: f64,
@@ -200,7 +203,7 @@ export function answerRows(
   return answered;
 }
 
-/** `parts` are the subject, the header block and the body, one behind the other. False when memory is out. */
+/** Queues a response. `parts` holds the subject, header block and body consecutively. Returns false when out of memory. */
 export function answerWith(
   answers: Answers,
   ticket: f64,
@@ -237,7 +240,7 @@ function writeNumber(target: usize, value: u64): usize {
     store<u8>(--place, <u8>(48 + (left - tens * 10)));
     left = tens;
   }
-  // The rest in 32 bits, which divide much faster.
+  // The remaining digits use 32-bit division, which is much faster.
   for (let rest = <u32>left; place > target; ) {
     const tens = rest / 10;
     store<u8>(--place, <u8>(48 + (rest - tens * 10)));
@@ -246,7 +249,7 @@ function writeNumber(target: usize, value: u64): usize {
   return digits;
 }
 
-// The parts are staged: whoever gets a row may look at them until rows are cleared.
+// Sends a response. Its parts are staged, because an internal subscriber may read them until the rows are cleared.
 function leave(account: Account, answers: Answers, answer: Answer): void {
   const toLength: usize = answer.toLength;
   const isNumber = answer.fate == ANSWER_NUMBER;
@@ -280,7 +283,7 @@ function leaveSaying(account: Account, answer: Answer, body: usize, bodyLength: 
   }
 }
 
-/** The oldest is done with. */
+/** Removes the oldest response. */
 function drop(answers: Answers, answer: Answer): void {
   answers.count--;
   if (answers.count == 0) {
@@ -297,7 +300,7 @@ function drop(answers: Answers, answer: Answer): void {
   }
 }
 
-/** All up to the ticket leave. Gives how many are left. */
+/** Sends all responses up to and including the ticket. Returns how many remain. */
 export function releaseAnswers(answers: Answers, account: Account, ticket: f64): u32 {
   while (answers.count > 0) {
     const answer = changetype<Answer>(<usize>answers.readPlace);
@@ -313,7 +316,7 @@ export function releaseAnswers(answers: Answers, account: Account, ticket: f64):
   return answers.count;
 }
 
-/** None is left: refusals leave as they are, what promised something says this instead, the rest is dropped. */
+/** Empties the queue after a failure: rejections are sent unchanged, successes get `body` instead, and others are dropped. */
 export function failAnswers(
   answers: Answers,
   account: Account,

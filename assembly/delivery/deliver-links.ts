@@ -1,5 +1,5 @@
-// A message that came from a link, or that a link wants: who may have it says the table of hops. Of a queue group one
-// member gets it, if possible one nearby. Each link is sent the message once, with the names of all groups it was chosen for.
+// Delivers a message that came from a link or matches a link's interest, following the rules in hops.ts. One member of each queue
+// group receives it, preferably a nearby one. Each link is sent the message once, with the names of all groups it was chosen for.
 
 import {
   FLAG_OPEN,
@@ -26,25 +26,25 @@ import { message, shownPrefix } from "./message";
 import { beginRenaming, endRenaming } from "./renamed-accounts";
 import { beginHop, endHop, isFollowed, isForLinksOnly } from "./traced-links";
 
-/** Where the message at hand came from; of one from a link, which groups were named is marked at their names. */
+/** The source of the current message. The queue groups that a link named are marked in `QueueName.namedBy`. */
 @unmanaged
 export class Source {
   kind: u32;
-  /** The cluster of the leaf node that it first came from: it never goes back there. */
+  /** The cluster of the leaf node where the message originated. It is never sent back there. */
   cluster: QueueName | null;
-  /** A route says that it came from a leaf node, of whose cluster nothing need be known here. */
+  /** A route reported that the message came from a leaf node, whose cluster may be unknown here. */
   isOfFarLeaf: u32;
   /** The hub that it came from, if an import or a mapping of this server has changed it since. */
   hub: Slot | null;
-  /** Its match, if it was rerouted: see `rerouted`. Otherwise null. */
+  /** The message's match if it was rerouted (see `rerouted`), otherwise null. */
   reroutedTo: Match | null;
-  /** It has the origin `returnedResponse`. */
+  /** The message has the origin `returnedResponse`. */
   isReturned: u32;
   /** Another server of the cluster sends it to the hub: see `returnToHub`. */
   skipsHub: u32;
-  /** Numbers each message that came from a link. */
+  /** A sequence number, incremented for each message from a link. */
   count: u32;
-  // The subscriptions of links that were chosen.
+  // The link subscriptions chosen to receive the message.
   chosen: usize;
   capacity: u32;
   chosenCount: u32;
@@ -146,14 +146,14 @@ export function chosenAt(index: u32): Subscription {
   return changetype<Subscription>(<usize>load<u32>(source.chosen + ((<usize>index) << 2)));
 }
 
-/** The cluster of the leaf nodes that a route's interest stands for, or null. */
+/** Returns the leaf node cluster that a route's interest represents, or null. */
 function clusterOf(subscription: Subscription): QueueName | null {
   return subscription.extension == 0
     ? null
     : changetype<Extension>(<usize>subscription.extension).cluster;
 }
 
-/** Whether it would go back to the cluster it came from. */
+/** Whether delivery to this subscription would return the message to its origin cluster. */
 function goesBack(subscription: Subscription, slot: Slot): bool {
   const cluster = source.cluster;
   return (
@@ -222,9 +222,9 @@ function mayHave(subscription: Subscription, slot: Slot): bool {
 }
 
 const NEVER: u32 = 0;
-/** Another server of the cluster, when the member that was meant is gone. */
+/** The rank of another server in the cluster, used when the intended member is gone. */
 const LAST_CHOICE: u32 = 3;
-/** Only one is tried of these: the nearest. */
+/** The rank of gateways. Only the nearest one is tried. */
 const FAR_CHOICE: u32 = 4;
 
 function hasPlainInterest(match: Match, slot: Slot): bool {
@@ -236,7 +236,7 @@ function hasPlainInterest(match: Match, slot: Slot): bool {
   return false;
 }
 
-/** The first choice of a group is 1. */
+/** Returns the rank of a queue group member: 1 is tried first, and NEVER is not tried. */
 function choiceOf(subscription: Subscription): u32 {
   const slot = subscription.slot;
   if (!(subscription.flags & SUB_LINK) || slot == null) {
@@ -248,7 +248,7 @@ function choiceOf(subscription: Subscription): u32 {
     return NEVER;
   }
   if (source.kind == KIND_ROUTE && slot.kind == KIND_ROUTE) {
-    // The member that was meant is gone: another server, also the one it came from, may have one.
+    // The intended member is gone. Another server, including the sender, may have one.
     const isGone = !(slot.flags & FLAG_OPEN);
     return isGone || goesBack(subscription, slot) ? NEVER : LAST_CHOICE;
   }
@@ -261,7 +261,7 @@ function choiceOf(subscription: Subscription): u32 {
   return slot.kind == KIND_ROUTE && clusterOf(subscription) == null ? 1 : 2;
 }
 
-/** How many members it stands for. */
+/** Returns the number of queue group members that the subscription represents. */
 function weightOf(subscription: Subscription): u32 {
   return subscription.flags & SUB_LINK ? max(subscription.max, 1) : 1;
 }
@@ -275,7 +275,7 @@ function isImportGroup(name: QueueName | null): bool {
   return name != null && name.length > 8 && load<u64>(queueBytes(name)) == IMPORT_GROUP;
 }
 
-/** Tries the members of one choice, from a random one on, each as likely as it has members. */
+/** Tries the members of one rank in turn, starting at a random one chosen in proportion to its weight. */
 function deliverToChoice(items: usize, start: u32, count: u32, choice: u32): bool {
   let total: u64 = 0;
   for (let index = start; index < start + count; index++) {
@@ -314,7 +314,7 @@ function offer(subscription: Subscription): bool {
   return subscription.flags & SUB_LINK ? choose(subscription) : deliverHere(subscription);
 }
 
-/** Links name the groups that shall have a message; of what is published here, every group gets one. */
+/** Whether this queue group receives the message. A link names the groups; a local publish goes to all of them. */
 export function isNamed(items: usize, start: u32): bool {
   if (source.kind == KIND_CLIENT) {
     return true;
@@ -498,7 +498,7 @@ function sendToChosen(): u32 {
   return sent;
 }
 
-/** As `deliver`, for a match with links in it or a message from one. Gives how many receivers and links got it. */
+/** Like `deliver`, for a message from a link or a match that includes links. Returns how many receivers and links got it. */
 export function deliverWithLinks(match: Match): u32 {
   const items = matchItems(match);
   if (message.replyLength > 0 && match.links != 0) {

@@ -1,4 +1,5 @@
-// One message to everybody in its match: echo, deny and limits judged for each, the frame written into each outbox.
+// Delivers one message to the subscriptions in its match. It checks echo, deny rules and limits for each, and writes the frame to
+// the connection's outbox.
 
 import { append, appendBorrowed, hasRoom, noteAppended } from "../connection/outbox";
 import { FLAG_ECHO, FLAG_HEADERS, FLAG_OPEN, FLAG_STUCK, Slot } from "../connection/slot";
@@ -31,10 +32,10 @@ import {
   writeVerb,
 } from "./message";
 
-/** Above this many pending bytes a receiver stalls who publishes to it. */
+/** A receiver with more pending bytes than this stalls its publishers. */
 let stallBytes: u32 = 8 * 1024 * 1024;
 let random: u32 = 1;
-/** Several receivers want the message at hand: they may share its payload. */
+/** The current message has several receivers, which may share its payload. */
 let isShared: bool = false;
 
 export function setStallBytes(bytes: u32): void {
@@ -129,7 +130,7 @@ export function fitsShown(extension: Extension): bool {
   return <u64>extension.showBytes * (<u64>message.subjectLength + 1) + 64 <= <u64>COMPOSE_BYTES;
 }
 
-// What a shadow with a template shows: a prefix of its own.
+// Delivers to a shadow with a template, which needs its own frame prefix for the transformed subject.
 function deliverShown(subscription: Subscription, slot: Slot, extension: Extension): bool {
   if (!fitsShown(extension)) {
     return false;
@@ -145,7 +146,7 @@ function deliverShown(subscription: Subscription, slot: Slot, extension: Extensi
   return deliverWith(subscription, slot, shownPrefix, verb + length + 1);
 }
 
-// With the whole message, or the body only, behind a prefix.
+// Writes a frame with this prefix. The headers are omitted if the receiver does not support them.
 function deliverWith(
   subscription: Subscription,
   slot: Slot,
@@ -222,13 +223,13 @@ function deliverSlowly(subscription: Subscription): bool {
 const SLOW_FLAGS: u16 =
   SUB_INTERNAL | SUB_FILTERS_DENIED | SUB_OWN_DENIALS | SUB_LONG_SID | SUB_SPENT | SUB_SHADOW;
 
-// Whether the reply of this message must be noted for the slot.
+// Whether the message's reply subject must be recorded for the slot's allow_responses permission.
 function remembersReplies(slot: Slot): bool {
   const permissions = slot.permissions;
   return permissions != null && permissions.hasResponses != 0 && message.replyLength > 0;
 }
 
-// The common case in one piece: a connection whose open block has room for the whole frame.
+// Delivers to one subscription. The common case, where the whole frame fits in the outbox's open block, is handled inline.
 export function deliverTo(subscription: Subscription): bool {
   const slot = subscription.slot;
   if (slot == null || subscription.flags & SLOW_FLAGS || subscription.max != 0) {
@@ -303,7 +304,7 @@ export function averageFanout(): f64 {
   return fanoutCount == 0 ? 0 : <f64>fanoutSum / <f64>fanoutCount;
 }
 
-/** Delivers `message` to a match and releases it; gives how many got it. */
+/** Delivers `message` to a match and releases the match. Returns the number of receivers. */
 export function deliver(record: usize): u32 {
   const match = changetype<Match>(record);
   if (match.links != 0) {

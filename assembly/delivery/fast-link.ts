@@ -1,5 +1,5 @@
-// The message that nearly all messages from links are: single blanks, no headers, an account that is known here, a whole
-// payload. It is read and delivered where it lies; whatever is not exactly that goes the general way, which decides alike.
+// Implements the fast path for the common message from a link: single spaces, no headers, a known account and a complete payload.
+// It is parsed and delivered in place. Anything else takes the general path, which must give the same result.
 //
 //   RMSG [account] subject [reply] size        RMSG [account] subject | queues size
 //   LMSG subject [reply] size                  LMSG subject | queues size              from leaf nodes and hubs
@@ -33,16 +33,16 @@ const DOLLAR: u8 = 36;
 const PLUS: u8 = 43;
 const BAR: u8 = 124;
 
-/** Whether a word ends there, by one blank. Behind `end` lies what was read before. */
+/** Whether a non-empty argument ends at `stop` with a space. The bytes after `end` are stale input. */
 function isWordStop(stop: usize, start: usize, end: usize): bool {
   return stop < end && stop > start && load<u8>(stop) == SPACE;
 }
 
-/** Where the groups stand that the message names; both are 0 without. */
+/** The range of the queue group names in the line. Both are 0 if there are none. */
 let queues: usize = 0;
 let queuesStop: usize = 0;
 
-/** Reads what stands between subject and size; gives where the size begins, 0 for what is not that simple. */
+/** Parses the arguments between subject and size. Returns where the size starts, or 0 if they need the general path. */
 function targetsStop(start: usize, end: usize): usize {
   queues = 0;
   queuesStop = 0;
@@ -68,7 +68,7 @@ function targetsStop(start: usize, end: usize): usize {
   return isWordStop(queuesStop, queues, end) ? queuesStop + 1 : 0;
 }
 
-/** NOT_TAKEN when nothing was done. */
+/** Parses and delivers one message. Returns NOT_TAKEN, having done nothing, if it needs the general path. */
 export function fastLinkMessage(slot: Slot, start: usize, end: usize): i32 {
   const isRouted = slot.kind == KIND_ROUTE;
   if (

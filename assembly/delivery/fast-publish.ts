@@ -1,5 +1,6 @@
-// The publish that nearly all publishes are: upper-case PUB, single blanks, no mapping, allowed by the lists, a whole
-// payload. It is read and routed in one piece; whatever is not exactly that goes the general way, which decides alike.
+// Implements the fast path for the common publish: upper-case PUB, single spaces, no mapping, permitted by the allow and deny
+// lists, and a complete payload. It is parsed and routed in one pass. Anything else takes the general path, which must give the
+// same result.
 
 import { Slot } from "../connection/slot";
 import { cursor, OUTCOME_NEXT, reportStall } from "../protocol/op";
@@ -13,25 +14,25 @@ import { hasGateways } from "./gateway-wrap";
 import { MSG_WORD, message } from "./message";
 import { isReservedReply, sendNoResponders } from "./publish";
 
-/** Not that publish: nothing was done. */
+/** The fast path does not apply, and nothing was done. */
 export const NOT_TAKEN: i32 = -3;
 
 export const SPACE: u8 = 32;
 const DOLLAR: u8 = 36;
 const UNDERSCORE: u8 = 95;
 const INBOX: u32 = 0x424e495f; // _INB
-// What JetStream and its conventions begin with: $J, $K, $O.
+// The prefixes of JetStream, key-value and object store subjects: $J, $K, $O.
 const STREAMS: u16 = 0x4a24;
 const KEYS: u16 = 0x4b24;
 const OBJECTS: u16 = 0x4f24;
 const ZERO: u8 = 48;
 const CRLF: u16 = 0x0a0d;
-/** Sizes of up to seven digits, which is more than a window holds. */
+/** Seven digits cover any size that fits in the input window. */
 const DIGITS_MAX: usize = 7;
-/** "MSG " is written right before the subject. */
+/** The length of "MSG ", which is written directly before the subject. */
 const VERB: usize = 4;
 
-/** The first byte at or below a blank; there is one within the slack behind the window at the latest. */
+/** Returns the address of the first space or control byte. The result may be at or after `end`, within the window's slack. */
 export function whitespaceAt(start: usize, end: usize): usize {
   let place = start;
   while (place < end) {
@@ -44,7 +45,7 @@ export function whitespaceAt(start: usize, end: usize): usize {
   return end;
 }
 
-/** Size in the low word, the end of its digits in the high one. */
+/** Parses a size. Returns it in the low 32 bits, and the address after its digits in the high 32 bits. */
 export function sizeAt(start: usize): u64 {
   let stop = start;
   let size: u32 = 0;
@@ -57,8 +58,8 @@ export function sizeAt(start: usize): u64 {
 }
 
 /**
- * The message as it lies: what stands right before the subject is overwritten, everything else stays where it was written.
- * `middle` is the blank before the reply, or before the size.
+ * Fills `message` in place: the bytes directly before the subject are overwritten with the verb, and nothing is moved. `middle`
+ * is the space before the reply, or before the size if there is no reply.
  */
 export function fillMessage(
   slot: Slot,
@@ -87,13 +88,13 @@ export function fillMessage(
   message.isAsWritten = middle == subject + subjectLength ? 1 : 0;
 }
 
-/** Whether a whole payload of that size, which its digits from `number` to `stop` say, lies there and may be taken. */
+/** Whether the size (the digits from `number` to `stop`) is valid and within the limit, and the whole payload has arrived. */
 export function isWhole(slot: Slot, number: usize, stop: usize, size: u32, end: usize): bool {
   const payloadEnd = stop + 2 + <usize>size;
   return (
     stop != number &&
     stop - number <= DIGITS_MAX &&
-    // Links are sent the number as it stands.
+    // A leading zero is excluded, because the digits are forwarded to links unchanged.
     (load<u8>(number) != ZERO || stop - number == 1) &&
     load<u16>(stop) == CRLF &&
     size <= slot.maxPayload &&
@@ -102,7 +103,7 @@ export function isWhole(slot: Slot, number: usize, stop: usize, size: u32, end: 
   );
 }
 
-/** Whether the gates for reserved subjects have a say. */
+/** Whether the subject needs the checks for reserved subjects. */
 function isReserved(subject: usize): bool {
   const first = load<u8>(subject);
   if (first == DOLLAR) {
@@ -135,7 +136,7 @@ export function fastPublish(slot: Slot, start: usize, end: usize): i32 {
     number = replyStop + 1;
     read = sizeAt(number);
   }
-  // Replies may have to carry the way back, and what is published here may be an answer.
+  // With gateways, a reply subject may need a routing prefix, and the message may be a response that must be routed back.
   if (slot.account.gatewayReplies != 0 || (replyLength > 0 && hasGateways())) {
     return NOT_TAKEN;
   }

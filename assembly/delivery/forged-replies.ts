@@ -1,5 +1,5 @@
-// Replies by which whoever answers would make a request to streams in the name of who asked. Clients may name none below `$JS.`;
-// links carry those that streams give out themselves, and no others that ask for something.
+// Detects reply subjects that would make a responder send a JetStream request on the requester's behalf. Clients may not use any
+// reply subject under `$JS.`. Links may carry the reply subjects that JetStream issues itself, but no API subjects.
 
 import { wrapLength } from "./gateway-wrap";
 
@@ -13,7 +13,7 @@ const SNAPSHOT: u64 = 0x544f485350414e53;
 const DOT: u8 = 46;
 
 const HARMLESS: u32 = 0;
-/** What streams give out to be answered: acknowledgements, flow control, parts of a snapshot. */
+/** A reply subject that JetStream issues: an acknowledgement, flow control or a snapshot chunk. */
 const GIVEN_OUT: u32 = 1;
 /** `$JS.API.` or `$JS.<domain>.API.` */
 const REQUEST: u32 = 2;
@@ -45,7 +45,10 @@ function meaningOf(start: usize, length: usize): u32 {
   return place + 5 <= end && load<u32>(place, 1) == API ? REQUEST : HARMLESS;
 }
 
-/** Streams send what they give out to receivers, never to themselves: so nobody has a pull answered to an acknowledgement. */
+/**
+ * Whether the reply subject is forged. JetStream sends its own reply subjects to subscribers, never to its API, so a client
+ * cannot direct the response to a pull request at an acknowledgement subject.
+ */
 export function isForged(
   subject: usize,
   subjectLength: usize,

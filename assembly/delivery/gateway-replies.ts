@@ -1,10 +1,10 @@
-// Answers across gateways. Who asks may have begun to listen so lately that the other cluster does not know it yet: then the
-// reply carries where it must go back to, and whoever answers there need not know of that.
+// Routes responses back across gateways. A requester may have subscribed so recently that the other cluster has not seen its
+// interest yet. The reply subject is then wrapped in a prefix that names the way back:
 //
-//   _GR_.<cluster>.<server>.<reply>       six letters each: hashes of the cluster's name and the server's id that asked
+//   _GR_.<cluster>.<server>.<reply>       six characters each: hashes of the requester's cluster name and server id
 //
-// The server of who answers shows the bare reply, and remembers for a while where an answer to it goes. A leaf
-// node has no gateways itself: it sends the wrapped response to the link that advertises `_GR_.>`.
+// The responder's server delivers the bare reply subject, and remembers the prefix for a while. A leaf node has no gateways
+// itself: it sends the wrapped response to the link that advertises `_GR_.>`.
 
 import { FLAG_OPEN, LINK_NAMES_ACCOUNT, Slot, slotAt } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -34,12 +34,12 @@ import { beginFrame, endFrame, putReply } from "./link-frame";
 import { message, shownPrefix } from "./message";
 import { beginHop, endHop, isFollowed } from "./traced-links";
 
-/** So long is remembered where an answer goes, and a subscription counts as made lately. */
+/** How long a reply's prefix is remembered, and how long a subscription counts as recent. */
 const LATELY_MILLIS: f64 = 2000;
-/** The oldest is forgotten for one more. */
+/** At this limit, the oldest remembered reply is evicted. */
 const REMEMBERED_MAX: u32 = 65536;
 
-/** Where an answer goes: the beginning of its wrapped subject. */
+/** A reply subject and the prefix that routes its response. */
 @unmanaged
 class Remembered {
   next: u32;
@@ -47,7 +47,7 @@ class Remembered {
   account: Account;
   length: u32;
   until: f64;
-  // 24: the oldest first
+  // 24: a list ordered by age, oldest first
   previousOld: u32;
   nextOld: u32;
   /** The slot that the request arrived on. It may have been closed since. */
@@ -61,14 +61,14 @@ const remembered: Buckets = makeBuckets(memory.data(offsetof<Buckets>()));
 let oldest: u32 = 0;
 let newest: u32 = 0;
 
-/** Subscriptions from this one on are younger than the time beside it. */
+/** Subscriptions whose order is `marked` or higher were created after `markedMillis`. */
 let marked: u32 = 0;
 let markedMillis: f64 = 0;
 let markedBefore: u32 = 0;
 
-// --- who asks
+// --- the requester's side
 
-/** Before a message is matched: whether somebody began to listen on its reply a moment ago. */
+/** Sets `message.wrapsReply` if the reply subject has a recent subscription. Call it before matching the message. */
 export function checkReplyInterest(): void {
   message.wrapsReply = 0;
   if (message.replyLength == 0) {
@@ -95,7 +95,7 @@ export function checkReplyInterest(): void {
   releaseMatch(record);
 }
 
-// --- who answers
+// --- the responder's side
 
 function addressOf(record: Remembered): usize {
   return changetype<usize>(record) + offsetof<Remembered>();
@@ -152,7 +152,7 @@ function forgetOld(): void {
   }
 }
 
-/** The account is about to go. */
+/** Drops the remembered replies of an account that is being closed. */
 export function forgetRepliesOf(account: Account): void {
   let place: usize = oldest;
   while (place != 0 && account.gatewayReplies != 0) {
@@ -200,7 +200,7 @@ function remember(account: Account, wrap: usize, reply: usize, length: usize): v
   link(remembered, hash, piece, offsetof<Remembered>("next"));
 }
 
-/** A message came from a link: receivers here are shown its bare reply. */
+/** Strips the gateway prefix from the reply subject of a message from a link, so that local receivers see the bare subject. */
 export function unwrapReply(): void {
   message.wrapped = 0;
   if (wrapLength(message.reply, message.replyLength) == 0) {
@@ -211,7 +211,7 @@ export function unwrapReply(): void {
   message.replyLength -= WRAP_BYTES;
 }
 
-/** When what may stand behind the reply was cut off. */
+/** Remembers the prefix of a wrapped reply. Call it after any `@subject` suffix has been removed from the reply. */
 export function rememberReply(): void {
   if (message.wrapped != 0) {
     remember(message.account, message.wrapped, message.reply, message.replyLength);
@@ -247,17 +247,17 @@ export function rememberForHub(): void {
   }
 }
 
-/** The one link that a followed message went to by its subject, or 0. */
+/** The link that a traced message was sent to because of its wrapped subject, or 0. */
 let passedTo: u32 = 0;
 
-/** Of the message that was followed last. */
+/** Returns and clears `passedTo` of the last traced message. */
 export function takePassedTo(): u32 {
   const slot = passedTo;
   passedTo = 0;
   return slot;
 }
 
-/** Sends the message on this wrapped subject to one link; false when that can't take it. */
+/** Sends the message to one link under this wrapped subject. Returns false if the link cannot accept it. */
 function sendWrapped(
   slot: Slot,
   subject: usize,
@@ -285,7 +285,7 @@ function sendWrapped(
   return isSent;
 }
 
-/** The link of that kind whose other side has this hash, or null. */
+/** Returns the link of this kind whose remote side has this hash, or null. */
 function peerWith(hash: usize, kind: u32, account: Account): Slot | null {
   for (let index = firstPeer; index != 0; index = slotAt(index).nextPeer) {
     const slot = slotAt(index);
@@ -367,7 +367,9 @@ export function returnToHub(): bool {
   );
 }
 
-/** Before a message from here is matched: an answer that is awaited behind a gateway goes there, and nowhere else. */
+/**
+ * Sends a response that is awaited across a gateway there and nowhere else. Call it before matching. Returns whether it was sent.
+ */
 export function answerByGateway(): bool {
   const known = findCurrent();
   if (known == null || known.isForHub != 0) {
@@ -383,18 +385,18 @@ export function answerByGateway(): bool {
   return sendWrapped(slot, shownPrefix, WRAP_BYTES + length);
 }
 
-// --- an answer on its way back
+// --- a response on its way back
 
-/** What becomes of a message on a wrapped subject that came from a link. */
+/** Result of `takeWrapped`: the message is for another server, and was forwarded or dropped. */
 export const PASSED_ON: u32 = 0;
-/** It has arrived: it goes on as if it were published here, its subject being bare now. */
+/** Result of `takeWrapped`: the subject is now unwrapped, and the message continues like a local publish. */
 export const ARRIVED: u32 = 1;
 
 export function takeWrapped(from: Slot): u32 {
   const subject = message.subject;
   const length = message.subjectLength;
   if (!equalBytes(subject + CLUSTER, own + CLUSTER, HASH_BYTES)) {
-    // Leaf nodes answer by us; servers of the cluster know the way themselves.
+    // Only responses from leaf node links are forwarded. Other servers of the cluster have their own gateways.
     const next: Slot | null =
       from.kind == KIND_ROUTE || from.kind == KIND_GATEWAY
         ? null
@@ -418,7 +420,7 @@ export function takeWrapped(from: Slot): u32 {
 
 let firstPeer: u32 = 0;
 
-/** `hash` has six letters; length 0: nobody is found by it any more. */
+/** Sets the six-character hash by which responses address this link's remote side. Length 0 removes it. */
 export function setPeer(slot: Slot, hash: usize, length: u32): void {
   forgetPeer(slot);
   if (length == <u32>HASH_BYTES) {

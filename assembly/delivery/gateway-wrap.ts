@@ -1,6 +1,6 @@
-// A reply that says by which gateway answers to it go back, as it is written between servers:
+// Defines the gateway reply prefix, which servers add to a reply subject to route the response back:
 //
-//   _GR_.<cluster>.<server>.<reply>       six letters each: hashes of the cluster's name and the server's id that asked
+//   _GR_.<cluster>.<server>.<reply>       six characters each: hashes of the requester's cluster name and server id
 
 import { Slot } from "../connection/slot";
 import { KIND_GATEWAY } from "./hops";
@@ -11,14 +11,14 @@ const DOT: u8 = 46;
 export const CLUSTER: usize = 5;
 export const SERVER: usize = 12;
 export const HASH_BYTES: usize = 6;
-/** Up to the reply itself. */
+/** The length of the prefix. */
 export const WRAP_BYTES: usize = 19;
 
-/** What replies from here begin with. */
+/** This server's prefix. */
 export const own: usize = memory.data(24);
 let isNamed: bool = false;
 
-/** Both hashes with a dot between; length 0: there are no gateways. */
+/** Sets this server's prefix from both hashes, joined by a dot. Length 0 means that there are no gateways. */
 export function nameGateway(hashes: usize, length: u32): void {
   isNamed = length > 0;
   store<u32>(own, GATEWAY_REPLY);
@@ -27,12 +27,12 @@ export function nameGateway(hashes: usize, length: u32): void {
   store<u8>(own, DOT, WRAP_BYTES - 1);
 }
 
-/** Whether messages may come and go by gateways. */
+/** Whether gateways are configured. */
 export function hasGateways(): bool {
   return isNamed;
 }
 
-/** How much stands before the subject itself: 0, or WRAP_BYTES. Also where there are no gateways. */
+/** Returns WRAP_BYTES if the subject has a gateway prefix, otherwise 0. It also works on a server without gateways. */
 export function wrapLength(start: usize, length: usize): usize {
   const stands =
     length > WRAP_BYTES &&
@@ -47,7 +47,7 @@ export function isWrapped(start: usize, length: usize): bool {
   return isNamed && wrapLength(start, length) != 0;
 }
 
-/** What stands before the reply on a line to this link: 0 is nothing. */
+/** Returns the address of the prefix to write before the reply subject on this link, or 0 for none. */
 export function wrapFor(slot: Slot): usize {
   if (message.wrapped != 0) {
     return message.wrapped;

@@ -1,4 +1,4 @@
-// Rows for receivers that are not connections: who, and where the parts of the message lie.
+// Builds the rows that hand messages to internal subscribers. A row names the receiver and locates the parts of the message.
 
 import { equalBytes } from "../memory/copy";
 import { ROW_BYTES, ROW_CAPACITY, rowsBase } from "../memory/layout";
@@ -21,7 +21,7 @@ export class Row {
   headerLength: u32;
   body: u32;
   bodyLength: u32;
-  /** The subject that receivers are shown; length 0 is the one that was matched. */
+  /** The subject presented to receivers. Length 0 means the subject that was matched. */
   shown: u32;
   shownLength: u32;
 }
@@ -44,7 +44,7 @@ export function forgetRows(): void {
   rows = 0;
 }
 
-/** False when the table is full: its capacity is far above what one turn can make. */
+/** Adds a row for the current message. Returns false if the table is full; its capacity is far above what one turn produces. */
 export function addRow(subscription: Subscription): bool {
   if (rows == ROW_CAPACITY) {
     return false;
@@ -68,14 +68,14 @@ export function addRow(subscription: Subscription): bool {
   return true;
 }
 
-/** What replies of fast batches end in, as a little-endian word: ".$FI". They say more than where to answer. */
+/** ".$FI" as a little-endian word. It ends the reply subjects of fast batch publishes, which also carry batch information. */
 const FAST_BATCH_END: u32 = 0x4946242e;
 
 function isFastBatchReply(start: usize, length: usize): bool {
   return length > 4 && load<u32>(start + length - 4) == FAST_BATCH_END;
 }
 
-// "NATS/1.0\r\nNats-Msg-Id: ", in words that overlap, and what ends a header block.
+// "NATS/1.0\r\nNats-Msg-Id: " as overlapping words, and the terminator of a header block.
 const ID_WORD_0: u64 = 0x302e312f5354414e;
 const ID_WORD_8: u64 = 0x4d2d7374614e0a0d;
 const ID_WORD_15: u64 = 0x203a64492d67734d;
@@ -84,7 +84,7 @@ const HEADER_END: u32 = 0x0a0d0a0d;
 const HEADER_END_BYTES: u32 = 4;
 const SPACE: u8 = 32;
 
-/** As clients write it: a message id that is not empty, and nothing else. */
+/** Whether the header block holds a non-empty Nats-Msg-Id and nothing else, in the form that clients write. */
 function hasOnlyMessageId(header: usize, length: u32): bool {
   if (
     length <= ID_START + HEADER_END_BYTES ||
@@ -114,7 +114,7 @@ function isAlike(row: Row, first: Row, longest: u32): bool {
   );
 }
 
-/** How many rows right behind this one are alike: see HandoffRows. */
+/** Returns how many rows directly after this one can be processed in a batch with it. See HandoffRows. */
 export function alikeBehind(index: u32, longest: u32): u32 {
   const first = rowAt(index);
   let next = index + 1;
@@ -124,7 +124,7 @@ export function alikeBehind(index: u32, longest: u32): u32 {
   return next - index - 1;
 }
 
-/** Of so many rows from this one on, how many have its subject before another one comes; it is the first of them. */
+/** Returns how many consecutive rows, starting with this one and at most `max`, have the same subject. */
 export function sameSubject(index: u32, max: u32): u32 {
   const first = rowAt(index);
   const subject: usize = first.subject;
@@ -140,7 +140,7 @@ export function sameSubject(index: u32, max: u32): u32 {
   return count;
 }
 
-/** Subjects, headers and bodies together: they lie in one memory, below 2 GiB. */
+/** Returns the total size of the rows' subjects, headers and bodies. It fits an i32, because all are stored below 2 GiB. */
 export function contentBytes(index: u32, count: u32): i32 {
   let sum: u32 = 0;
   for (let next = index; next < index + count; next++) {

@@ -1,15 +1,15 @@
-// Who may get a message that came from whom: a message makes one hop between servers of a cluster and never goes back.
-// The numbers are those of `linkKind` in src/wasm/fabric.ts.
+// Defines which kinds of connection may receive a message from which. A message makes at most one hop between the servers of a
+// cluster and never goes back. The numbers match `linkKind` in src/wasm/fabric.ts.
 
 export const KIND_CLIENT: u32 = 0;
 export const KIND_ROUTE: u32 = 1;
 export const KIND_GATEWAY: u32 = 2;
-/** A leaf node whose hub we are. */
+/** A leaf node that uses this server as its hub. */
 export const KIND_LEAF: u32 = 3;
-/** Our hub: we are its leaf node. */
+/** The hub that this server is a leaf node of. */
 export const KIND_HUB: u32 = 4;
 
-// A row for each kind it came from; bit n says that it may go to kind n.
+// One row per source kind. Bit n is set if the message may be sent to kind n.
 //             hub leaf gateway route client
 //   client     1   1     1       1     1
 //   route      0   1     0       0     1

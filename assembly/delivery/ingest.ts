@@ -1,4 +1,5 @@
-// Bytes of one connection: the window, what is kept between chunks, and going on after an interruption.
+// Feeds a connection's input to the parser. It manages the input window, buffers incomplete ops between reads, and resumes
+// parsing after an interruption.
 
 import { endLoan, offer, withdraw } from "../connection/loan";
 import { FLAG_BROKEN, FLAG_HELD, Slot } from "../connection/slot";
@@ -23,7 +24,7 @@ import { CR } from "../protocol/scan";
 import { rowCount } from "./handoff";
 import { KIND_CLIENT } from "./hops";
 
-/** A body is given so much at first, and later four times what the client has really sent. */
+/** Initial size of the buffer for an incomplete op. It then grows to four times what the client has actually sent. */
 const FIRST_BODY: usize = 65536;
 
 export function dropKept(slot: Slot): void {
@@ -42,7 +43,7 @@ function outOfMemory(slot: Slot): i32 {
   return setError(ERROR_MEMORY, windowBase, windowBase);
 }
 
-// Keeps bytes until more arrive; nothing is kept at this time.
+// Buffers bytes in a new allocation until more arrive. It does not free the slot's previous buffer.
 function keep(slot: Slot, start: usize, length: usize, need: usize): bool {
   const wanted = need == 0 ? length : min(need, max(FIRST_BODY, length << 2));
   const capacity = roomFor(max(wanted, length));
@@ -58,7 +59,7 @@ function keep(slot: Slot, start: usize, length: usize, need: usize): bool {
   return true;
 }
 
-/** How many of the next bytes belong to an op that is being put together, and fit where `bodyTarget` says. */
+/** Returns how many of the next input bytes belong to the op being assembled and fit at `bodyTarget`. */
 export function bodyRoom(slot: Slot): u32 {
   if (slot.bodyNeed == 0 || slot.flags & FLAG_HELD) {
     return 0;
@@ -70,7 +71,7 @@ export function bodyTarget(slot: Slot): usize {
   return slot.kept + slot.keptLength;
 }
 
-/** So many bytes were put there; gives more room when there must be more. False when memory is out. */
+/** Records that `count` bytes were written at `bodyTarget`, and grows the buffer if needed. Returns false when out of memory. */
 export function bodyTook(slot: Slot, count: u32): bool {
   slot.keptLength += count;
   if (slot.keptLength < slot.keptCapacity || slot.keptLength >= slot.bodyNeed) {
@@ -85,7 +86,7 @@ export function bodyTook(slot: Slot, count: u32): bool {
   return true;
 }
 
-/** Where the next chunk goes: behind what is kept of an unfinished line, which is copied there first. */
+/** Copies any incomplete line to the window, and returns the address after it, where the next chunk must be written. */
 export function windowTarget(slot: Slot): usize {
   if (slot.bodyNeed != 0 || slot.keptLength == 0) {
     return windowBase;
@@ -94,7 +95,7 @@ export function windowTarget(slot: Slot): usize {
   return windowBase + slot.keptLength;
 }
 
-/** Parses what is in place: `length` new bytes at the window target, and before them a body that is now whole. */
+/** Parses the op that has been assembled, if any, and then the `length` new bytes at the window target. */
 export function ingest(slot: Slot, length: u32, nowMillis: f64): i32 {
   if (slot.flags & FLAG_BROKEN) {
     return OUTCOME_DONE;
@@ -127,7 +128,7 @@ export function ingest(slot: Slot, length: u32, nowMillis: f64): i32 {
   return goOn(slot);
 }
 
-// The byte behind the payload is judged as soon as it is here.
+// Validates the first byte after the payload as soon as it arrives.
 function waitForBody(slot: Slot): i32 {
   cursor.slot = null;
   const end: usize = slot.kept + slot.bodyNeed - 2;
@@ -138,7 +139,7 @@ function waitForBody(slot: Slot): i32 {
   return OUTCOME_DONE;
 }
 
-/** From the cursor to the end of the bytes, or to what must come between. */
+/** Parses from the cursor until the input ends or the caller has to act. */
 function goOn(slot: Slot): i32 {
   while (true) {
     cursor.need = 0;
@@ -172,7 +173,7 @@ function keepRest(slot: Slot): i32 {
   return isKept ? OUTCOME_DONE : outOfMemory(slot);
 }
 
-/** Of the spent body, if outboxes have borrowed it. */
+/** The loan of `cursor.spentBody`, if outboxes have borrowed it. */
 let spentLoan: usize = 0;
 
 function freeBody(body: usize, bytes: usize, loan: usize): void {
@@ -183,7 +184,7 @@ function freeBody(body: usize, bytes: usize, loan: usize): void {
   }
 }
 
-// Rows may point into the body: then it is freed with them.
+// Frees the assembled op's buffer. If rows may point into it, it is freed when they are cleared.
 function dropBody(): void {
   if (cursor.body == 0) {
     return;
@@ -200,7 +201,7 @@ function dropBody(): void {
   cursor.body = 0;
 }
 
-/** The rows that pointed into a body were routed. */
+/** Frees the buffer that was kept for rows. Call it after the rows have been processed. */
 export function freeSpentBody(): void {
   if (cursor.spentBody != 0) {
     freeBody(cursor.spentBody, cursor.spentBytes, spentLoan);
@@ -208,14 +209,14 @@ export function freeSpentBody(): void {
   }
 }
 
-/** Forgets where parsing stood. The bytes of a pending error stay readable until the next ingest. */
+/** Resets the cursor. The bytes of a pending error stay readable until the next `ingest`. */
 export function leave(): void {
   dropBody();
   cursor.slot = null;
   cursor.stalledBy = 0;
 }
 
-/** Goes on where ingest came back, or with what was held. */
+/** Continues parsing where it was interrupted, or parses the input saved by `hold`. */
 export function resume(slot: Slot, nowMillis: f64): i32 {
   if (slot.flags & FLAG_BROKEN) {
     return OUTCOME_DONE;
@@ -243,7 +244,7 @@ export function resume(slot: Slot, nowMillis: f64): i32 {
   return goOn(slot);
 }
 
-/** Keeps what was not parsed yet with the slot. False when memory is out. */
+/** Saves the unparsed input in the slot. Returns false when out of memory. */
 export function hold(slot: Slot): bool {
   if (cursor.slot != slot) {
     return true;

@@ -1,4 +1,4 @@
-// Messages that come from inside the server, or go on to another account, and what the interest graph tells of itself.
+// Publishes messages that the server generates or forwards to another account, and exports the subscription statistics.
 
 import { Slot, slotAt } from "../connection/slot";
 import { cursor, op } from "../protocol/op";
@@ -19,7 +19,7 @@ import {
   sendNoResponders as writeStatus,
 } from "./publish";
 
-// The message's own 503, and a note of the first receiver that is full.
+// Sends the no-responders status if needed, and records the first receiver that caused a stall.
 function finish(receivers: u32): u32 {
   const origin = message.origin;
   if (receivers == 0 && origin != null && message.replyLength > 0) {
@@ -42,7 +42,7 @@ function routeImported(via: u32): u32 {
   return receivers;
 }
 
-/** All parts are staged; the payload has CRLF behind it. Gives the number of receivers. */
+/** Publishes a message from the server. All parts are staged, with CRLF after the payload. Returns the number of receivers. */
 export function publishInternal(
   account: Account,
   origin: u32,
@@ -56,7 +56,7 @@ export function publishInternal(
   skipsShadows: u32,
   via: u32,
 ): u32 {
-  // A route is no publisher: a message that is republished here may be wanted on the server that it came from.
+  // A route does not count as the publisher: a message republished here may have subscribers on the server it came from.
   const isOwn = origin == 0 || slotAt(origin).kind == KIND_ROUTE;
   beginInternal(account, isOwn ? null : slotAt(origin), cursor.nowMillis);
   message.skipsShadows = skipsShadows;
@@ -72,8 +72,8 @@ export function publishInternal(
 }
 
 /**
- * As publishInside, its parts staged one behind the other: the subject to match, the reply, the subject to show (length 0:
- * the same), header block and body. Two bytes behind them are free for the line end.
+ * Like `publishInternal`, with the parts staged consecutively: the subject to match, the reply, the subject to present (length 0:
+ * the same), the header block and the body. Two more bytes must be free after them for CRLF.
  */
 export function deliverInternal(
   account: Account,
@@ -108,8 +108,8 @@ export function deliverInternal(
 }
 
 /**
- * The message of a row again, under another subject and reply, its payload where it lies. What the row was to show is
- * shown again.
+ * Publishes a row's message again under another subject and reply, without copying the payload. The row's presented subject is
+ * kept.
  */
 export function forward(
   row: u32,
@@ -150,14 +150,17 @@ function takePending(slot: Slot, subject: usize, subjectLength: u32): void {
   message.payloadLength = op.bodyLength;
 }
 
-/** The pending opKind.mapped with its new subject, which is staged. */
+/** Publishes the pending `opKind.mapped` message under its new subject, which is staged. */
 export function publishMapped(index: u32, subject: usize, subjectLength: u32): i32 {
   const slot = slotAt(index);
   takePending(slot, subject, subjectLength);
   return passMapped(slot);
 }
 
-/** The pending opKind.traced with its subject and, unless `payload` is 0, with another header block staged. */
+/**
+ * Publishes the pending `opKind.traced` message under the staged subject. Unless `payload` is 0, it replaces the payload, with a
+ * new header block.
+ */
 export function publishTraced(
   index: u32,
   subject: usize,
@@ -186,7 +189,7 @@ export function sendNoResponders(
   writeStatus(slotAt(index), reply, replyLength, subject, subjectLength);
 }
 
-/** The first receiver too full for messages from inside since this was asked last, or 0. */
+/** Returns the first receiver that stalled an internal publish since the previous call, or 0. */
 export function takeStall(): u32 {
   const index = cursor.internalStall;
   cursor.internalStall = 0;

@@ -1,5 +1,5 @@
-// What may pass over a leaf node's link. Permissions say so by lists, and by what was asked for (allow_responses): a hub takes
-// the answers to what it sent its leaf node, and is sent the answers to what it sent.
+// Enforces permissions on leaf node links: the allow and deny lists, and allow_responses. With allow_responses, a hub accepts
+// responses to the requests that it sent to its leaf node, and the leaf node lets those responses out.
 
 import { Slot } from "../connection/slot";
 import { cursor } from "../protocol/op";
@@ -17,7 +17,7 @@ import { WRAP_BYTES, wrapLength } from "./gateway-wrap";
 import { KIND_HUB, KIND_LEAF } from "./hops";
 import { message } from "./message";
 
-/** Whether a message may come and leaves nothing to note, as far as that is quickly said. */
+/** A quick check that an incoming message is permitted and needs no reply tracking. False means that `mayCome` must decide. */
 export function comesFreely(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   return (
@@ -28,7 +28,7 @@ export function comesFreely(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** Whether a message may come. The way back across gateways says nothing of what it is. */
+/** Whether an incoming message is permitted. Gateway prefixes on a leaf node's subject are ignored. */
 export function mayCome(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   if (permissions == null) {
@@ -57,7 +57,7 @@ function keepBare(slot: Slot, permissions: PermissionSet): void {
   }
 }
 
-/** The message has come from there: its hub may be sent answers. */
+/** Records the reply subject of a request from a hub, so that responses may be sent to the hub. */
 export function noteAsked(slot: Slot): void {
   const permissions = slot.permissions;
   if (
@@ -70,7 +70,9 @@ export function noteAsked(slot: Slot): void {
   }
 }
 
-/** Whether the hub asked for the message, although it is not in the list of what may go there. What is denied stays here. */
+/**
+ * Whether the message responds to a request from the hub, and so may be sent despite the allow list. The deny list still applies.
+ */
 export function wasAskedFor(slot: Slot): bool {
   const permissions = slot.permissions;
   if (permissions == null || permissions.hasResponses == 0 || slot.kind != KIND_HUB) {
@@ -86,7 +88,7 @@ export function wasAskedFor(slot: Slot): bool {
   );
 }
 
-/** The message was sent there. */
+/** Updates allow_responses tracking after the message was sent to this link. */
 export function noteSent(slot: Slot): void {
   const permissions = slot.permissions;
   if (permissions == null || permissions.hasResponses == 0) {

@@ -1,7 +1,7 @@
-// What a link is sent: the line that names account, queue groups and reply, then the payload.
+// Writes a message to a link: the control line with account, reply and queue groups, and then the payload.
 //
 //   route, gateway   RMSG [account] subject [reply | + reply queues | '|' queues] size
-//   from a leaf      LMSG cluster [account] subject [...] header size           (to routes that understand it)
+//   from a leaf      LMSG cluster [account] subject [...] header size           (to routes that support it)
 //   leaf, hub        LMSG subject [...] size
 //   with headers     HMSG [account] subject [...] header size
 
@@ -14,7 +14,7 @@ import { KIND_GATEWAY, KIND_ROUTE } from "./hops";
 import { message } from "./message";
 
 const SPACE: u8 = 32;
-// Little-endian words, and the letters they begin with.
+// Parts of a line as little-endian words, and the first letters of the verbs.
 const MSG_TAIL: u32 = 0x2047534d; // "MSG "
 const PLUS_BLANK: u16 = 0x202b;
 const BAR_BLANK: u16 = 0x207c;
@@ -31,13 +31,13 @@ const plus: usize = marks + 2;
 const bar: usize = marks + 4;
 const lineEnd: usize = marks + 6;
 
-/** Written of the frame at hand. */
+/** Bytes written so far of the current frame. */
 let written: usize = 0;
 let isWhole: bool = true;
 
 /**
- * Writes the frame at once, for one queue group or none, if the message stands as links write it and the open block has room.
- * Otherwise nothing was done.
+ * Writes the whole frame in one step, for at most one queue group. Returns false, having done nothing, unless the message is
+ * already in link format and fits in the outbox's open block.
  */
 export function writtenWhole(slot: Slot, origin: QueueName | null, queue: QueueName | null): bool {
   if (message.isAsWritten == 0 || slot.kind == KIND_GATEWAY || wantsOrigin(slot, origin)) {
@@ -69,7 +69,7 @@ export function writtenWhole(slot: Slot, origin: QueueName | null, queue: QueueN
   return true;
 }
 
-/** `subject [+ reply | '|'] queue size ...`: all from the size on stands behind subject and reply. */
+/** Writes `subject [+ reply | '|'] queue size ...`. In the source, the size and payload directly follow the subject and reply. */
 function writeWithQueue(target: usize, queue: QueueName, rest: usize): void {
   const hasReply = message.replyLength > 0;
   const toReply = message.subjectLength + 1;
@@ -85,7 +85,7 @@ function writeWithQueue(target: usize, queue: QueueName, rest: usize): void {
   copyBytes(place + queue.length + 1, message.subject + toSize, rest - toSize);
 }
 
-/** A frame begins; false when the link has too much waiting. */
+/** Starts a frame. Returns false if the link has too many pending bytes. */
 export function beginFrame(slot: Slot, origin: QueueName | null): bool {
   if (!hasRoom(slot)) {
     return false;
@@ -125,7 +125,7 @@ function putWord(slot: Slot, start: usize, length: usize): void {
   put(slot, space, 1);
 }
 
-/** Before the queue groups, if there are any. */
+/** Writes the reply subject, and the marker that announces queue groups if there are any. */
 export function putReply(slot: Slot, hasQueues: bool): void {
   if (message.replyLength == 0) {
     if (hasQueues) {
@@ -142,7 +142,7 @@ export function putReply(slot: Slot, hasQueues: bool): void {
   }
   put(slot, message.reply, message.replyLength);
   if (message.shownLength > 0) {
-    // The subject that clients are shown travels behind the reply.
+    // The subject to present to clients is appended to the reply, after an `@`.
     put(slot, at, 1);
     put(slot, message.shown, message.shownLength);
   }
@@ -153,7 +153,7 @@ export function putQueue(slot: Slot, queue: QueueName): void {
   putWord(slot, queueBytes(queue), queue.length);
 }
 
-/** Sizes and payload; false when memory is out. */
+/** Writes the sizes and the payload. Returns false when out of memory. */
 export function endFrame(slot: Slot, origin: QueueName | null): bool {
   const takesHeaders = (slot.flags & FLAG_HEADERS) != 0;
   const cut = takesHeaders ? 0 : message.headerLength;

@@ -1,5 +1,5 @@
-// What links do in the fabric: a slot becomes one, tells what the other side wants, and hands over messages that name their
-// account themselves.
+// Implements the fabric's link operations: turning a slot into a link, naming accounts and peers, and delivering the messages
+// that arrive on links.
 
 import { Slot, slotAt } from "../connection/slot";
 import { equalBytes } from "../memory/copy";
@@ -51,14 +51,14 @@ import { follow, unfollow } from "./traced-links";
 
 const DOT: u8 = 46;
 const AT: u8 = 64;
-/** An acknowledgement subject has so many dots before what may follow behind an `@`. */
+/** An acknowledgement subject has at least this many dots before an `@subject` suffix. */
 const ACK_DOTS: u32 = 8;
 
 function nameOf(start: usize, length: u32): QueueName | null {
   return length == 0 ? null : takeQueueName(start, length);
 }
 
-/** The slot has no subscriptions yet. What it is told of ends until `tell` is called. */
+/** Turns a slot without subscriptions into a link. No interest is advertised to it until `tell` is called. */
 export function makeLink(
   index: u32,
   kind: u32,
@@ -73,19 +73,22 @@ export function makeLink(
   slot.cluster = nameOf(cluster, clusterLength);
 }
 
-/** The link is told who listens, of one in `shares` accounts if it is told of all; first by tellMore what stands there. */
+/**
+ * Starts advertising interest to the link; a link for all accounts gets one in `shares` of them. `tellMore` sends the existing
+ * interest.
+ */
 export function tell(index: u32, share: u32, shares: u32): void {
   const slot = slotAt(index);
   beginAdvertising(slot, share, shares);
   beginWalk(slot);
 }
 
-/** Answers across gateways find the other side by this hash, of its server's id or its cluster's name. */
+/** Sets the hash by which gateway replies address the remote side: that of its server id or its cluster name. */
 export function namePeer(index: u32, hash: usize, length: u32): void {
   setPeer(slotAt(index), hash, length);
 }
 
-/** Sets the queue group in which the hub is told of service imports and mappings. Length 0: they are plain interest. */
+/** Sets the queue group in which service imports and mappings are advertised to the hub. Length 0: they are plain interest. */
 export function nameImportGroup(index: u32, name: usize, length: u32): void {
   const slot = slotAt(index);
   const before = slot.importGroup;
@@ -95,12 +98,12 @@ export function nameImportGroup(index: u32, name: usize, length: u32): void {
   slot.importGroup = nameOf(name, length);
 }
 
-/** Among several clusters with members of a queue group the nearest gets the message. */
+/** Sets the link's round-trip time. When several clusters have members of a queue group, the nearest gets the message. */
 export function setDistance(index: u32, microseconds: u32): void {
   slotAt(index).distance = microseconds;
 }
 
-/** The slot is about to be closed, or another kind of link. */
+/** Clears the link state of a slot that is about to be closed or to become another kind of link. */
 export function leaveLinks(slot: Slot): void {
   endAdvertising(slot);
   forgetPeer(slot);
@@ -112,13 +115,15 @@ export function leaveLinks(slot: Slot): void {
   }
 }
 
-/** The next message is traced: links get this staged header block, ended by a number from `hops` on. */
+/**
+ * Traces the next message. Links receive it with this staged header block, completed by a hop number that counts on from `hops`.
+ */
 export function followMessage(block: usize, length: u32, hops: u32, isOnly: u32): void {
   source.chosenCount = 0;
   follow(block, length, hops, isOnly);
 }
 
-/** It was published: collects the interest by which links were chosen, and gives how much that is. */
+/** Ends tracing after the publish. Collects the link subscriptions that were chosen, and returns their count. */
 export function leaveMessage(): u32 {
   unfollow();
   clearCollector();
@@ -128,7 +133,7 @@ export function leaveMessage(): u32 {
   return collector.count;
 }
 
-/** What links call the account. */
+/** Sets the name by which links refer to the account. */
 export function nameAccount(account: Account, name: usize, length: u32): void {
   const before = account.name;
   if (before != null) {
@@ -143,7 +148,7 @@ export function nameAccount(account: Account, name: usize, length: u32): void {
   account.nameHash = hashOfName(name, length);
 }
 
-/** FNV-1a: servers of a cluster spread accounts over their connections by it. */
+/** Returns the FNV-1a hash that the servers of a cluster use to assign accounts to pooled routes. */
 function hashOfName(name: usize, length: u32): u32 {
   let hash: u32 = 0x811c9dc5;
   for (let offset: u32 = 0; offset < length; offset++) {
@@ -152,12 +157,12 @@ function hashOfName(name: usize, length: u32): u32 {
   return hash;
 }
 
-/** The account has links of its own: those that are told of all are not told of it. */
+/** Sets whether the account has dedicated routes. If so, its interest is not advertised on pooled routes. */
 export function setApart(account: Account, hasDedicatedRoute: u32): void {
   account.hasDedicatedRoute = hasDedicatedRoute;
 }
 
-/** Marks the groups that the message names, with blanks between them. */
+/** Marks the queue groups that the message names in a whitespace-separated list. */
 function markQueues(start: usize, length: usize): void {
   const end = start + length;
   let place = start;
@@ -174,7 +179,10 @@ function markQueues(start: usize, length: usize): void {
   }
 }
 
-/** `$JS.ACK.S.C.1.2.3.4.5@subject`: clients are shown the subject behind the `@`, and the reply without it. */
+/**
+ * Splits a reply like `$JS.ACK.S.C.1.2.3.4.5@subject`. Clients see the part after the `@` as the subject, and the rest as the
+ * reply.
+ */
 function splitReply(): void {
   const start = message.reply;
   const length = message.replyLength;
@@ -195,7 +203,9 @@ function splitReply(): void {
   }
 }
 
-/** `message` has come whole from this link; `cluster` is told by routes, where it came from a leaf node there. */
+/**
+ * Delivers `message`, received on this link, to a match. `cluster` is the origin that a route named for a leaf node's message.
+ */
 export function deliverMatch(
   slot: Slot,
   match: Match,
@@ -225,7 +235,9 @@ function deliverMappedFromHub(hub: Slot, match: usize): u32 {
   return receivers;
 }
 
-/** `message` came from this link, its parts and account are filled in. Gives how many receivers and links got it. */
+/**
+ * Delivers `message`, received on this link, with its parts and account already set. Returns how many receivers and links got it.
+ */
 export function deliverFromLink(
   slot: Slot,
   queues: usize,
@@ -281,7 +293,7 @@ export function deliverFromLink(
   return receivers + returned;
 }
 
-/** Who asks behind a leaf node may have begun to listen lately, too. */
+/** Checks for recent interest in the reply subject, since a requester behind a leaf node may also have just subscribed. */
 function checkReplyInterestFrom(slot: Slot): void {
   message.wrapsReply = 0;
   const isNear = slot.kind == KIND_LEAF || slot.kind == KIND_HUB;
@@ -290,7 +302,7 @@ function checkReplyInterestFrom(slot: Slot): void {
   }
 }
 
-/** An answer that comes back across a gateway: where it was asked for, it goes on as if it were published there. */
+/** Handles a response with a gateway prefix. On the requester's server it continues like a local publish. */
 function takeAnswer(slot: Slot): u32 {
   if (takeWrapped(slot) == PASSED_ON) {
     return 0;
@@ -305,7 +317,7 @@ function takeAnswer(slot: Slot): u32 {
   return receivers;
 }
 
-/** All parts are staged, CRLF behind the payload. Gives what deliverFromLink gives. */
+/** Like `deliverFromLink`, for a message whose parts are staged, with CRLF after the payload. */
 export function publishFromLink(
   index: u32,
   account: Account,

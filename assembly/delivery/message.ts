@@ -1,4 +1,4 @@
-// The message on its way: where its parts lie, and the control line that every receiver's frame is made of.
+// Holds the message being delivered: the addresses of its parts, and the pieces of the control line that all receivers share.
 //
 //   frame:   | MSG subject␣ | sid | ␣[reply␣][header␣]size CRLF | payload CRLF |
 //              prefix               middle
@@ -10,48 +10,48 @@ import { Account } from "../subject/account";
 
 @unmanaged
 export class Message {
-  /** The slot it came from, or null. */
+  /** The slot that the message came from, or null. */
   origin: Slot | null;
   account: Account;
   subject: usize;
   subjectLength: usize;
   reply: usize;
   replyLength: usize;
-  /** Header block and body in one stretch, CRLF behind it. */
+  /** The header block and body as one range, followed by CRLF. */
   payload: usize;
   payloadLength: u32;
   headerLength: u32;
   prefix: usize;
   prefixLength: usize;
   middle: usize;
-  /** Without the payload. */
+  /** The length of the middle, excluding the payload. */
   middleLength: usize;
-  /** The payload lies right behind the middle. */
+  /** The payload directly follows the middle in memory. */
   isContiguous: u32;
   /**
-   * From the subject to the end of the payload it stands as links write it: single blanks, no headers, no queue groups, and
-   * nothing shown that is not there.
+   * The bytes from the subject to the end of the payload are already in link format: single spaces, no headers, no queue groups
+   * and no separate presented subject.
    */
   isAsWritten: u32;
   hasStripped: u32;
   strippedPrefixLength: usize;
   strippedMiddleLength: usize;
   nowMillis: f64;
-  /** The sizes as the client wrote them, or length 0: they are written anew. */
+  /** The sizes as the client wrote them. With length 0 they are formatted from the numbers. */
   sizeText: usize;
   sizeTextLength: usize;
   headerText: usize;
   headerTextLength: usize;
-  /** It came through a service import: no stream import may carry it on. */
+  /** The message came through a service import, so stream imports must not forward it. */
   skipsShadows: u32;
-  /** The first receiver that was too full. */
+  /** The first receiver that exceeded the stall limit, or 0. */
   stalledBy: u32;
-  /** What receivers are shown as the subject; length 0 is the one that is matched. */
+  /** The subject presented to receivers. Length 0 means the subject that is matched. */
   shown: usize;
   shownLength: usize;
-  /** Nobody will use its subject again. */
+  /** The subject is used only once, so its match is not worth caching. */
   isOnce: u32;
-  /** Where its reply begins that says by which gateway answers go back, or 0; and whether gateways are told so. */
+  /** `wrapped` is the address of the reply's gateway prefix, or 0. `wrapsReply` adds this server's prefix on gateways. */
   wrapped: usize;
   wrapsReply: u32;
 }
@@ -63,14 +63,14 @@ const composedPrefix: usize = composeBase;
 const composedMiddle: usize = composeBase + COMPOSE_BYTES;
 const strippedPrefix: usize = composeBase + 2 * COMPOSE_BYTES;
 const strippedMiddle: usize = composeBase + 2 * COMPOSE_BYTES + COMPOSE_BYTES / 2;
-/** Where the prefix for a shown subject is put together. */
+/** Scratch space for the frame prefix of a transformed subject. */
 export const shownPrefix: usize = composeBase + 3 * COMPOSE_BYTES;
 
 // "MSG " and "HMSG" as little-endian words.
 export const MSG_WORD: u32 = 0x2047534d;
 const HMSG_WORD: u32 = 0x47534d48;
 
-/** Writes the verb and the blank behind it. */
+/** Writes the verb and the space after it. Returns their length. */
 export function writeVerb(target: usize, isHeader: bool): usize {
   if (isHeader) {
     store<u32>(target, HMSG_WORD);
@@ -91,7 +91,7 @@ function writePrefix(target: usize, isHeader: bool): usize {
   return verb + length + 1;
 }
 
-/** A number as its text stands somewhere, or anew where it has none. */
+/** Writes a size: its original text if there is one, otherwise the formatted value. */
 function writeSize(target: usize, text: usize, length: usize, value: u32): usize {
   if (length == 0) {
     return writeDecimal(target, value);
@@ -117,7 +117,7 @@ function writeMiddle(target: usize, headerLength: u32, size: u32, isWhole: bool)
   return place + 2 - target;
 }
 
-/** Puts prefix and middle together from the parts. */
+/** Builds the prefix and middle from the message's parts. */
 export function compose(): void {
   message.prefix = composedPrefix;
   message.prefixLength = writePrefix(composedPrefix, message.headerLength > 0);
@@ -131,7 +131,7 @@ export function compose(): void {
   message.isContiguous = 0;
 }
 
-/** The same for receivers that know no headers: their frame has the body only. */
+/** Builds the prefix and middle for receivers without header support, which get only the body. */
 export function composeStripped(): void {
   message.hasStripped = 1;
   message.strippedPrefixLength = writePrefix(strippedPrefix, false);

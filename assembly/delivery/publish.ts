@@ -1,4 +1,4 @@
-// The path of one message: the gates in order, the match, every receiver, and the 503 when there was none.
+// Implements the general publish path: the checks in order, matching, delivery, and the 503 status if there was no receiver.
 
 import { append, hasRoom, noteAppended } from "../connection/outbox";
 import {
@@ -32,7 +32,7 @@ import { answerByGateway, checkReplyInterest, returnToHub } from "./gateway-repl
 import { hasGateways } from "./gateway-wrap";
 import { compose, message, shownPrefix } from "./message";
 
-// Little-endian words of reserved beginnings.
+// Reserved subject prefixes as little-endian words.
 const R_REPLY: u32 = 0x2e5f525f; // _R_.
 const GATEWAY_REPLY: u32 = 0x5f52475f; // _GR_
 const OLD_GATEWAY_REPLY: u32 = 0x2e524724; // $GR.
@@ -42,7 +42,7 @@ const DOT: u8 = 46;
 
 const okText: usize = memory.data<u8>([43, 79, 75, 13, 10]);
 
-/** Appends a short control text, even above the limit: the slot is listed as overfull then. */
+/** Appends a short control line even above the pending limit, in which case the slot is marked as overflowed. */
 export function writeControl(slot: Slot, text: usize, length: usize): void {
   const isWritten = append(slot, text, length);
   noteAppended(slot, isWritten ? length : 0);
@@ -76,7 +76,7 @@ export function isReservedReply(start: usize, length: usize): bool {
   return beginning == STREAMS || beginning == OLD_GATEWAY_REPLY;
 }
 
-/** The gates behind the mapping: 0 passes, else the kind of op that tells of the refusal. */
+/** Runs the checks that follow subject mapping. Returns 0 if they pass, otherwise the kind of op that reports the rejection. */
 function refusal(slot: Slot): u32 {
   const subject = message.subject;
   const length = message.subjectLength;
@@ -117,12 +117,12 @@ function setPublishOp(kind: u32): i32 {
   return OUTCOME_OP;
 }
 
-/** Leaves the message to TypeScript before anything is done with it. */
+/** Passes a traced message to TypeScript before it is processed. */
 export function handUpTraced(): i32 {
   return setPublishOp(OP_TRACED);
 }
 
-/** Everybody who wants `message` gets it; gives how many. */
+/** Delivers `message` to all matching subscriptions. Returns the number of receivers. */
 export function route(): u32 {
   let returned: u32 = 0;
   if (message.account.gatewayReplies != 0) {
@@ -135,7 +135,7 @@ export function route(): u32 {
     checkReplyInterest();
   }
   const subject = message.subject;
-  // An acknowledgement names its message: nobody uses its subject again.
+  // An acknowledgement subject identifies one message, so it is not used again.
   const isOnce = message.isOnce != 0 || isAcknowledgement(subject, message.subjectLength);
   const match = findMatch(message.account, subject, message.subjectLength, isOnce);
   source.skipsHub = returned;
@@ -153,7 +153,7 @@ function countIn(slot: Slot): void {
   account.inBytes += size;
 }
 
-/** A publish of a connection, its parts in `message`: takes it down the path, or leaves an op. */
+/** Processes a connection's publish, whose parts are in `message`. Delivers it, or leaves an op for TypeScript. */
 export function publish(slot: Slot): i32 {
   const account = slot.account;
   countIn(slot);
@@ -189,7 +189,10 @@ function passOn(slot: Slot): u32 {
   return receivers;
 }
 
-/** The pending mapped publish, its subject replaced and composed: the receivers, -1 or -2 when refused. */
+/**
+ * Delivers the pending mapped publish under its new subject. Returns the receiver count, or -1 (subject denied) or -2 (reply
+ * denied).
+ */
 export function publishMapped(slot: Slot): i32 {
   compose();
   const refused = refusal(slot);
@@ -199,7 +202,7 @@ export function publishMapped(slot: Slot): i32 {
   return <i32>passOn(slot);
 }
 
-/** The pending traced publish, as publishMapped; only judged and answered when it is not to be delivered. */
+/** Like `publishMapped`, for the pending traced publish. Unless `delivers` is set, it is only checked and confirmed with +OK. */
 export function publishTraced(slot: Slot, delivers: bool): i32 {
   countIn(slot);
   if (delivers) {
@@ -213,7 +216,7 @@ export function publishTraced(slot: Slot, delivers: bool): i32 {
   return 0;
 }
 
-// The slot's own plain subscription that listens on a reply.
+// Returns the slot's own plain subscription in the match of a reply subject, or null.
 function listenerOf(slot: Slot, record: usize): Subscription | null {
   const match = changetype<Match>(record);
   const items = matchItems(match);
@@ -235,8 +238,8 @@ const END_TEXT_LENGTH: usize = 6;
 const endText: usize = memory.data<u8>([13, 10, 13, 10, 13, 10]);
 
 /**
- * HMSG <reply> <sid> <n> <n> CRLF NATS/1.0 503 CRLF Nats-Subject: <subject> CRLF CRLF CRLF (ADR-4), for a slot that
- * asked for it and listens on the reply.
+ * Sends the no-responders status (ADR-4) if the client enabled it and subscribes to the reply subject:
+ * HMSG <reply> <sid> <n> <n> CRLF NATS/1.0 503 CRLF Nats-Subject: <subject> CRLF CRLF CRLF
  */
 export function sendNoResponders(
   slot: Slot,
@@ -296,7 +299,7 @@ function writeNoResponders(
   }
 }
 
-/** Prepares `message` for one that comes from inside; prefix and middle are composed. */
+/** Resets `message` for one that is not delivered in place. The caller sets the parts and composes the prefix and middle. */
 export function beginInternal(account: Account, origin: Slot | null, nowMillis: f64): void {
   message.account = account;
   message.origin = origin;

@@ -1,5 +1,6 @@
-// Who asks is told to services in a header. Its account may have another name at our hub: there the header names that one.
-// What a leaf node or hub says there of itself, its session has to see.
+// Handles the header that identifies a requester to services. If the requester's account has another name on the hub, the copy
+// sent to the hub uses that name. Requests from a leaf node or hub that carry the header are detected, so the session can check
+// it.
 //
 //   Nats-Request-Info: {...,"acc":"A",...}
 
@@ -19,7 +20,7 @@ import { message } from "./message";
 
 const KEY_BYTES: usize = 19;
 const ACCOUNT_BYTES: usize = 7;
-// A line end with "Nats-Request-Info:", and "\"acc\":\"".
+// A line feed followed by `Nats-Request-Info:`, and `"acc":"`.
 const key: usize = memory.data<u8>([
   10, 78, 97, 116, 115, 45, 82, 101, 113, 117, 101, 115, 116, 45, 73, 110, 102, 111, 58,
 ]);
@@ -27,10 +28,10 @@ const account: usize = memory.data<u8>([34, 97, 99, 99, 34, 58, 34]);
 const QUOTE: u8 = 34;
 const LINE_FEED: u8 = 10;
 
-/** How many accounts have another name there. */
+/** The number of accounts that have another name on the hub. */
 let renamed: u32 = 0;
 
-/** What the hub calls the account, as it stands in JSON; length 0: the same. */
+/** Sets the hub's name for the account, escaped for JSON. Length 0 means the same name. */
 export function nameBeyond(known: Account, name: usize, length: u32): void {
   const before = known.beyond;
   if (before != null) {
@@ -47,7 +48,7 @@ export function nameBeyond(known: Account, name: usize, length: u32): void {
 
 @unmanaged
 class Renaming {
-  // The copy that the hub is sent, 0 without one, and what stood in the message before.
+  // The copy sent to the hub (0 if there is none), and the original values to restore in `message`.
   copy: usize;
   copySize: usize;
   payload: usize;
@@ -57,7 +58,7 @@ class Renaming {
 
 const renaming: Renaming = changetype<Renaming>(memory.data(offsetof<Renaming>(), 8));
 
-/** Where the text begins in a range that holds it whole; 0 when it does not. */
+/** Returns the address of the text within the range, or 0 if it is not found. */
 function find(start: usize, end: usize, text: usize, length: usize): usize {
   const first = load<u8>(text);
   for (let place = start; place + length <= end; place++) {
@@ -68,11 +69,14 @@ function find(start: usize, end: usize, text: usize, length: usize): usize {
   return 0;
 }
 
-/** The rarest letter of the key, and where it stands there. */
+/** The rarest letter of the header name, and its offset in `key`. */
 const RARE: u8 = 113;
 const BEFORE_RARE: usize = 8;
 
-/** Whether a request of this link tells who asks; the system account may speak for others. Looks up to 16 bytes behind the block. */
+/**
+ * Whether a request from a leaf node or hub carries Nats-Request-Info. The system account is exempt, because it may act for
+ * others. Reads up to 16 bytes past the block.
+ */
 export function claimsRequester(slot: Slot, block: usize, length: usize): bool {
   if ((slot.kind != KIND_LEAF && slot.kind != KIND_HUB) || slot.flags & FLAG_SYSTEM) {
     return false;
@@ -91,7 +95,7 @@ export function claimsRequester(slot: Slot, block: usize, length: usize): bool {
   return false;
 }
 
-/** Where the account's name begins in the header; 0 without one. */
+/** Returns the address of the account name in the header, or 0 if there is none. */
 function findName(): usize {
   const end = message.payload + message.headerLength;
   const line = find(message.payload, end, key, KEY_BYTES);
@@ -106,7 +110,7 @@ function findName(): usize {
   return place == 0 ? 0 : place + ACCOUNT_BYTES;
 }
 
-/** Until endRenaming the message is what this link is sent. */
+/** Replaces `message` with the version for this link, until `endRenaming`. */
 export function beginRenaming(slot: Slot): void {
   renaming.copy = 0;
   if (

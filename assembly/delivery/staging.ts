@@ -1,5 +1,5 @@
-// Messages from inside lie here until the rows that point at them were routed. What the region has no room for is taken
-// from the arena and given back with the rest.
+// Provides the staging area, which holds the server's own messages until the rows that point to them have been processed. When
+// the region is full, space is allocated from the arena and freed together with the rest.
 
 import { alloc, free } from "../memory/arena";
 import { SLACK_BYTES, STAGING_BYTES, stagingBase } from "../memory/layout";
@@ -7,7 +7,7 @@ import { SLACK_BYTES, STAGING_BYTES, stagingBase } from "../memory/layout";
 let used: usize = 0;
 let firstSpill: u32 = 0;
 
-/** Room for so many bytes and slack behind them; 0 when memory is out. */
+/** Reserves `length` bytes plus slack. Returns 0 when out of memory. */
 export function stage(length: usize): usize {
   const needed = (length + SLACK_BYTES + 15) & ~15;
   if (needed <= STAGING_BYTES - used) {
@@ -15,7 +15,7 @@ export function stage(length: usize): usize {
     used += needed;
     return place;
   }
-  // A spill: next u32, bytes u32, then the room.
+  // An overflow allocation: next u32, bytes u32, and the data from offset 16.
   const bytes = needed + 16;
   const piece = alloc(bytes);
   if (piece == 0) {
@@ -27,7 +27,7 @@ export function stage(length: usize): usize {
   return piece + 16;
 }
 
-/** All of it is free again. */
+/** Frees everything that was staged. */
 export function clearStaging(): void {
   used = 0;
   while (firstSpill != 0) {

@@ -1,25 +1,25 @@
-// A message that TypeScript follows: each link is sent it with a number of its own at the end of its headers, by which the
-// traces of other servers are told apart. It does not know what the headers say.
+// Sends a traced message to links. Each link gets its own hop number at the end of the headers, which distinguishes the traces of
+// the other servers. TypeScript supplies the header block, and it is not parsed here.
 
 import { LINK_TAKES_TRACES, Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
 import { writeDecimal } from "../memory/copy";
 import { message } from "./message";
 
-/** Room for the number and what ends a header block. */
+/** Space for the hop number and the terminator of the header block. */
 const END_BYTES: u32 = 16;
 const TWO_LINE_ENDS: u32 = 0x0a0d0a0d;
 
 @unmanaged
 class Following {
-  /** The header block up to the number; 0 while no message is followed. */
+  /** The header block up to the hop number, or 0 while no message is traced. */
   block: usize;
   length: u32;
-  /** Links that were sent it, or would have been. */
+  /** Counts the links that the message was sent to, or would have been. */
   hops: u32;
-  /** Nobody here gets the message, nor do links that do not take traces. */
+  /** Trace only: the message is not delivered to local subscribers, nor to links without trace support. */
   isOnly: u32;
-  // The copy that a link is sent, and what stood in the message before.
+  // The copy sent to a link, and the original values to restore in `message`.
   copy: usize;
   copySize: usize;
   payload: usize;
@@ -29,7 +29,7 @@ class Following {
 
 const following: Following = changetype<Following>(memory.data(offsetof<Following>(), 8));
 
-/** Out of memory, links are sent the message as it is. */
+/** Starts tracing a message. When out of memory, links receive it unchanged. */
 export function follow(block: usize, length: u32, hops: u32, isOnly: u32): void {
   following.block = alloc(max(length, 1));
   if (following.block != 0) {
@@ -56,7 +56,7 @@ export function isForLinksOnly(): bool {
   return following.isOnly != 0;
 }
 
-/** Until endHop the message is what this link is sent. False: it is sent nothing. */
+/** Replaces `message` with the version for this link, until `endHop`. Returns false if nothing is to be sent to the link. */
 export function beginHop(slot: Slot): bool {
   following.hops++;
   following.copy = 0;

@@ -1,6 +1,6 @@
-// Pieces of any size, each size class with its own free list. Whoever frees a piece knows how large it was, so a piece
-// has no header. Memory goes from the arena to a class and stays there; the classes keep the waste below a quarter. What is
-// only written to sockets comes from elsewhere:
+// Implements the allocator, with one free list per size class. Callers pass the size to `free`, so allocations have no header.
+// Memory assigned to a class stays in it; the classes keep the waste below a quarter. Blocks that are only written to sockets
+// come from a separate range:
 //
 //   | pieces ...... >        < ...... blocks | blocks ...... >           |
 //   arenaBase                      readableEnd                           memoryEnd
@@ -12,7 +12,7 @@ const CLASS_COUNT: u32 = 128;
 const freeLists: usize = memory.data(4 * CLASS_COUNT);
 
 let arenaNext: usize = arenaBase;
-/** Below it, blocks are begun only when there is no other module. */
+/** Blocks are allocated below this address only when the range above `readableEnd` is full. */
 const blocksFloor: usize = readableEnd >> 1;
 const lowEnd: usize = readableEnd - SLACK_BYTES;
 let lowBlocks: usize = lowEnd;
@@ -37,12 +37,12 @@ function sizeOfClass(index: u32): usize {
   return (1 << (<usize>top)) + ((quarter + 1) << (<usize>(top - 2)));
 }
 
-/** What a piece of at least this size really holds. */
+/** Returns the usable size of an allocation of `size` bytes. */
 export function roomFor(size: usize): usize {
   return sizeOfClass(classOf(size));
 }
 
-/** A piece of at least `size` bytes (size > 0), not cleared, 16-byte aligned; 0 when memory is out. */
+/** Allocates at least `size` bytes (size > 0), uninitialized and 16-byte aligned. Returns 0 when out of memory. */
 export function alloc(size: usize): usize {
   const index = classOf(size);
   assert(index > 0 && index < CLASS_COUNT);
@@ -63,7 +63,7 @@ export function alloc(size: usize): usize {
   return piece;
 }
 
-/** Memory that the server does not read for itself, and that its owner keeps for ever; 0 when memory is out. */
+/** Allocates memory that is only written to sockets and is never freed. Returns 0 when out of memory. */
 export function allocUnread(size: usize): usize {
   const isFull = size > memoryEnd - highBlocks;
   if (lowBlocks - size < blocksFloor && !isFull) {
@@ -79,7 +79,7 @@ export function allocUnread(size: usize): usize {
   return lowBlocks;
 }
 
-/** Gives back a piece that was taken with this size. */
+/** Frees an allocation. `size` must be the size it was allocated with. */
 export function free(piece: usize, size: usize): void {
   assert(piece >= arenaBase && piece < arenaNext);
   const index = classOf(size);
@@ -89,22 +89,22 @@ export function free(piece: usize, size: usize): void {
   bytesInUse -= sizeOfClass(index);
 }
 
-/** So many bytes were set aside by their owner, for itself to use again: they count as given back. */
+/** Counts bytes as free while their owner keeps them in a pool for reuse. */
 export function noteSetAside(bytes: usize): void {
   bytesInUse -= bytes;
 }
 
-/** And taken up again. */
+/** Counts pooled bytes as in use again. */
 export function noteTakenUp(bytes: usize): void {
   bytesInUse += bytes;
 }
 
-/** The high-water mark. */
+/** Returns the arena's high-water mark in bytes. */
 export function arenaBytes(): usize {
   return arenaNext - arenaBase + (lowEnd - lowBlocks) + (highBlocks - readableEnd);
 }
 
-/** What is taken now; 0 when everything was given back. */
+/** Returns the bytes currently allocated, which is 0 once everything has been freed. */
 export function arenaBytesInUse(): usize {
   return bytesInUse;
 }

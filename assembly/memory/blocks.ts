@@ -1,24 +1,24 @@
-// The large blocks that outboxes grow from and give back to. Those not needed for a while become cold: their pages can be
-// given to the system, and come back empty when the block is used again. The system takes its time to find a page, so under
-// load there are warm blocks for who stops reading.
+// Pools the large blocks of outboxes. A free block is warm while its pages are resident. Blocks that stay idle become cold: their
+// pages can be returned to the operating system, and come back zeroed on reuse. Page faults are slow, so under load warm blocks
+// are kept ready for clients that stop reading.
 
 import { allocUnread, noteSetAside, noteTakenUp } from "./arena";
 import { COLD_CAPACITY, coldBase } from "./layout";
 
-/** One write of this size costs little more than what the kernel must copy anyway. */
+/** At this size, a write costs little more than the kernel's copy of the data. */
 export const LARGE_BLOCK: usize = 131072;
-/** So many stay warm whatever happens: eight megabytes. */
+/** The minimum number of free blocks that stay warm: 8 MiB. */
 const WARM_KEPT: u32 = 64;
 
-/** So many stay warm now. */
+/** The current number of free blocks that stay warm. */
 let warmKept: u32 = WARM_KEPT;
 let warmBlocks: u32 = 0;
 let warmCount: u32 = 0;
-/** The fewest that were warm since this was asked last: so many were not needed. */
+/** The lowest `warmCount` since the last `idleBlocks` call. That many blocks were not needed. */
 let warmLow: u32 = 0;
 let coldCount: u32 = 0;
 
-/** A block, warm when there is one; 0 when memory is out. */
+/** Returns a block, a warm one if possible, or 0 when out of memory. */
 export function takeBlock(): usize {
   if (warmBlocks != 0) {
     const block: usize = warmBlocks;
@@ -33,7 +33,7 @@ export function takeBlock(): usize {
   return takeColdBlock();
 }
 
-/** A block whose pages the system must find yet, warm or not; 0 when memory is out. */
+/** Returns a block whose pages are not resident yet, even if warm blocks exist, or 0 when out of memory. */
 export function takeColdBlock(): usize {
   if (coldCount > 0) {
     coldCount--;
@@ -43,7 +43,7 @@ export function takeColdBlock(): usize {
   return allocUnread(LARGE_BLOCK);
 }
 
-/** From now on so many stay warm, if that is more than the least. How many are missing. */
+/** Sets how many blocks stay warm (at least WARM_KEPT). Returns how many more are needed to reach `count`. */
 export function keepWarm(count: u32): u32 {
   warmKept = max(count, WARM_KEPT);
   return count > warmCount ? count - warmCount : 0;
@@ -56,14 +56,14 @@ export function giveBlock(block: usize): void {
   noteSetAside(LARGE_BLOCK);
 }
 
-/** How many blocks were idle since this was asked last, beyond those that are to stay warm. */
+/** Returns how many blocks were idle since the previous call, beyond those that must stay warm. */
 export function idleBlocks(): u32 {
   const idle = warmLow > warmKept ? warmLow - warmKept : 0;
   warmLow = warmCount;
   return idle;
 }
 
-/** Makes one warm block cold and gives its address: its pages may be given to the system. 0 when there is none. */
+/** Makes one warm block cold and returns its address, so that the caller can release its pages. Returns 0 if there is none. */
 export function coolBlock(): usize {
   if (warmBlocks == 0 || coldCount == COLD_CAPACITY) {
     return 0;

@@ -1,5 +1,5 @@
-// A hash table's array of chain heads, doubled when its records outnumber it. Its chains are split one after the other while
-// records are added, so that no record waits for a million others. The records hold their own link and hash.
+// Implements the bucket array of a chained hash table, which doubles when records outnumber buckets. Chains are split
+// incrementally as records are added, so no insertion rehashes the whole table. Each record stores its own link and hash.
 
 import { alloc, free } from "./arena";
 
@@ -7,18 +7,18 @@ import { alloc, free } from "./arena";
 export class Buckets {
   /** Address of the heads, 4 bytes each. */
   heads: usize;
-  /** Of the size that the table has when all chains are split. */
+  /** The mask for the size that the table has once all chains are split. */
   mask: u32;
   count: u32;
-  /** Chains there are. What belongs to a later one is still in the one that it will be split from. */
+  /** The number of chains so far. Records of a later chain are still in the chain that it will be split from. */
   chains: u32;
 }
 
 const FIRST_CAPACITY: u32 = 1024;
-/** For each record that is added: so the table has grown before it must grow again. */
+/** Chains split per insertion. This rate finishes one doubling before the next is due. */
 const SPLIT_AT_ONCE: u32 = 2;
 
-/** `place` is 16 static bytes. */
+/** Initializes a table at `place`, which is 16 bytes of static memory. */
 export function makeBuckets(place: usize): Buckets {
   const buckets = changetype<Buckets>(place);
   const heads = alloc(4 * <usize>FIRST_CAPACITY);
@@ -37,13 +37,13 @@ export function headOf(buckets: Buckets, hash: u32): usize {
   return buckets.heads + ((<usize>(chain < buckets.chains ? chain : chain & (mask >> 1))) << 2);
 }
 
-/** Whether `grow` is to be called before a record is added. */
+/** Whether `grow` must be called before a record is added. */
 export function wantsGrowth(buckets: Buckets): bool {
   const mask = buckets.mask;
   return buckets.chains <= mask || (buckets.count > mask && mask < 0x3ffffff);
 }
 
-/** Makes room for twice the chains, if none are left to split. False: memory is out; the table stays as it is, only slower. */
+/** Doubles the array if no chains are left to split. Returns false when out of memory; the table still works, but more slowly. */
 export function hasChainToSplit(buckets: Buckets): bool {
   const former = buckets.chains;
   if (former <= buckets.mask) {
@@ -60,7 +60,7 @@ export function hasChainToSplit(buckets: Buckets): bool {
   return true;
 }
 
-/** Splits some chains. Of the records the link lies at `linkOffset`, the hash at `hashOffset`. */
+/** Splits a few chains. `linkOffset` and `hashOffset` locate the link and the hash within a record. */
 export function grow(buckets: Buckets, linkOffset: usize, hashOffset: usize): void {
   for (let left = SPLIT_AT_ONCE; left > 0 && hasChainToSplit(buckets); left--) {
     const chain = buckets.chains;

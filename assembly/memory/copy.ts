@@ -1,5 +1,6 @@
-// Copies and comparisons of short byte ranges, in strides of 16. A copy may touch up to 15 bytes behind the end of
-// either range: regions end in slack (layout.ts), and what lies behind a destination is written later or never read.
+// Copies, compares and hashes short byte ranges. A copy runs in 16-byte strides and may touch up to 15 bytes past the end of
+// either range. This is safe because regions end in slack (layout.ts), and the bytes after a destination are written later or
+// never read.
 
 export function copyBytes(target: usize, source: usize, length: usize): void {
   if (length > 256) {
@@ -29,7 +30,7 @@ export function equalBytes(a: usize, b: usize, length: usize): bool {
   return load<u64>(a + offset) << shift == load<u64>(b + offset) << shift;
 }
 
-/** Mixes the bytes and a seed into 32 bits. */
+/** Returns a 32-bit hash of the bytes and a seed. */
 export function hashBytes(start: usize, length: usize, seed: u32): u32 {
   let hash: u64 = (<u64>seed ^ <u64>length) * 0x9e3779b97f4a7c15;
   let offset: usize = 0;
@@ -47,7 +48,7 @@ export function hashBytes(start: usize, length: usize, seed: u32): u32 {
   return <u32>(hash >> 32);
 }
 
-/** Writes the decimal digits of a number; gives how many. */
+/** Writes a number in decimal. Returns the number of digits. */
 export function writeDecimal(target: usize, value: u32): usize {
   let digits: usize = 1;
   let rest = value;

@@ -1,25 +1,25 @@
-// The map of memory: each region, its capacity, its reason. Regions are taken once, at start, behind the static data;
-// untouched pages cost nothing, so capacities are limits and not reservations.
+// Defines the fabric's memory regions and their capacities. They are laid out once, at startup, after the static data. Untouched
+// pages cost nothing, so the capacities are limits, not reservations.
 //
-//   | static | window | rows | slots | verdicts | doorkeeper | cache ring | compose | cold | staging | arena ............ end |
+//   | static | window | rows | slots | permission cache | doorkeeper | cache ring | compose | cold | staging | arena ... end |
 
-/** The end of memory: what was given, 65,535 pages at most, so that every address and every end fits in 32 bits. */
+/** The end of memory. It has at most 65,535 pages, so that every address, including an end address, fits in 32 bits. */
 export const memoryEnd: usize = <usize>memory.size() * 65536;
 
 /**
- * What the server reads for itself lies below this; above it only what is written to sockets. JavaScript engines treat a view
- * of 2 GiB and more as a special case, slowly with every byte.
+ * Everything that TypeScript reads is below this address; memory above it is only written to sockets. JavaScript engines use a
+ * slow path for every access to a view of 2 GiB or more.
  */
 export const readableEnd: usize = min(memoryEnd, <usize>0x7fff0000);
 
-/** One chunk of a socket (at most 512 KiB) behind an unfinished control line, or what was held. */
+/** The input window fits an incomplete control line plus one socket read (at most 512 KiB), or the input saved by `hold`. */
 export const WINDOW_BYTES: usize = 0x120000;
-/** The largest chunk that may be given to ingest at once. */
+/** The largest chunk that may be passed to `ingest`. */
 export const CHUNK_BYTES: usize = 0x80000;
-/** Copies run in strides of 16 bytes and may touch up to this much behind either end. */
+/** Copies run in 16-byte strides and may touch up to this many bytes past the end of either range. */
 export const SLACK_BYTES: usize = 64;
 
-/** Handoff rows. Ingest stops far below: what rows lead to should leave, and be answered, while the rest is taken. */
+/** Handoff rows. Parsing pauses far below the capacity, so that the rows are processed and answered while more input is read. */
 export const ROW_BYTES: usize = 56;
 export const ROW_CAPACITY: u32 = 0x100000;
 export const ROW_INGEST_LIMIT: u32 = 128;
@@ -27,34 +27,34 @@ export const ROW_INGEST_LIMIT: u32 = 128;
 export const SLOT_BYTES: usize = 256;
 export const SLOT_CAPACITY: u32 = 0x20000;
 
-/** Verdicts of permission sets on subjects, direct mapped, 64 bytes each. */
+/** The direct-mapped cache of permission results by pattern set and subject. Each entry has 64 bytes. */
 export const PERMISSION_CACHE_BYTES: usize = 64;
 export const VERDICT_CAPACITY: u32 = 0x4000;
 
-/** One bit for a subject seen once: only what comes again is worth a cache entry. */
+/** The doorkeeper sets one bit for each subject seen, so that only repeated subjects get a match cache entry. */
 export const DOORKEEPER_BITS: u32 = 0x100000;
-/** After so many new subjects the bits are forgotten. */
+/** The doorkeeper is cleared after this many new subjects. */
 export const DOORKEEPER_LIMIT: u32 = 0x40000;
 
-/** Subjects whose match is cached at once, and the bytes their matches may take. */
+/** Limits of the match cache: the number of subjects, and the total size of their matches. */
 export const CACHE_CAPACITY: u32 = 0x40000;
 export const CACHE_BYTES_MAX: usize = 0x10000000;
 
-/** Control lines put together for one message: prefix, middle, and both again for receivers without headers. */
+/** Scratch space for one message's control lines: prefix and middle, and both again for receivers without header support. */
 export const COMPOSE_BYTES: usize = 0x100000;
-/** The longest subject or reply that these have room for; also the most that a slot may take as control line. */
+/** The longest subject or reply that fits in that scratch space, and the upper bound of a slot's control line limit. */
 export const CONTROL_LINE_MAX: u32 = 0x40000 - 128;
 
-/** Blocks whose pages were given back to the system. */
+/** Capacity of the list of blocks whose pages were returned to the operating system. */
 export const COLD_CAPACITY: u32 = 0x8000;
 
-/** Subjects whose interest changed and was not told of yet; when there are more, it is told that something is missing. */
+/** Limit on queued interest changes. Above it, TypeScript is notified that changes were lost. */
 export const INTEREST_CHANGES_MAX: u32 = 0x10000;
 
-/** A connection that closes has so many subscriptions taken away in one call. */
+/** The number of subscriptions removed per `closeSlot` call. */
 export const CLOSED_AT_ONCE: u32 = 1024;
 
-/** Messages from inside, while rows may still point at them. */
+/** Size of the staging area, which holds the server's own messages while rows may point to them. */
 export const STAGING_BYTES: usize = 0x4000000;
 
 function pageAligned(address: usize): usize {
@@ -69,7 +69,7 @@ export const doorkeeperBase: usize =
   permissionCacheBase + PERMISSION_CACHE_BYTES * <usize>VERDICT_CAPACITY;
 export const cacheRingBase: usize = doorkeeperBase + DOORKEEPER_BITS / 8;
 export const composeBase: usize = pageAligned(cacheRingBase + 4 * <usize>CACHE_CAPACITY);
-/** Where a subject is written out, between messages. */
+/** Scratch space for a subject. It overlaps the compose region, so it may be used only between messages. */
 export const subjectScratch: usize = composeBase;
 export const coldBase: usize = composeBase + 4 * COMPOSE_BYTES;
 export const stagingBase: usize = pageAligned(coldBase + 4 * <usize>COLD_CAPACITY);

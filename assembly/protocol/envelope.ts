@@ -11,7 +11,7 @@ const API_RESPONSE = '{"type":"io.nats.jetstream.';
 const STREAM_HEADER = "\nNats-Stream";
 const REQUEST_HEADER = "\nNats-Request-Info:";
 
-/** Judges by the sizes alone, so that a far larger message is refused before it is buffered. */
+/** Checks the sizes alone, so that a far larger message is rejected before it is buffered. */
 export function mayBeEnveloped(slot: Slot, header: i64, size: i64): bool {
   if (slot.kind != KIND_LEAF && slot.kind != KIND_HUB) {
     return false;

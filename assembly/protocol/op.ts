@@ -1,4 +1,4 @@
-// The op that TypeScript must decide on, and where parsing stands. The numbers are those of src/wasm/fabric.ts.
+// Defines the pending op, which TypeScript must decide on, and the parser's cursor. The numbers match src/wasm/fabric.ts.
 
 import { Slot } from "../connection/slot";
 
@@ -7,7 +7,7 @@ export const OUTCOME_ROWS: i32 = 1;
 export const OUTCOME_OP: i32 = 2;
 export const OUTCOME_FLUSH: i32 = 3;
 export const OUTCOME_STALLED: i32 = 4;
-/** Only inside: the op was taken, go on; and: the rest of the bytes is an unfinished op. */
+/** Internal outcomes. NEXT: the op was handled and parsing continues. UNFINISHED: the remaining bytes are an incomplete op. */
 export const OUTCOME_NEXT: i32 = -1;
 export const OUTCOME_UNFINISHED: i32 = -2;
 
@@ -59,8 +59,8 @@ export class Op {
 export const op: Op = changetype<Op>(memory.data(offsetof<Op>()));
 
 /**
- * Where parsing stands: [position, end) is what is left of the stretch at hand, [nextPosition, nextEnd) the window
- * behind an op that was put together in `body`.
+ * The parser's position. [position, end) is the rest of the current range. While that range is an op assembled in `body`,
+ * [nextPosition, nextEnd) is the input in the window that follows it.
  */
 @unmanaged
 export class Cursor {
@@ -71,29 +71,29 @@ export class Cursor {
   nextEnd: usize;
   body: usize;
   bodyBytes: usize;
-  /** A body that is through, but that rows still point into. */
+  /** A buffer that has been parsed, but that rows still point into. */
   spentBody: usize;
   spentBytes: usize;
-  /** The whole length of an unfinished op whose control line is here; else 0. */
+  /** The total length of an incomplete op whose control line has arrived, otherwise 0. */
   need: usize;
-  /** A receiver that was too full when the last message was delivered. */
+  /** A receiver that exceeded the stall limit when the last message was delivered. */
   stalledBy: u32;
-  /** The one that the last OUTCOME_STALLED told of. */
+  /** The receiver that the last OUTCOME_STALLED reported. */
   reportedStall: u32;
-  /** A receiver that was too full for a message from inside. */
+  /** A receiver that exceeded the stall limit during an internal publish. */
   internalStall: u32;
   nowMillis: f64;
 }
 
 export const cursor: Cursor = changetype<Cursor>(memory.data(offsetof<Cursor>()));
 
-/** Fills the op with a kind and nothing else. */
+/** Clears the op and sets its kind. */
 export function setOp(kind: u32): void {
   memory.fill(changetype<usize>(op), 0, offsetof<Op>());
   op.kind = kind;
 }
 
-/** How much of the offence is shown. */
+/** The number of offending bytes that an error reports. */
 const SNIPPET: usize = 64;
 
 export function setError(error: u32, at: usize, end: usize): i32 {
@@ -104,7 +104,7 @@ export function setError(error: u32, at: usize, end: usize): i32 {
   return OUTCOME_OP;
 }
 
-/** Tells of a full receiver once. */
+/** Reports a stalling receiver, once. */
 export function reportStall(): i32 {
   cursor.reportedStall = cursor.stalledBy;
   cursor.stalledBy = 0;

@@ -1,5 +1,5 @@
-// The client grammar: one op after the other, each acted on in place or left as an op for TypeScript. A verb is judged
-// byte by byte as it arrives, as the protocol's state machine does.
+// Parses the client protocol. Each op is either executed in place or left for TypeScript. Verbs are validated byte by byte as
+// they arrive, as in nats-server's parser.
 
 import { wantsFlush } from "../connection/outbox";
 import {
@@ -48,7 +48,7 @@ const MATCHES: i32 = 0;
 const DIFFERS: i32 = 1;
 const CUT_SHORT: i32 = 2;
 
-// Whether the bytes spell a verb, given as lower-case letters in a word, first letter lowest; '+' and '-' included.
+// Compares the bytes with a verb, ignoring case. `verb` is a little-endian word of lower-case letters, '+' or '-'.
 function spells(start: usize, end: usize, verb: u64, length: usize): i32 {
   for (let index: usize = 0; index < length; index++) {
     if (start + index >= end) {
@@ -64,7 +64,7 @@ function spells(start: usize, end: usize, verb: u64, length: usize): i32 {
   return MATCHES;
 }
 
-// Lower-case verbs as words, first letter lowest.
+// Lower-case verbs as little-endian words.
 const PUB: u64 = 0x627570;
 const HPUB: u64 = 0x62757068;
 const PING: u64 = 0x676e6970;
@@ -90,7 +90,7 @@ function unfinished(slot: Slot, start: usize, end: usize): i32 {
   return OUTCOME_UNFINISHED;
 }
 
-/** Where the arguments of the op at hand lie. */
+/** The positions of the current op's arguments. */
 @unmanaged
 class Line {
   start: usize;
@@ -106,7 +106,7 @@ class Line {
 
 const line: Line = changetype<Line>(memory.data(offsetof<Line>()));
 
-// Finds the line from `start` on, and moves the cursor behind it. NEXT when it is whole and within its limit.
+// Finds the line at `start` and moves the cursor past it. Returns OUTCOME_NEXT if it is complete and within the length limit.
 function takeLine(slot: Slot, start: usize, end: usize): i32 {
   const lineEnd = lineStop(start, end);
   if (lineEnd >= end) {
@@ -155,13 +155,13 @@ function splitLine(): void {
   }
 }
 
-// Of the blanks before the first argument, which may be any number, one is kept.
+// Any amount of whitespace may precede the first argument, so only one byte of it is buffered.
 function onlyWhitespace(start: usize, end: usize): i32 {
   cursor.end = min(start + 1, end);
   return OUTCOME_UNFINISHED;
 }
 
-// A verb that needs a blank behind it: NEXT when it is there, with line.start at the first argument.
+// Requires whitespace after a verb. Returns OUTCOME_NEXT if it is there, with `line.start` at the first argument.
 function afterVerb(start: usize, end: usize): i32 {
   if (start >= end) {
     return OUTCOME_UNFINISHED;
@@ -189,7 +189,7 @@ function parsePublishVerb(slot: Slot, start: usize, end: usize, isHeader: bool):
 
 const pongText: usize = memory.data<u8>([80, 79, 78, 71, 13, 10]);
 
-// Skips whatever stands behind a verb up to the end of its line. Of an unfinished one only the verb is kept.
+// Skips the rest of the line after a verb. If the line is incomplete, only the verb is buffered.
 function skipLine(start: usize, end: usize, verbLength: usize): i32 {
   const lineEnd = lineStop(start + verbLength, end);
   if (lineEnd >= end) {
@@ -263,7 +263,7 @@ function setSubscribeOp(kind: u32): i32 {
   return OUTCOME_OP;
 }
 
-// The queue group that is kept for the server.
+// Whether the queue group is `_sys_`, which is reserved for the server.
 function isReservedQueue(): bool {
   return (
     line.count == 3 &&
@@ -358,7 +358,7 @@ function parseUnsub(slot: Slot, start: usize, end: usize): i32 {
   return OUTCOME_NEXT;
 }
 
-// CONNECT and INFO take everything behind their blanks, even none of those, up to the end of the line.
+// Parses an op such as CONNECT or INFO, whose argument is the rest of the line after optional whitespace.
 function parseText(slot: Slot, start: usize, end: usize, verb: u64, length: usize, kind: u32): i32 {
   const spelt = spells(start, end, verb, length);
   if (spelt != MATCHES) {
@@ -422,7 +422,7 @@ function parseOther(slot: Slot, start: usize, end: usize): i32 {
   return first == 45 ? parseErr(slot, start, end) : unknown(start, end);
 }
 
-/** The op at `start`; the cursor stands behind it when it was taken. */
+/** Parses the op at `start`. If it is consumed, the cursor moves past it. */
 export function parseOp(slot: Slot, start: usize, end: usize): i32 {
   if (!(slot.flags & FLAG_CONNECTED) && (load<u8>(start) | 32) != 99) {
     setOp(OP_EARLY);
@@ -437,13 +437,13 @@ export function parseOp(slot: Slot, start: usize, end: usize): i32 {
   return parseOther(slot, start, end);
 }
 
-/** Whether a plain PUB of this slot may take the fast way: nothing but TypeScript changes that, between two calls. */
+/** Whether this slot's publishes may use the fast path. Only TypeScript changes that, so it is constant during a call. */
 function isPlain(slot: Slot): bool {
   const asked = FLAG_CONNECTED | FLAG_VERBOSE | FLAG_PEDANTIC;
   return (slot.flags & asked) == FLAG_CONNECTED && slot.account.mapped == 0;
 }
 
-/** Ops from the cursor on, until something must come between. */
+/** Parses ops from the cursor until the input ends or the caller has to act. */
 export function parseOps(slot: Slot): i32 {
   const plain = isPlain(slot);
   while (cursor.position < cursor.end) {

@@ -1,10 +1,11 @@
-// What another server wants, or wants no longer, is taken in place:
+// Parses and applies the lines by which another server adds or removes subscription interest:
 //
 //   RS+ [account] subject [queue [weight]]            RS- [account] subject [queue]            routes, gateways
-//   LS+ cluster [account] subject [queue [weight]]    LS- cluster [account] subject [queue]    routes, of leaf nodes
+//   LS+ cluster [account] subject [queue [weight]]    LS- cluster [account] subject [queue]    routes, for leaf nodes
 //   LS+ subject [queue [weight]]                      LS- subject [queue]                      leaf nodes, hubs
 //
-// A line is passed to TypeScript if permissions deny the subject, the link is at its subscription limit, or the account is unknown.
+// A line is passed to TypeScript if permissions deny the subject, the link is at its subscription limit, or the account is
+// unknown.
 
 import { FLAG_DECIDES_SUBSCRIPTIONS, LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
 import { isDeniedToSlot } from "../delivery/deliver";
@@ -28,10 +29,10 @@ const LETTER_L: u8 = 108;
 const LETTER_S: u8 = 115;
 const PLUS: u8 = 43;
 const MINUS: u8 = 45;
-/** As `maxWeight` of src/wasm/links.ts. */
+/** Matches `maxWeight` in src/wasm/links.ts. */
 const WEIGHT_MAX: i64 = 0x100000;
 
-/** Cluster, account, subject, queue, weight: start and stop of each that the line has. */
+/** The start and end of each argument present in the line: cluster, account, subject, queue, weight. */
 const words: usize = memory.data(40);
 const MOST_WORDS: u32 = 5;
 
@@ -43,7 +44,7 @@ function lengthOf(word: u32): u32 {
   return load<u32>(words + ((<usize>word) << 3), 4) - <u32>startOf(word);
 }
 
-/** Gives how many there are, one more than the most at the most. */
+/** Splits the line into arguments. Returns their count, or MOST_WORDS + 1 if there are too many. */
 function splitWords(start: usize, stop: usize): u32 {
   let count: u32 = 0;
   let place = skipWhitespace(start, stop);
@@ -59,12 +60,12 @@ function splitWords(start: usize, stop: usize): u32 {
   return place < stop ? MOST_WORDS + 1 : count;
 }
 
-/** The split line, and where in it the subject stands: account and cluster come before. */
+/** Adds the interest in the split line. `subject` is the index of the subject, which follows the cluster and account. */
 function takeWords(slot: Slot, account: Account, subject: u32, count: u32, hasCluster: bool): bool {
   const queue = subject + 1;
   const queueLength = count > queue ? lengthOf(queue) : 0;
   const weight = count > queue + 1 ? readWeight(queue + 1) : 1;
-  // What is no subject can't be published to either.
+  // An invalid subject is ignored, because no message can match it.
   if (!isValidPattern(startOf(subject), lengthOf(subject))) {
     return true;
   }
@@ -100,7 +101,7 @@ function readWeight(word: u32): i64 {
   return readNumber(startOf(word), startOf(word) + lengthOf(word));
 }
 
-/** RS+, RS-, LS+ or LS- and a blank. */
+/** Whether the line starts with RS+, RS-, LS+ or LS- and whitespace. */
 function isInterest(start: usize, stop: usize): bool {
   if (
     stop - start < 5 ||
@@ -114,7 +115,7 @@ function isInterest(start: usize, stop: usize): bool {
   return (letter == LETTER_R || letter == LETTER_L) && (sign == PLUS || sign == MINUS);
 }
 
-/** The line without its end. OUTCOME_DONE: it is for TypeScript. */
+/** Parses a line without its terminator. Returns OUTCOME_DONE if TypeScript must handle it. */
 export function parseInterest(slot: Slot, start: usize, stop: usize): i32 {
   if (!isInterest(start, stop)) {
     return OUTCOME_DONE;

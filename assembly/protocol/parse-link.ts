@@ -1,10 +1,10 @@
-// The link grammar: messages between servers are read and delivered in place, interest is taken (parse-interest.ts), any
-// other line is left to TypeScript.
+// Parses the protocol between servers. Messages are delivered in place, interest is applied by parse-interest.ts, and any other
+// line is left to TypeScript.
 //
 //   RMSG [account] subject [reply | + reply queues | '|' queues] size            route, gateway
-//   LMSG cluster [account] subject [...] header size                             route: it came from a leaf node
+//   LMSG cluster [account] subject [...] header size                             route, for a leaf node's message
 //   LMSG subject [...] size                                                      leaf node, hub
-//   HMSG [account] subject [...] header size                                     all of them
+//   HMSG [account] subject [...] header size                                     all links
 
 import { wantsFlush } from "../connection/outbox";
 import { FLAG_CONNECTED, LINK_NAMES_ACCOUNT, Slot } from "../connection/slot";
@@ -51,7 +51,7 @@ import { wantsTrace } from "./trace-headers";
 const ROUTED: u8 = 114;
 const LEAF: u8 = 108;
 const WITH_HEADERS: u8 = 104;
-// "msg" in lower case, and which bits make letters so.
+// "msg" as a little-endian word, and the bits that convert three letters to lower case.
 const MSG: u32 = 0x67736d;
 const LOWER: u32 = 0x202020;
 const PLUS: u8 = 43;
@@ -77,7 +77,7 @@ class Arguments {
 
 const found: Arguments = changetype<Arguments>(memory.data(offsetof<Arguments>(), 8));
 
-/** The first letter of a verb of messages in lower case; 0 is another line. */
+/** Returns the lower-case first letter of RMSG, LMSG or HMSG, or 0 for any other line. */
 function messageVerb(start: usize, stop: usize): u8 {
   if (stop - start < 5 || !isWhitespace(load<u8>(start, 4))) {
     return 0;
@@ -95,7 +95,7 @@ function wordStop(start: usize, end: usize): usize {
   return place;
 }
 
-/** Where the last word before `stop` begins; blanks behind it were cut off. */
+/** Returns the start of the last argument before `stop`. Trailing whitespace must already be trimmed. */
 function lastWord(start: usize, stop: usize): usize {
   let place = stop;
   while (place > start && !isWhitespace(load<u8>(place - 1))) {
@@ -112,7 +112,7 @@ function withoutWhitespace(start: usize, stop: usize): usize {
   return place;
 }
 
-/** What stands between subject and sizes. */
+/** Parses the reply and queue groups between the subject and the sizes. Returns false if they are malformed. */
 function readTargets(start: usize, stop: usize): bool {
   found.reply = start;
   found.replyStop = start;
@@ -137,7 +137,7 @@ function readTargets(start: usize, stop: usize): bool {
   return first == stop;
 }
 
-/** False when something is missing, or is no number. */
+/** Parses a message's arguments into `found`. Returns false if one is missing or a size is not a number. */
 function readArguments(slot: Slot, verb: u8, start: usize, end: usize): bool {
   let stop = withoutWhitespace(start, end);
   const size = lastWord(start, stop);
@@ -196,7 +196,7 @@ function isSpokenBy(slot: Slot, verb: u8): bool {
   return verb == WITH_HEADERS || (verb == ROUTED ? isRouted : slot.kind != KIND_GATEWAY);
 }
 
-/** What leaf nodes send gets the subjects that the account gives it, as with clients. */
+/** Whether a subject mapping applies. Mappings apply to messages from leaf nodes and hubs as they do to those from clients. */
 function isMapped(slot: Slot): bool {
   const account = slot.account;
   if (account.mapped == 0 || (slot.kind != KIND_LEAF && slot.kind != KIND_HUB)) {
@@ -262,7 +262,7 @@ function parseMessage(slot: Slot, verb: u8, start: usize, lineEnd: usize, stop: 
   }
   const account = accountOf(slot);
   if (account == null) {
-    // Nobody listens in an account that is not known here.
+    // An account that is unknown here has no subscribers, so the message is dropped.
     return OUTCOME_NEXT;
   }
   if (found.header > 0 && wantsTrace(account, payload, <usize>found.header)) {
@@ -305,7 +305,7 @@ function parseLine(slot: Slot, start: usize, end: usize): i32 {
   return parseMessage(slot, verb, start, lineEnd, stop);
 }
 
-/** As parseOps, for a slot that is a link. */
+/** Like `parseOps`, for a link. */
 export function parseLinkOps(slot: Slot): i32 {
   const isConnected = (slot.flags & FLAG_CONNECTED) != 0;
   while (cursor.position < cursor.end) {

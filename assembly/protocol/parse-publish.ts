@@ -1,5 +1,5 @@
-// PUB and HPUB: the common form read in one pass over its bytes, any other form split into arguments. A message in the
-// common form keeps its control line as the client wrote it; only the verb is overwritten.
+// Parses PUB and HPUB. The common form is read in one pass; any other form is split into arguments. A message in the common form
+// reuses the control line that the client wrote, with only the verb overwritten.
 
 import { FLAG_COMPLAINED, FLAG_HEADERS, FLAG_PEDANTIC, Slot } from "../connection/slot";
 import { compose, message, writeVerb } from "../delivery/message";
@@ -43,12 +43,12 @@ class Line {
   subjectStop: usize;
   reply: usize;
   replyStop: usize;
-  /** -1 where the reference finds none. */
+  /** The header and total sizes. -1 where nats-server would not accept the text as a number. */
   header: i64;
   size: i64;
-  /** Behind the LF. */
+  /** The address after the LF. */
   payload: usize;
-  /** Of the arguments. */
+  /** The range of the arguments. */
   start: usize;
   stop: usize;
   isCommon: u32;
@@ -65,7 +65,7 @@ const NOT_COMMON: i32 = 1;
 const UNFINISHED: i32 = 2;
 const WRONG: i32 = 3;
 
-/** One to nine digits at `start`, with a stop byte behind them inside the bytes: their stop, or 0. */
+/** Returns the end of the one to nine digits at `start`, or 0 if there are none, too many, or no byte follows them yet. */
 function shortDigits(start: usize, end: usize): usize {
   const stop = digitsStop(start, end);
   return stop > start && stop - start <= 9 && stop < end ? stop : 0;
@@ -75,7 +75,7 @@ function endsLine(stop: usize, end: usize): bool {
   return stop + 1 < end && load<u8>(stop) == CR && load<u8>(stop + 1) == LF;
 }
 
-// One or two numbers behind `start` and then CRLF; true when that is what stands there.
+// Parses one or two sizes followed by CRLF at `start`. Returns false if the input has another form.
 function readSizes(start: usize, end: usize, isHeader: bool): bool {
   let place = start;
   if (isHeader) {
@@ -100,7 +100,7 @@ function readSizes(start: usize, end: usize, isHeader: bool): bool {
   return true;
 }
 
-// subject␣[reply␣][header␣]size CRLF with single blanks.
+// Parses the common form, with single spaces: subject␣[reply␣][header␣]size CRLF.
 function readCommon(start: usize, end: usize, isHeader: bool): i32 {
   const subjectStop = tokenStop(start, end);
   if (subjectStop >= end) {
@@ -133,7 +133,7 @@ const MORE_THAN_ENOUGH: u32 = 5;
 const starts: usize = memory.data(4 * MORE_THAN_ENOUGH);
 const stops: usize = memory.data(4 * MORE_THAN_ENOUGH);
 
-// Any arguments at all, up to LF.
+// Parses arguments in any form, up to LF.
 function readAny(start: usize, end: usize, isHeader: bool): i32 {
   const lineEnd = lineStop(start, end);
   line.start = start;
@@ -184,7 +184,7 @@ const pedanticText: usize = memory.data<u8>([
 ]);
 const PEDANTIC_LENGTH: usize = 32;
 
-// Moves the parts of the line into the message.
+// Fills `message` from the parsed line.
 function fill(slot: Slot, start: usize, isHeader: bool): void {
   const subjectLength = line.subjectStop - line.subject;
   const payload = line.payload;
@@ -219,7 +219,7 @@ function fill(slot: Slot, start: usize, isHeader: bool): void {
   }
 }
 
-/** Keeps the op until its payload is here; `need` is its whole length. */
+/** Marks the op as incomplete until its payload arrives. `cursor.need` is its total length. */
 function payloadUnfinished(start: usize, end: usize): i32 {
   cursor.position = start;
   cursor.end = end;
@@ -227,7 +227,7 @@ function payloadUnfinished(start: usize, end: usize): i32 {
   return OUTCOME_UNFINISHED;
 }
 
-/** The op at `start`, its arguments from `args` on. */
+/** Parses the publish at `start`, whose arguments begin at `args`. */
 export function parsePublish(
   slot: Slot,
   start: usize,
@@ -278,7 +278,7 @@ export function parsePublish(
   return outcome == OUTCOME_NEXT && cursor.stalledBy != 0 ? reportStall() : outcome;
 }
 
-// With as much of the header block as is here: who wanted the message traced is told of its end, too.
+// Reports an oversized payload. The op includes the headers received so far, so that a requested trace can report the error.
 function tooLarge(isHeader: bool, end: usize): i32 {
   const outcome = setError(ERROR_PAYLOAD, line.start, line.stop);
   if (isHeader) {
@@ -290,7 +290,7 @@ function tooLarge(isHeader: bool, end: usize): i32 {
   return outcome;
 }
 
-// Once, as soon as the control line is there, although the line is read again when its payload is whole.
+// Sends the pedantic-mode error once, as soon as the control line arrives, although the line is parsed again with its payload.
 function reportViolation(slot: Slot): void {
   if (
     slot.flags & FLAG_PEDANTIC &&

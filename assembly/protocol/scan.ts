@@ -1,4 +1,4 @@
-// Ends of tokens and lines, sixteen bytes at a time, and small numbers.
+// Finds the ends of tokens and lines, 16 bytes at a time, and parses small numbers.
 
 const SPACE: u8 = 32;
 const TAB: u8 = 9;
@@ -9,7 +9,7 @@ export function isWhitespace(byte: u8): bool {
   return byte == SPACE || byte == TAB;
 }
 
-/** The first blank, tab, CR or LF at or behind `start`, or `end`. */
+/** Returns the first space, tab, CR or LF at or after `start`, or `end`. */
 export function tokenStop(start: usize, end: usize): usize {
   let place = start;
   while (place < end) {
@@ -30,7 +30,7 @@ export function tokenStop(start: usize, end: usize): usize {
   return end;
 }
 
-/** The first LF at or behind `start`, or `end`. */
+/** Returns the first LF at or after `start`, or `end`. */
 export function lineStop(start: usize, end: usize): usize {
   let place = start;
   while (place < end) {
@@ -60,7 +60,7 @@ export function digitsStop(start: usize, end: usize): usize {
   return place;
 }
 
-/** The number that one to nine digits spell; -1 where something else stands, or nothing, or more of them. */
+/** Parses one to nine digits. Returns -1 for any other input. */
 export function readNumber(start: usize, stop: usize): i64 {
   if (start == stop || stop - start > 9) {
     return -1;
@@ -76,7 +76,7 @@ export function readNumber(start: usize, stop: usize): i64 {
   return <i64>value;
 }
 
-/** Of at most nine digits, all known to be digits. */
+/** Parses at most nine bytes that are already known to be digits. */
 export function readShortNumber(start: usize, stop: usize): u32 {
   let value: u32 = 0;
   for (let place = start; place < stop; place++) {

@@ -1,18 +1,18 @@
-// Whether a header block asks for a trace of its message. It only looks whether the name stands somewhere in the block;
-// what the block says is read by TypeScript.
+// Detects whether a header block may request a message trace. It only searches for the names Nats-Trace-Dest and traceparent;
+// TypeScript parses the block.
 
 import { Account } from "../subject/account";
 
 // Little-endian words of the two names.
 const NATS_TRA: u64 = 0x6172542d7374614e;
 const ACE_DEST: u64 = 0x747365442d656361;
-/** Bytes of the name before its D, and behind it. */
+/** The number of bytes before and after the D in Nats-Trace-Dest. */
 const BEFORE_D: usize = 11;
 const BEHIND_D: usize = 3;
 const TRACEPAR: u64 = 0x7261706563617274;
 const RENT: u32 = 0x746e6572;
 const PARENT_LENGTH: usize = 11;
-/** NATS/1.0 and its line end. */
+/** The length of "NATS/1.0" and CRLF. */
 const VERSION_LENGTH: usize = 10;
 const LOWER_8: u64 = 0x2020202020202020;
 const LOWER_4: u32 = 0x20202020;
@@ -25,7 +25,7 @@ function isParent(at: usize): bool {
   return (load<u64>(at) | LOWER_8) == TRACEPAR && (load<u32>(at, 7) | LOWER_4) == RENT;
 }
 
-// Sixteen places are looked at for a D, the rarest letter of the name; what stands around it is compared only then.
+// Scans 16 bytes for a D, the rarest letter of the name, and compares the surrounding bytes only where one is found.
 function isAmong(place: usize, last: usize): bool {
   let mask = i8x16.bitmask(i8x16.eq(v128.load(place), i8x16.splat(68)));
   while (mask != 0) {
@@ -48,7 +48,7 @@ function isAnyAmong(place: usize): bool {
   return i8x16.bitmask(v128.or(first, second)) != 0;
 }
 
-// For long blocks: four times as many in one step. It looks at up to 64 bytes behind the block.
+// Scans a long block 64 bytes at a time. It reads up to 64 bytes past the block.
 function holdsDestFar(start: usize, last: usize): bool {
   for (let place = start; place < last; place += 64) {
     if (
@@ -78,7 +78,7 @@ function holdsDest(start: usize, end: usize): bool {
   return false;
 }
 
-// The same with t and p, whichever their case.
+// Searches for traceparent in any case, using its t and p as the filter.
 function holdsParent(start: usize, end: usize): bool {
   const lower = i8x16.splat(32);
   for (let place = start; place + PARENT_LENGTH <= end; place += 16) {
@@ -99,7 +99,7 @@ function holdsParent(start: usize, end: usize): bool {
   return false;
 }
 
-/** The line before all names is passed over. */
+/** Whether the block contains a trace header name. The version line is skipped. */
 export function wantsTrace(account: Account, block: usize, length: usize): bool {
   const start = block + VERSION_LENGTH;
   const end = block + length;

@@ -1,5 +1,5 @@
-// The record checksum: XXH64 with seed 0 (the published xxHash algorithm), over one stretch of bytes or over several that
-// follow each other, all but the last a multiple of 32 bytes long.
+// Computes the record checksum, XXH64 with seed 0 (the published xxHash algorithm). The input is one range or a sequence of
+// ranges, where all but the last are a multiple of 32 bytes long.
 
 const PRIME_1: u64 = 0x9e3779b185ebca87;
 const PRIME_2: u64 = 0xc2b2ae3d27d4eb4f;
@@ -7,7 +7,7 @@ const PRIME_3: u64 = 0x165667b19e3779f9;
 const PRIME_4: u64 = 0x85ebca77c2b2ae63;
 const PRIME_5: u64 = 0x27d4eb2f165667c5;
 
-/** What is known after the stretches so far. */
+/** The hash state after the ranges added so far. */
 @unmanaged
 export class Sum {
   first: u64;
@@ -34,7 +34,7 @@ function merge(accumulator: u64, value: u64): u64 {
   return (accumulator ^ round(0, value)) * PRIME_1 + PRIME_4;
 }
 
-/** Takes whole stripes of 32 bytes; `length` is a multiple of 32. */
+/** Adds whole 32-byte stripes. `length` must be a multiple of 32. */
 export function addStripes(sum: Sum, start: usize, length: usize): void {
   let first = sum.first;
   let second = sum.second;
@@ -69,7 +69,7 @@ function gathered(sum: Sum): u64 {
   return merge(hash, sum.fourth);
 }
 
-/** The checksum of everything, the last stretch being of any length. */
+/** Adds the last range, which may have any length, and returns the checksum. */
 export function finishSum(sum: Sum, start: usize, length: usize): u64 {
   const stripes = length & ~31;
   addStripes(sum, start, stripes);

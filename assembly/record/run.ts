@@ -1,9 +1,9 @@
-// Runs of records, one behind the other. Of a record only two things are known here: it begins with its whole length
-// (u32), and ends with its checksum (u64): that of all before it, exclusive-or the salt of its log.
+// Writes and verifies the checksums of a run of consecutive records. A record starts with its total length (u32) and ends with
+// its checksum (u64), which is the hash of all its preceding bytes XOR the salt of its log.
 
 import { beginSum, finishSum, Sum } from "./checksum";
 
-/** No record is shorter: its length and its checksum. */
+/** The minimum size of a record: its length and its checksum. */
 const SHORTEST: u32 = 12;
 const CHECKSUM_BYTES: u32 = 8;
 
@@ -12,7 +12,7 @@ function sumOf(sum: Sum, start: usize, length: u32, salt: u64): u64 {
   return finishSum(sum, start, length - CHECKSUM_BYTES) ^ salt;
 }
 
-/** The run holds whole records only. */
+/** Writes each record's checksum. The range must hold only complete records. */
 export function sealRun(sum: Sum, start: usize, length: u32, salt: u64): void {
   const end = start + length;
   let record = start;
@@ -24,7 +24,7 @@ export function sealRun(sum: Sum, start: usize, length: u32, salt: u64): void {
   }
 }
 
-/** Any bytes. Gives how many of them are whole records with a right checksum, before the first that is not. */
+/** Returns the number of leading bytes that are complete records with valid checksums. The input may be corrupt. */
 export function checkRun(sum: Sum, start: usize, length: u32, salt: u64): u32 {
   const end = start + length;
   let record = start;

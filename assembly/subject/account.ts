@@ -1,4 +1,4 @@
-// One account: the roots of its interest, its generations and its counters.
+// Defines the account record: its subscription trie, the generations that invalidate cached matches, and its counters.
 
 import { alloc, free } from "../memory/arena";
 import { QueueName } from "./queue-name";
@@ -8,11 +8,11 @@ export const GENERATION_BUCKETS: u32 = 16;
 
 @unmanaged
 export class Account {
-  /** Given once, never again: part of every hash. */
+  /** A unique id that is never reused. It seeds the hashes of the account's subjects. */
   id: u32;
   /** The trie of patterns with wildcards. */
   root: u32;
-  /** Of patterns whose first token is a wildcard. */
+  /** The generation of patterns whose first token is a wildcard. */
   generation: u32;
   wildcards: u32;
   inMessages: u64;
@@ -22,25 +22,25 @@ export class Account {
   subscriptions: u32;
   /** A pattern set of mapped subjects, or 0. */
   mapped: u32;
-  /** The number TypeScript knows it by. */
+  /** The number by which TypeScript identifies the account. */
   index: u32;
-  /** HPUBs with `traceparent` are traced ones. */
+  /** Messages with a `traceparent` header are traced. */
   tracesParents: u32;
-  /** Changes of its interest are noted. */
+  /** Interest changes are reported to TypeScript. */
   reportsInterest: u32;
-  /** As links call it, once they were told. */
+  /** The name used on links, or null until it is set. */
   name: QueueName | null;
-  /** What our hub calls it, where that is another name. */
+  /** The hub's name for the account, if it differs. */
   beyond: QueueName | null;
-  /** Of the name, as servers of a cluster agree to spread accounts over their connections. */
+  /** The hash of the name, which the servers of a cluster use to assign accounts to pooled routes. */
   nameHash: u32;
-  /** It has routes of its own: the others carry nothing of it. */
+  /** The account has dedicated routes, so pooled routes do not carry it. */
   hasDedicatedRoute: u32;
-  /** The first link of this account alone that is told of its interest. */
+  /** The head of the list of single-account links that its interest is advertised to. */
   firstAdvertising: u32;
-  /** Answers that are awaited behind gateways. */
+  /** The number of remembered replies (delivery/gateway-replies.ts). */
   gatewayReplies: u32;
-  /** Gateways that are told, up to the one with this number, know the account. */
+  /** The account has been introduced to all gateways up to this sequence number. */
   knownToGateway: u32;
   /** All open accounts, in the order of their ids. */
   nextOpen: Account | null;
@@ -50,14 +50,14 @@ export class Account {
 
 const ACCOUNT_BYTES: usize = offsetof<Account>() + 4 * <usize>GENERATION_BUCKETS;
 
-/** Of all accounts, gone ones included. */
+/** Totals across accounts, including closed ones. */
 export const totals: Account = changetype<Account>(memory.data(offsetof<Account>(), 8));
 
 let nextId: u32 = 1;
 let firstOpen: Account | null = null;
 let lastOpen: Account | null = null;
 
-/** Of all open ones, the oldest first. */
+/** Returns the oldest open account, the head of the list. */
 export function firstAccount(): Account | null {
   return firstOpen;
 }
@@ -110,7 +110,7 @@ export function generationBucket(start: usize, length: usize): usize {
   return <usize>((hash ^ (hash >> 4) ^ (hash >> 8)) & (GENERATION_BUCKETS - 1));
 }
 
-/** Changes whenever a wildcard pattern that could match this subject comes or goes. */
+/** Returns a number that changes whenever a wildcard pattern that could match this subject is added or removed. */
 export function generationOf(account: Account, start: usize, length: usize): u32 {
   const bucket = generationBucket(start, length);
   return (
@@ -118,7 +118,7 @@ export function generationOf(account: Account, start: usize, length: usize): u32
   );
 }
 
-/** A pattern came or went. */
+/** Invalidates the cached matches that an added or removed pattern could affect. */
 export function bumpGeneration(account: Account, start: usize, length: usize): void {
   const first = load<u8>(start);
   const isAlone = length == 1 || load<u8>(start + 1) == 46;

@@ -1,5 +1,5 @@
-// A new link is told what stood there before it came, a part at a time: the tables of literal subjects and of patterns are
-// walked chain by chain, then the roots of the accounts. A table that grows meanwhile only has some things told twice.
+// Advertises the existing interest to a new link, in slices. It walks the tables of literal subjects and of patterns chain by
+// chain, and then the accounts' trie roots. If a table grows meanwhile, some interest is merely advertised twice.
 
 import { Slot, slotAt } from "../connection/slot";
 import { headOf } from "../memory/buckets";
@@ -26,10 +26,10 @@ const LITERALS: u32 = 1;
 const PATTERNS: u32 = 2;
 const ROOTS: u32 = 3;
 
-/** So many chains, or accounts, are looked at in one call. */
+/** The number of chains or accounts visited per call. */
 const PLACES_AT_ONCE: u32 = 4096;
 
-/** Counts the lists that were told, so that each group is told once of each. */
+/** Numbers the subscription lists as they are advertised, so that each queue group is advertised once per list. */
 let lists: u32 = 0;
 
 export function beginWalk(slot: Slot): void {
@@ -48,7 +48,7 @@ function advertiseImportGroup(slot: Slot, account: Account, first: usize, length
   }
 }
 
-/** All there is to tell of one subject: its subscriptions from `first` on. */
+/** Advertises all interest in one subject, whose subscriptions start at `first`. */
 function advertiseList(slot: Slot, account: Account, first: usize): void {
   if (first == 0) {
     return;
@@ -98,7 +98,7 @@ function advertiseEntries(slot: Slot, chain: u32): void {
   }
 }
 
-/** A node, and the stars right below it: those stand in no table. */
+/** Advertises a trie node and the chain of `*` nodes below it, which are not in the hash table. */
 function advertiseNode(slot: Slot, account: Account, record: usize): void {
   let place = record;
   while (place != 0) {
@@ -113,7 +113,7 @@ function advertiseNodes(slot: Slot, chain: u32): void {
   let record: usize = load<u32>(headOf(allNodes(), chain));
   while (record != 0) {
     const node = changetype<TrieNode>(record);
-    // Sets of patterns are such trees, too; they have no owner.
+    // Pattern sets use the same nodes, but have no owner.
     if (node.owner != 0) {
       const account = changetype<Account>(<usize>node.owner);
       if (concerns(slot, account)) {
@@ -124,7 +124,7 @@ function advertiseNodes(slot: Slot, chain: u32): void {
   }
 }
 
-/** The place is the id of the last account that was looked at. */
+/** Advertises the accounts' trie roots. The cursor is the id of the last account visited. */
 function advertiseRoots(slot: Slot, max: u32): void {
   if (!isOfAll(slot)) {
     advertiseNode(slot, slot.account, slot.account.root);
@@ -167,8 +167,8 @@ function advertiseChains(slot: Slot): void {
 }
 
 /**
- * Goes on telling a link. Changes that were noted must have been told, so that what it hears last is true. False: it was
- * told everything.
+ * Advertises the next slice to a link. Queued interest changes must be sent first, so that the last line the link receives is
+ * correct. Returns false when everything has been advertised.
  */
 export function tellMore(index: u32): bool {
   const slot = slotAt(index);

@@ -1,5 +1,5 @@
-// Interest as TypeScript asks about it: subscribing from there, and listing what is subscribed. Lists are written as
-// addresses into the collector and read from there at once.
+// Exports the subscription operations that TypeScript uses: subscribing, querying and listing. A list is written to the collector
+// as addresses, and the caller must read it immediately.
 
 import { Slot, slotAt } from "../connection/slot";
 import { headOf } from "../memory/buckets";
@@ -55,8 +55,8 @@ import {
 import { allNodes, isValidPattern, TrieNode } from "./trie";
 
 /**
- * 0 when memory is out or the subject is not valid; a known sid gives what it has. `alsoDenied` is a pattern set that
- * the subscription owns from now on when it is made, or 0.
+ * Adds a subscription, or returns the existing one with this sid. Returns 0 when out of memory or the subject is invalid.
+ * `alsoDenied` is a pattern set or 0; a newly created subscription takes ownership of it.
  */
 export function subscribe(
   index: u32,
@@ -96,7 +96,7 @@ export function subscribe(
   return made == null ? 0 : changetype<usize>(made);
 }
 
-/** For a receiver inside the server: its number stands where others have their sid. */
+/** Subscribes an internal subscriber. Its receiver number is stored in place of a sid. */
 export function subscribeInternal(
   account: Account,
   subject: usize,
@@ -128,8 +128,9 @@ export function subscribeInternal(
 }
 
 /**
- * `showLength` 0 shows the published subject. The shadow of a link's interest has the primary's weight, and
- * `importNumber` in place of a sid; a link has one shadow per import and interest, which a second call returns.
+ * Adds a shadow of `primary` to the exporting account. With `showLength` 0, the published subject is delivered unchanged. The
+ * shadow of a link's interest has the primary's weight, and `importNumber` in place of a sid; a link has one shadow per import
+ * and interest, which a second call returns.
  */
 export function addShadow(
   primary: Subscription,
@@ -214,8 +215,9 @@ function slotIndexOf(slot: Slot | null): u32 {
 }
 
 /**
- * One number of a subscription: 0 slot, 1 account, 2 sid length, 3 delivered, 4 max, 5 whether it is a shadow,
- * 6 address of its sid, 7 whether it is inside, 8 length of its queue, 9 whether it filters denied subjects.
+ * Returns one field of a subscription: 0 slot, 1 account, 2 sid length, 3 delivered, 4 max, 5 whether it is a shadow, 6 sid
+ * address, 7 whether it is internal, 8 queue name length, 9 origin cluster name length, any other: whether it filters denied
+ * subjects.
  */
 export function subscriptionField(subscription: Subscription, field: u32): f64 {
   const name = subscription.queue;
@@ -247,7 +249,7 @@ export function subscriptionField(subscription: Subscription, field: u32): f64 {
   }
 }
 
-/** Writes its subject to subjectText, and gives the length. */
+/** Writes the subscription's subject to `subjectText` and returns its length. */
 export function subscriptionSubject(subscription: Subscription): u32 {
   return writeSubject(subscription);
 }
@@ -256,13 +258,13 @@ export function subjectText(): usize {
   return subjectScratch;
 }
 
-/** Address of its queue's name, which has as many bytes as field 8 says. */
+/** Returns the address of the queue group name. Field 8 is its length. */
 export function subscriptionQueue(subscription: Subscription): usize {
   const name = subscription.queue;
   return name == null ? 0 : queueBytes(name);
 }
 
-/** The same of the cluster whose leaf nodes want it, by field 9. */
+/** Returns the address of the origin cluster's name. Field 9 is its length. */
 export function subscriptionCluster(subscription: Subscription): usize {
   const cluster = originCluster(subscription);
   return cluster == null ? 0 : queueBytes(cluster);
@@ -272,7 +274,7 @@ export function hasInterest(account: Account, subject: usize, subjectLength: u32
   return anyInterest(account, subject, subjectLength);
 }
 
-/** Whether somebody subscribed to this very subject: in that queue group, or, with no name, in none. */
+/** Whether there is a subscription to exactly this subject in this queue group, or in no group if the name is empty. */
 export function hasListener(
   account: Account,
   subject: usize,
@@ -296,7 +298,7 @@ export function hasListener(
   return false;
 }
 
-/** Collects who would receive the subject; gives how many. */
+/** Collects the subscriptions that match the subject, and returns their count. */
 export function matchInto(account: Account, subject: usize, subjectLength: u32): u32 {
   const record = findMatch(account, subject, subjectLength, false);
   clearCollector();
@@ -311,7 +313,7 @@ export function matchInto(account: Account, subject: usize, subjectLength: u32):
   return collector.count;
 }
 
-/** Where the collected addresses stand. */
+/** Returns the address of the collected list. */
 export function collected(): usize {
   return collector.items;
 }
@@ -324,7 +326,7 @@ function collectChain(first: u32, limit: u32): void {
   }
 }
 
-// A node, and the stars right below it: those stand in no table.
+// Collects a trie node and the chain of `*` nodes below it, which are not in the hash table.
 function collectNode(record: usize, limit: u32): void {
   let place = record;
   while (place != 0) {
@@ -335,7 +337,7 @@ function collectNode(record: usize, limit: u32): void {
   }
 }
 
-/** Collects all subscriptions of an account, at most `limit`; gives how many. */
+/** Collects at most `limit` subscriptions of an account, and returns their count. */
 export function walkAccount(account: Account, limit: u32): u32 {
   clearCollector();
   const entries = allEntries();

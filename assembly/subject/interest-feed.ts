@@ -1,7 +1,7 @@
-// What changed of the interest in followed accounts: a subject that got its first subscription or lost its last one, a queue
-// group of another size. A subject that changes often is noted once, with what it was at first, and counted when it is told:
-// what came and went in between is not told at all. TypeScript asks; links are told then, or before that with the first
-// request that goes to one: an answer must find its way back.
+// Queues interest changes for links and TypeScript: a subject that gains its first subscription or loses its last, or a queue
+// group that changes size. Each is queued once with its old weight and recounted when it is reported, so changes that cancel out
+// are not reported. Links are updated when TypeScript polls, or earlier when a request is sent to a link, so that the response
+// can return.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -16,27 +16,27 @@ import { Subscription } from "./subscription";
 /** TypeScript reads the first eight words in this order. */
 @unmanaged
 export class InterestChange {
-  /** The number TypeScript knows the account by. */
+  /** The number by which TypeScript identifies the account. */
   accountIndex: u32;
   source: u32;
-  /** Members of the queue group; without one, whether there is any: 1 or 0. Counted when it is told. */
+  /** The size of the queue group, or for plain interest 1 or 0. It is counted when the change is reported. */
   weight: u32;
   subject: u32;
   // 16
   subjectLength: u32;
   queue: u32;
   queueLength: u32;
-  /** More changed than could be noted, in any account; the rest says nothing. */
+  /** Changes were lost, in any account. The other fields are then meaningless. */
   isIncomplete: u32;
-  // 32: for the table and the order
+  // 32: links for the hash table and the queue
   next: u32;
   hash: u32;
   nextChange: u32;
   account: Account;
   queueName: QueueName | null;
-  /** Leaf nodes are told apart by their cluster. */
+  /** The origin cluster, which distinguishes the interest of different leaf nodes. */
   origin: QueueName | null;
-  /** The weight that was told last. */
+  /** The weight that was last reported. */
   before: u32;
   // then the subject
 }
@@ -65,11 +65,11 @@ const forTypeScript: ChangeList = makeList(
 const incomplete: InterestChange = changetype<InterestChange>(
   memory.data(offsetof<InterestChange>()),
 );
-/** The one TypeScript reads. */
+/** The change that TypeScript is currently reading. */
 let reported: u32 = 0;
 let hasMissed: bool = false;
 
-/** Whether changes in this account are noted. */
+/** Whether interest changes in this account are tracked. */
 export function isFollowed(account: Account): bool {
   return account.reportsInterest != 0 || isAdvertised(account);
 }
@@ -103,7 +103,9 @@ function findChange(
   return false;
 }
 
-/** Before one comes or goes: `most` is how many others make no difference. */
+/**
+ * Queues a change before a subscription is added or removed. Plain interest is unaffected if `max` subscriptions already exist.
+ */
 function note(
   account: Account,
   subscription: Subscription,
@@ -184,7 +186,7 @@ function append(list: ChangeList, piece: usize, change: InterestChange): void {
   list.last = <u32>piece;
 }
 
-/** To be called before it is linked. */
+/** Queues the change for a new subscription. Call it before linking the subscription. */
 export function noteArrival(
   account: Account,
   subscription: Subscription,
@@ -194,7 +196,7 @@ export function noteArrival(
   note(account, subscription, subject, length, 1);
 }
 
-/** To be called before it is unlinked. */
+/** Queues the change for a removed subscription. Call it before unlinking the subscription. */
 export function noteDeparture(
   account: Account,
   subscription: Subscription,
@@ -226,7 +228,7 @@ function takeFirst(list: ChangeList): InterestChange {
   return change;
 }
 
-/** Counts what it is now. Whether it is another weight than before. */
+/** Recounts the weight. Returns whether it differs from the old one. */
 function settle(change: InterestChange): bool {
   const queue = change.queueName;
   const max: u32 = queue == null ? 1 : u32.MAX_VALUE;
@@ -235,7 +237,7 @@ function settle(change: InterestChange): bool {
   return change.weight != change.before;
 }
 
-/** What changed until now; it stands in their outboxes before whatever follows. */
+/** Writes all queued changes to the links' outboxes, ahead of anything that is sent later. */
 export function advertisePending(): void {
   while (forLinks.first != 0) {
     const change = takeFirst(forLinks);
@@ -255,7 +257,7 @@ export function advertisePending(): void {
   }
 }
 
-/** There are too many to keep: links are told now, and TypeScript that something is missing. */
+/** Empties both queues when one is full. Links are updated now, and TypeScript is later notified that changes were lost. */
 function makeRoom(): void {
   advertisePending();
   while (forTypeScript.first != 0) {
@@ -266,8 +268,8 @@ function makeRoom(): void {
 }
 
 /**
- * The next one in an account that TypeScript watches, valid until this is called again; 0 when there is none. Links were told
- * of all that changed.
+ * Sends all queued changes to links, and then returns the next change for TypeScript, or 0 if there is none. The record is valid
+ * until the next call.
  */
 export function takeChange(): usize {
   if (reported != 0) {
@@ -291,7 +293,7 @@ export function takeChange(): usize {
   return 0;
 }
 
-/** The account goes: nothing more is told of it. */
+/** Discards the queued changes of an account that is being closed. */
 export function dropChangesOf(account: Account): void {
   dropFrom(forLinks, account);
   dropFrom(forTypeScript, account);

@@ -1,4 +1,4 @@
-// How much interest there is in one subject, by whose it is: members of a queue group, or anybody at all.
+// Counts the interest in one subject by source: the members of a queue group, or whether any plain subscription exists.
 
 import { LINK_IS_ISOLATED, Slot } from "../connection/slot";
 import { Account } from "./account";
@@ -15,7 +15,7 @@ import {
 } from "./subscription";
 import { findPattern, hasWildcard } from "./trie";
 
-// As `interestSource` of src/wasm/fabric.ts; those between are the kinds of links.
+// These match `interestSource` in src/wasm/fabric.ts. Values 1 to 4 equal the link kinds.
 export const SOURCE_LOCAL: u32 = 0;
 export const SOURCE_ROUTE: u32 = 1;
 export const SOURCE_GATEWAY: u32 = 2;
@@ -48,7 +48,7 @@ export function sourceOf(subscription: Subscription): u32 {
   return slot == null ? SOURCE_LOCAL : slot.kind;
 }
 
-/** Of a route's interest: the cluster whose leaf nodes it stands for, or null. */
+/** Returns the leaf node cluster that a route's interest represents, or null. */
 export function originCluster(subscription: Subscription): QueueName | null {
   return subscription.flags & SUB_LINK && subscription.extension != 0
     ? changetype<Extension>(<usize>subscription.extension).cluster
@@ -56,8 +56,8 @@ export function originCluster(subscription: Subscription): QueueName | null {
 }
 
 /**
- * The cluster of the leaf node whose interest it is, directly or behind a route; otherwise null. Changes are tracked per
- * origin, because a leaf node is not told of its own cluster's interest, and routes are told of each cluster separately.
+ * Returns the cluster of the leaf node that has this interest, directly or behind a route; otherwise null. Changes are tracked
+ * per origin, because a leaf node is not sent its own cluster's interest, and routes are sent each cluster's separately.
  */
 export function originOf(subscription: Subscription): QueueName | null {
   const slot = subscription.slot;
@@ -75,7 +75,7 @@ export function isOfCluster(subscription: Subscription, slot: Slot, cluster: Que
   return slot.cluster == cluster && !(subscription.flags & SUB_SHADOW && slot.kind == SOURCE_LEAF);
 }
 
-/** The first subscription to this very subject, or 0. */
+/** Returns the first subscription to exactly this subject, or 0. */
 export function firstOf(account: Account, subject: usize, length: usize): usize {
   if (hasWildcard(subject, length)) {
     const list = findPattern(account.root, subject, length);
@@ -85,12 +85,12 @@ export function firstOf(account: Account, subject: usize, length: usize): usize 
   return entry == null ? 0 : entry.first;
 }
 
-/** Each stands for as many as it says. */
+/** A link's queue subscription counts as its advertised weight. Any other subscription counts as 1. */
 export function weightOf(subscription: Subscription): u32 {
   return subscription.flags & SUB_LINK && subscription.queue != null ? subscription.max : 1;
 }
 
-/** From `first` on: those of that group, source and origin; stops at `most`. */
+/** Sums the weights of the subscriptions from `first` on with this group, source and origin. Stops at `max`. */
 export function countOf(
   first: usize,
   queue: QueueName | null,
@@ -114,7 +114,9 @@ export function countOf(
   return count;
 }
 
-/** Whether a link may hear of it: `sources` has a bit for each source, and nothing is told to whom it came from. */
+/**
+ * Whether the subscription may be advertised to this link. `sources` has a bit per source. Interest never returns to its origin.
+ */
 export function isFor(subscription: Subscription, slot: Slot, sources: u32): bool {
   const other = subscription.slot;
   const source = sourceOf(subscription);
@@ -132,7 +134,7 @@ export function isFor(subscription: Subscription, slot: Slot, sources: u32): boo
   );
 }
 
-/** From `first` on: those of that group that the link may hear of; stops at `most`. */
+/** Sums the weights of the subscriptions from `first` on in this group that may be advertised to the link. Stops at `max`. */
 export function countFor(
   first: usize,
   queue: QueueName | null,

@@ -1,5 +1,5 @@
-// Subscriptions come and go: into the subject table when literal, into the account's trie when not, with the caches
-// that this makes untrue.
+// Adds and removes subscriptions, and invalidates the affected cached matches. Literal subjects are stored in the subject table,
+// and wildcard patterns in the account's trie.
 
 import { Slot } from "../connection/slot";
 import { subjectScratch } from "../memory/layout";
@@ -58,7 +58,7 @@ export function nodeOf(subscription: Subscription): TrieNode {
   return changetype<TrieNode>(subscription.list - offset);
 }
 
-/** Whom a shadow stands in for; any other is its own. */
+/** Returns the subscription that a shadow represents, or the subscription itself if it is not a shadow. */
 export function primaryOf(subscription: Subscription): Subscription {
   if (subscription.flags & SUB_SHADOW) {
     const extension = changetype<Extension>(<usize>subscription.extension);
@@ -90,7 +90,7 @@ export function accountOf(subscription: Subscription): Account {
   return entryOf(subscription).account;
 }
 
-/** Writes its subject to `subjectScratch`; gives the length. */
+/** Writes the subscription's subject to `subjectScratch` and returns its length. */
 export function writeSubject(subscription: Subscription): u32 {
   if (!(subscription.flags & SUB_PATTERN)) {
     const entry = entryOf(subscription);
@@ -148,7 +148,7 @@ function insertPattern(
   return true;
 }
 
-/** Links a subscription to a valid subject; frees it and gives false when memory is out. */
+/** Links a subscription to a valid subject. When out of memory, frees the subscription and returns false. */
 export function insert(
   account: Account,
   subscription: Subscription,
@@ -184,7 +184,7 @@ export function insert(
   return true;
 }
 
-/** A new subscription of a connection; null when memory is out. */
+/** Creates a subscription for a connection. Returns null when out of memory. */
 export function subscribe(
   slot: Slot,
   account: Account,
@@ -217,7 +217,7 @@ export function subscribe(
   return subscription;
 }
 
-/** Ties a shadow to its primary; the extension of the shadow is given. False when memory is out. */
+/** Attaches a shadow, with the given extension, to its primary. Returns false when out of memory. */
 export function tieShadow(primary: Subscription, shadow: Subscription, extension: Extension): bool {
   if (primary.extension == 0) {
     const own = newExtension();
@@ -265,7 +265,7 @@ function removeExtension(subscription: Subscription): void {
   subscription.extension = 0;
 }
 
-/** Gives a subscription subjects that are denied to it alone; it owns the set from now on. False: memory is out. */
+/** Sets a deny list for this subscription only, which takes ownership of the set. Returns false when out of memory. */
 export function denyAlso(subscription: Subscription, set: PatternSet): bool {
   const extension = newExtension();
   if (extension == null) {
@@ -312,7 +312,7 @@ function bumpOfNode(account: Account, record: usize, _isTail: bool): void {
   store<u32>(place, load<u32>(place) + 1);
 }
 
-/** Unlinks it everywhere, its shadows with it. */
+/** Removes and frees a subscription and its shadows. */
 export function removeSubscription(subscription: Subscription): void {
   // Shadows go first, so that they are not counted as remaining interest. The extension stays until the departure is noted.
   let shadow = firstShadowOf(subscription);
@@ -350,12 +350,12 @@ export function removeSubscription(subscription: Subscription): void {
   freeSubscription(subscription);
 }
 
-/** Notes one whose last message was just delivered; removeSpent takes them all when the message is through. */
+/** Records a subscription that reached its message limit. `removeSpent` removes it after the delivery has finished. */
 export function noteSpent(subscription: Subscription): void {
   collect(<u32>changetype<usize>(subscription));
 }
 
-/** The match they were found in stays readable until it is released. */
+/** Removes the subscriptions that reached their limit. The match stays readable until it is released. */
 export function removeSpent(match: Match): void {
   if (match.entry != 0 && !isKeptByPrefix(match)) {
     detachMatch(changetype<SubjectEntry>(<usize>match.entry));

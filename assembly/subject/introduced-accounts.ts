@@ -1,8 +1,8 @@
-// Servers take interest by gateways only in accounts that they were told of before. Each is introduced once to each of them,
-// when there is something to tell:
+// Introduces accounts to gateways. A remote server accepts gateway interest only in accounts that were announced to it, so each
+// account is announced once per gateway, before its first interest:
 //
-//   INFO {"gateway_cmd":2,"gateway":"<this cluster>","gateway_cmd_payload":"<account in base64>"}       its interest follows
-//   INFO {"gateway_cmd":3,...}                                                                          and nothing else is sent
+//   INFO {"gateway_cmd":2,"gateway":"<this cluster>","gateway_cmd_payload":"<account in base64>"}       interest list starts
+//   INFO {"gateway_cmd":3,...}                                                                          interest-only from now on
 
 import { append, noteAppended } from "../connection/outbox";
 import { Slot, slotAt } from "../connection/slot";
@@ -12,7 +12,7 @@ import { giveQueueName, QueueName, queueBytes, takeQueueName } from "./queue-nam
 
 const BEGINS: u8 = 50;
 const IS_COMPLETE: u8 = 51;
-/** Where the command stands. */
+/** The offset of the command digit in the line. */
 const COMMAND: usize = 20;
 const FILLER: u8 = 61;
 
@@ -20,9 +20,9 @@ const four: usize = memory.data(4);
 /** "} and the end of the line. */
 const lineEnd: usize = memory.data<u8>([34, 125, 13, 10]);
 
-/** The line up to the name of the account; null: there are no gateways. */
+/** The line up to the account name, or null if there are no gateways. */
 let beginning: QueueName | null = null;
-/** Gateways that are told have numbers in the order in which that began. */
+/** The last sequence number assigned. Gateways are numbered in the order in which advertising to them began. */
 let newest: u32 = 0;
 
 /** `INFO {"gateway_cmd":2,"gateway":"...","gateway_cmd_payload":"` */
@@ -85,7 +85,9 @@ function putCommand(slot: Slot, text: QueueName, command: u8, name: QueueName): 
   noteAppended(slot, written + put(slot, lineEnd, 4));
 }
 
-/** Before the gateway is told of interest in the account: all that do not know it yet hear of it. */
+/**
+ * Introduces the account to all gateways that do not know it yet. Call it before advertising its interest to the gateway `to`.
+ */
 export function introduce(account: Account, to: Slot, first: u32): void {
   const text = beginning;
   const name = account.name;

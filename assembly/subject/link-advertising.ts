@@ -1,8 +1,8 @@
-// Links are told who listens here: what changed, and, when they are new, what stood there before. A link belongs to one
-// account and hangs on it, or it is told of all accounts that fall to its share.
+// Advertises subscription interest to links. A link either belongs to one account and is listed on it, or carries its share of
+// all accounts.
 //
 //   RS+ [account] subject [queue weight]              RS- [account] subject [queue]              routes, gateways
-//   LS+ cluster [account] subject [queue weight]      LS- cluster [account] subject [queue]      routes, of leaf nodes
+//   LS+ cluster [account] subject [queue weight]      LS- cluster [account] subject [queue]      routes, for leaf nodes
 //   LS+ subject [queue weight]                        LS- subject [queue]                        leaf nodes, hubs
 
 import { append, noteAppended } from "../connection/outbox";
@@ -46,16 +46,16 @@ const marks: usize = memory.data<u8>([SPACE, 13, 10]);
 const space: usize = marks;
 const lineEnd: usize = marks + 1;
 
-// Beginnings that no permission keeps from leaf nodes: loops are found, and answers find back, by them.
+// Prefixes that are exempt from permissions on leaf node links, because loop detection and response routing need them.
 const LOOP: u64 = 0x2e53444c24; // $LDS.
 const GATEWAY_REPLY: u64 = 0x2e5f52475f; // _GR_.
 const SERVICE_REPLY: u32 = 0x2e5f525f; // _R_.
 const FIVE_BYTES: u64 = 0xffffffffff;
 
-/** The first of those that are told of all accounts. */
+/** The head of the list of links that carry all accounts. */
 let firstOfAll: u32 = 0;
 
-/** Whether a link is told what changes in this account. */
+/** Whether any link may need this account's interest changes. */
 export function isAdvertised(account: Account): bool {
   return firstOfAll != 0 || account.firstAdvertising != 0;
 }
@@ -64,13 +64,13 @@ export function isOfAll(slot: Slot): bool {
   return (slot.linkFlags & LINK_NAMES_ACCOUNT) != 0;
 }
 
-/** Whether this account falls to the share of a link that is told of all. */
+/** Whether this account belongs to the share of a link for all accounts. */
 export function carries(slot: Slot, account: Account): bool {
   const isOthers = account.hasDedicatedRoute != 0 && (slot.linkFlags & LINK_IS_ONLY) == 0;
   return account.name != null && !isOthers && account.nameHash % slot.shares == slot.share;
 }
 
-/** Puts a link among those that are told. */
+/** Adds a link to those that interest is advertised to. */
 export function beginAdvertising(slot: Slot, share: u32, shares: u32): void {
   endAdvertising(slot);
   slot.share = share;
@@ -108,7 +108,7 @@ export function endAdvertising(slot: Slot): void {
   previous.nextAdvertising = slot.nextAdvertising;
 }
 
-/** A bit for each source of which the link is told. */
+/** Returns a bit for each source whose interest is advertised to the link. */
 export function sourcesFor(slot: Slot): u32 {
   const local: u32 = 1 << SOURCE_LOCAL;
   const leaf: u32 = 1 << SOURCE_LEAF;
@@ -125,7 +125,7 @@ export function sourcesFor(slot: Slot): u32 {
   return slot.kind == SOURCE_GATEWAY ? cluster : cluster | (1 << SOURCE_GATEWAY) | imports;
 }
 
-/** Whether routes are told of leaf nodes' interest apart, with their cluster. */
+/** Whether leaf node interest is advertised separately on this route, with its origin cluster. */
 export function advertisesLeafOrigin(slot: Slot): bool {
   return slot.kind == SOURCE_ROUTE && (slot.linkFlags & LINK_TAKES_ORIGIN) != 0;
 }
@@ -143,7 +143,7 @@ function isExempt(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** What may come from the other side is what it may be asked for. */
+/** Whether the remote side may publish to the subject, which also permits advertising interest in it. */
 export function mayAsk(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   return (
@@ -153,14 +153,14 @@ export function mayAsk(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** Leaf nodes and hubs ask for more than may come, where a part of it may: the other side sends no more than that. */
+/** Also allows a wildcard on a leaf node link if only part of it is permitted. The remote side sends only the permitted part. */
 function mayAdvertise(slot: Slot, subject: usize, length: usize): bool {
   const permissions = slot.permissions;
   if (permissions == null || mayAsk(slot, subject, length)) {
     return true;
   }
   if (permissions.hasResponses != 0 && slot.kind == SOURCE_LEAF) {
-    // Anything may be the answer to what it is asked.
+    // With allow_responses, any subject may be a permitted response.
     return true;
   }
   const allow = permissions.publishAllow;
@@ -174,7 +174,7 @@ function mayAdvertise(slot: Slot, subject: usize, length: usize): bool {
   );
 }
 
-/** Whether the subject is the source of a mapping. Leaf node links are asked for it even without a subscriber. */
+/** Whether the subject is the source of a mapping. It is advertised on leaf node links even without a subscriber. */
 function isAlwaysAdvertised(slot: Slot, account: Account, subject: usize, length: usize): bool {
   const mapped = changetype<PatternSet | null>(<usize>account.mapped);
   const isOfLeaf = slot.kind == SOURCE_LEAF || slot.kind == SOURCE_HUB;
@@ -189,7 +189,7 @@ function putWord(slot: Slot, start: usize, length: usize): usize {
   return put(slot, space, 1) + put(slot, start, length);
 }
 
-/** `weight` 0 takes the interest back; `origin` is the cluster of a leaf node. */
+/** Writes one interest line. `weight` 0 removes the interest. `origin` is the cluster of a leaf node. */
 export function writeLine(
   slot: Slot,
   account: Account,
@@ -228,7 +228,7 @@ export function writeLine(
   if (queue != null) {
     written += putWord(slot, queueBytes(queue), queue.length);
     if (weight > 0) {
-      // A gateway only asks whether there is anybody.
+      // A gateway only needs to know whether the group has any members.
       const reported: u32 = slot.kind == SOURCE_GATEWAY ? 1 : weight;
       written += putWord(slot, number, writeDecimal(number, reported));
     }
@@ -273,7 +273,7 @@ export function advertiseReply(account: Account, reply: usize, length: usize, we
   }
 }
 
-/** One change of one source; the subscriptions are as they are now. */
+/** Advertises one change from one source to a link. The subscription lists already reflect the change. */
 function advertiseToLink(
   slot: Slot,
   account: Account,
@@ -300,7 +300,7 @@ function advertiseToLink(
   const isWeighed = queue != null && slot.kind != SOURCE_GATEWAY;
   const max: u32 = isWeighed ? u32.MAX_VALUE : 1;
   const all = countFor(firstOf(account, subject, length), queue, slot, sources, max);
-  // While others want it, one more or less is no news.
+  // An unweighted change matters only for the first or last subscription.
   if (isWeighed ? all + before > 0 : (before == 0) == all > 0) {
     writeLine(slot, account, subject, length, queue, all, null);
   }
@@ -310,7 +310,7 @@ function isKeptFrom(slot: Slot, origin: QueueName): bool {
   return slot.cluster == origin || (slot.linkFlags & LINK_IS_ISOLATED) != 0;
 }
 
-/** Tells every link that this concerns. */
+/** Advertises a change to every link that carries the account. */
 export function advertiseToLinks(
   account: Account,
   subject: usize,

@@ -1,5 +1,5 @@
-// What another server wants: told by lines, found again by what the line says. It has no sid; in its place in the table stands
-// a hash of account, subject, group and cluster.
+// Stores the subscription interest that other servers advertise. It has no sid, so it is indexed in the sid table by a hash of
+// its account, subject, queue group and origin cluster.
 
 import { Slot, slotAt } from "../connection/slot";
 import { hashBytes } from "../memory/copy";
@@ -80,7 +80,7 @@ function weigh(subscription: Subscription, weight: u32): void {
   }
 }
 
-/** 0 when memory is out or the subject is not valid. The same again with another weight replaces what was said. */
+/** Adds a link's interest, or updates its weight if it exists. Returns 0 when out of memory or the subject is invalid. */
 export function subscribeLink(
   index: u32,
   account: Account,
@@ -153,7 +153,7 @@ function make(
   return made;
 }
 
-/** Takes back what a line had told; what was never told is let be. */
+/** Removes a link's interest. Unknown interest is ignored. */
 export function unsubscribeLink(
   index: u32,
   account: Account,

@@ -1,5 +1,5 @@
-// Who wants this subject: the literal walk, the wildcard walk, and the compiled match that both end in. A match lists
-// plain subscriptions oldest first, then the members of each queue group, groups by their oldest member.
+// Finds the subscriptions that match a subject, in the literal table and the wildcard trie, and compiles them into a match. A
+// match lists plain subscriptions oldest first, then the members of each queue group, with groups ordered by their oldest member.
 
 import { alloc, free } from "../memory/arena";
 import { DOORKEEPER_BITS, DOORKEEPER_LIMIT, doorkeeperBase } from "../memory/layout";
@@ -17,22 +17,22 @@ import {
 import { SUB_LINK, Subscription } from "./subscription";
 import { hasNoEmptyToken, literalChild, TrieNode, tokenEnd } from "./trie";
 
-/** A list of subscriptions that grows; one for the whole module, used by one walk at a time. */
+/** A growable list of subscriptions. The module has one, which is used by one walk at a time. */
 @unmanaged
 export class Collector {
   items: usize;
   capacity: u32;
   count: u32;
-  /** Lists that gave at least one: within one they are in order already. */
+  /** The number of non-empty lists collected. Each is already sorted by age. */
   runs: u32;
-  /** Nodes the walk touched. */
+  /** The number of trie nodes visited. */
   steps: u32;
-  /** Numbers each compilation, for QueueName. */
+  /** A sequence number for each compilation. See `QueueName.compilation`. */
   compilation: u32;
   isShort: u32;
-  /** What was found may be other for another last token. */
+  /** The result may depend on the subject's last token. */
   wantsLastToken: u32;
-  /** The end of the farthest token whose text mattered. */
+  /** The end address of the last token whose text affected the result. */
   reach: u32;
 }
 
@@ -143,7 +143,7 @@ export function anyPattern(record: usize, token: usize, end: usize): bool {
   );
 }
 
-// Bottom-up merge sort by age; only needed when several lists were put behind each other.
+// Bottom-up merge sort by age. It is needed only when several lists were concatenated.
 function sortByAge(): void {
   const count = collector.count;
   const bytes: usize = 4 * <usize>count;
@@ -187,12 +187,12 @@ export function matchItems(match: Match): usize {
   return changetype<usize>(match) + offsetof<Match>();
 }
 
-/** Where the start and count of each group stand. */
+/** Returns the address of the table with each queue group's start and count. */
 export function matchGroups(match: Match): usize {
   return matchItems(match) + 4 * <usize>match.total;
 }
 
-// Turns what was collected into a match: 0 when nothing was, or memory is out.
+// Compiles the collected subscriptions into a match. Returns 0 if there are none, or when out of memory.
 function compile(): usize {
   const count = collector.count;
   if (count == 0) {
@@ -245,7 +245,7 @@ function copyExactly(target: usize, source: usize, length: usize): void {
   }
 }
 
-// Counts each group, gives each its start, then puts every subscription in its place, keeping their order.
+// Arranges the subscriptions by queue group with a stable counting sort.
 function placeGroups(match: Match, items: usize): void {
   const table = matchGroups(match);
   memory.fill(table, 0, 8 * <usize>match.groups);
@@ -302,7 +302,7 @@ function bucketGeneration(account: Account, bucket: u8): u32 {
   );
 }
 
-// Whether the subject came before; remembers it when not.
+// Whether the doorkeeper has seen this subject hash before. If not, it is recorded.
 function isKnown(hash: u32): bool {
   const place = doorkeeperBase + <usize>((hash & (DOORKEEPER_BITS - 1)) >> 3);
   const bit: u8 = 1 << (<u8>(hash & 7));
@@ -318,7 +318,7 @@ function isKnown(hash: u32): bool {
   return false;
 }
 
-// A walk as short as this is not worth a cache entry when it found nothing.
+// An empty result is not worth caching if the walk visited at most this many nodes.
 const SHORT_WALK: u32 = 3;
 
 function isFresh(account: Account, entry: SubjectEntry): bool {
@@ -332,8 +332,8 @@ function use(entry: SubjectEntry): usize {
 }
 
 /**
- * The match of a subject, or 0 when nobody wants it. One without an entry belongs to the caller: releaseMatch. A subject
- * that is used but once (the inbox of one request) is not worth remembering: it would only drive out others.
+ * Returns the match of a subject, or 0 if there is no interest. The caller must call `releaseMatch`, which frees an uncached
+ * match. `isOnce` marks a single-use subject, such as a request's inbox, which is not cached because it would only evict others.
  */
 export function findMatch(account: Account, start: usize, length: usize, isOnce: bool): usize {
   matches++;
@@ -345,8 +345,8 @@ export function findMatch(account: Account, start: usize, length: usize, isOnce:
 }
 
 /**
- * The same for a reply subject, which was mostly made for one answer. A second caller keeps the compiler from writing
- * matchUncached out in findMatch, which costs a publish to a known subject five per cent.
+ * Like `findMatch`, for a reply subject, which is usually single-use. Having a second caller also keeps the compiler from
+ * inlining `matchUncached` into `findMatch`, which would slow a publish to a cached subject by five per cent.
  */
 export function findListeners(account: Account, start: usize, length: usize): usize {
   matches++;
@@ -405,7 +405,7 @@ function compileAndKeep(entry: SubjectEntry, generation: u32): usize {
   return record;
 }
 
-// That nobody wants a subject is worth remembering too: an empty match.
+// Caches an empty match for a subject without interest.
 function keepNothing(entry: SubjectEntry, generation: u32): void {
   const bytes = offsetof<Match>();
   const record = alloc(bytes);
@@ -427,7 +427,7 @@ export function releaseMatch(record: usize): void {
   }
 }
 
-/** Whether anything wants the subject, without compiling or caching. */
+/** Whether any subscription matches the subject. It neither compiles nor caches a match. */
 export function anyInterest(account: Account, start: usize, length: usize): bool {
   const entry = findEntry(account, start, length, subjectHash(account, start, length));
   if (entry != null && entry.first != 0) {

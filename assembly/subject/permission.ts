@@ -1,5 +1,5 @@
-// May this slot publish to, or be sent, these bytes? Sets of patterns, with their verdicts on recent subjects kept in
-// one direct-mapped table; and the replies a client may answer to because it was asked there (allow_responses).
+// Decides whether a connection may publish to or receive a subject. It implements pattern sets, whose recent results share one
+// direct-mapped cache, and tracks the reply subjects that allow_responses permits.
 
 import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -22,10 +22,10 @@ import {
   tokenEnd,
 } from "./trie";
 
-/** A set of patterns. Its list heads only say "a pattern ends here": they hold a link to the next such list. */
+/** A set of patterns, stored as a trie. A list head marks the end of a pattern, and links to the next marked list. */
 @unmanaged
 export class PatternSet {
-  /** Given once, never again: a verdict names it. */
+  /** A unique id that is never reused, because cached results refer to it. */
   id: u32;
   root: u32;
   firstList: u32;
@@ -55,7 +55,7 @@ export function newPatternSet(): PatternSet | null {
 // The end of the chain of marked lists.
 const LAST_LIST: u32 = 1;
 
-/** False when memory is out. The pattern is valid. */
+/** Adds a pattern, which must be valid. Returns false when out of memory. */
 export function addPattern(set: PatternSet, start: usize, length: usize): bool {
   const list = makePattern(set.root, start, length);
   if (list == 0) {
@@ -74,7 +74,7 @@ export function addPattern(set: PatternSet, start: usize, length: usize): bool {
   return true;
 }
 
-/** Whether this very pattern was added. */
+/** Whether exactly this pattern is in the set. */
 export function hasPattern(set: PatternSet, start: usize, length: usize): bool {
   const list = findPattern(set.root, start, length);
   return list != 0 && load<u32>(list) != 0;
@@ -95,9 +95,9 @@ export function freePatternSet(set: PatternSet): void {
 }
 
 /**
- * What the set said of a subject.
+ * The layout of a cached result:
  *
- *   0 set id u32 | 4 length u16 | 6 verdict u8 | 8 the subject, up to 56 bytes
+ *   0 set id u32 | 4 length u16 | 6 result u8 | 8 the subject, up to 56 bytes
  */
 const VERDICT_SUBJECT: usize = 8;
 const VERDICT_SUBJECT_MAX: usize = PERMISSION_CACHE_BYTES - VERDICT_SUBJECT;
@@ -136,7 +136,7 @@ function depthOf(record: usize): u32 {
   return depth;
 }
 
-/** Where token number `count` ends; with 0, the start. */
+/** Returns the end of the first `count` tokens, or `start` if `count` is 0. */
 function endOfTokens(start: usize, end: usize, count: u32): usize {
   let stop = start;
   for (let token: u32 = 0; token < count; token++) {
@@ -161,13 +161,13 @@ function isToken(node: TrieNode, start: usize, length: usize): bool {
   );
 }
 
-/** Of the pattern that ends at the node, with `>` below it or not. */
+/** Whether the given pattern overlaps the one that ends at this node, followed by `>` if `hasTail` is set. */
 function sharesSubjects(record: usize, hasTail: bool, start: usize, end: usize): bool {
   const lastDot = end - 2;
   const isOpen = load<u8>(end - 1) == TAIL && (lastDot < start || load<u8>(lastDot) == DOT);
   const depth = depthOf(record);
   const fixed = countTokens(start, end) - (isOpen ? 1 : 0);
-  // A `>` stands for one token at least.
+  // A `>` matches at least one token.
   const fits = hasTail ? isOpen || fixed > depth : isOpen ? depth > fixed : depth == fixed;
   if (!fits) {
     return false;
@@ -192,7 +192,7 @@ function sharesSubjects(record: usize, hasTail: bool, start: usize, end: usize):
   return true;
 }
 
-/** Whether some subject matches both this pattern and one of the set. Looks at each of them. */
+/** Whether some subject matches both this pattern and a pattern of the set. It scans the whole set. */
 export function overlaps(set: PatternSet, start: usize, length: usize): bool {
   let list: usize = set.firstList;
   while (list > LAST_LIST) {
@@ -206,14 +206,14 @@ export function overlaps(set: PatternSet, start: usize, length: usize): bool {
   return false;
 }
 
-/** What a slot may do, shared among slots. Responses: millis of 0 or below is for ever, max of 0 or below any number. */
+/** Permissions, shared between slots. A `responseMillis` or `responseMax` of 0 or less means no limit. */
 @unmanaged
 export class PermissionSet {
   /** Null allows everything. */
   publishAllow: PatternSet | null;
   publishDeny: PatternSet | null;
   subscribeDeny: PatternSet | null;
-  /** As publishAllow. */
+  /** Null allows everything. */
   subscribeAllow: PatternSet | null;
   hasResponses: u32;
   responseMillis: f64;
@@ -243,7 +243,7 @@ export function freePermissionSet(set: PermissionSet): void {
   free(changetype<usize>(set), offsetof<PermissionSet>());
 }
 
-/** By the lists alone, without what answers allow. */
+/** Whether the allow and deny lists permit publishing, without regard to allow_responses. */
 export function listsAllow(set: PermissionSet, start: usize, length: usize): bool {
   const allow = set.publishAllow;
   if (allow != null && !contains(allow, start, length)) {
@@ -253,7 +253,7 @@ export function listsAllow(set: PermissionSet, start: usize, length: usize): boo
   return deny == null || !contains(deny, start, length);
 }
 
-/** Whether a slot with this set must not be sent what is on the subject. */
+/** Whether the permissions forbid delivering a message on this subject. */
 export function hides(set: PermissionSet, start: usize, length: usize): bool {
   const deny = set.subscribeDeny;
   const allow = set.subscribeAllow;
@@ -263,7 +263,7 @@ export function hides(set: PermissionSet, start: usize, length: usize): bool {
   );
 }
 
-/** Whether anything may be hidden at all. */
+/** Whether the permissions restrict delivery at all. */
 export function hidesAny(set: PermissionSet): bool {
   return set.subscribeDeny != null || set.subscribeAllow != null;
 }
@@ -281,7 +281,7 @@ export function mayPublish(
   return set.hasResponses != 0 && useReply(slot, set, start, length, nowMillis);
 }
 
-/** Subjects that a client was asked to answer on. */
+/** A reply subject that allow_responses permits a connection to publish to. */
 @unmanaged
 class Reply {
   next: u32;
@@ -296,9 +296,9 @@ class Reply {
   // then the subject
 }
 
-/** Of one slot; beyond it the newest is not remembered. */
+/** The limit per slot. Further replies are not recorded. */
 const REPLIES_MAX: u32 = 65536;
-/** From here on expired ones are looked for, but no more often than this. */
+/** Expired replies are pruned once a slot has PRUNE_FROM replies, at most every PRUNE_MILLIS. */
 const PRUNE_FROM: u32 = 4096;
 const PRUNE_MILLIS: f64 = 1000;
 
@@ -350,7 +350,7 @@ function isExpired(reply: Reply, set: PermissionSet, nowMillis: f64): bool {
   return set.responseMillis > 0 && nowMillis - reply.since > set.responseMillis;
 }
 
-/** Whether an answer on this subject may still come; it is not used up. */
+/** Whether a response on this subject is still permitted. It does not count as a use. */
 export function isAwaited(
   slot: Slot,
   set: PermissionSet,
@@ -362,7 +362,7 @@ export function isAwaited(
   return reply != null && !isExpired(reply, set, nowMillis);
 }
 
-/** One use of a remembered reply; the last one, or one that comes too late, forgets it. */
+/** Counts one response and returns whether it is permitted. The reply is removed after its last use or if it has expired. */
 export function useReply(
   slot: Slot,
   set: PermissionSet,
@@ -393,7 +393,7 @@ function pruneReplies(slot: Slot, set: PermissionSet, nowMillis: f64): void {
   }
 }
 
-/** A message with this reply is on its way to the slot. */
+/** Permits responses to the reply subject of a message that is being delivered to the slot. */
 export function rememberReply(
   slot: Slot,
   set: PermissionSet,
@@ -406,7 +406,7 @@ export function rememberReply(
   }
 }
 
-/** As rememberReply, for what no list allows. */
+/** Like `rememberReply`, for a subject that the lists are already known not to allow. */
 export function keepReply(
   slot: Slot,
   set: PermissionSet,

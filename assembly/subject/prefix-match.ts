@@ -1,6 +1,6 @@
-// Matches by the part that many subjects share: the inboxes of one client differ in their last token, the acknowledgements
-// of one consumer in their last five, and mostly one pattern wants them all. Only what does not depend on the rest is
-// remembered, each until another one needs its place; a pattern that comes or goes makes it stale.
+// Caches matches by a prefix that many subjects share. A client's inboxes differ only in their last token, and a consumer's
+// acknowledgement subjects in their last five, and usually one pattern matches them all. A match is cached only if it does not
+// depend on the remaining tokens. It is evicted on a collision, and becomes stale when a pattern is added or removed.
 
 import { free } from "../memory/arena";
 import { equalBytes, hashBytes } from "../memory/copy";
@@ -10,13 +10,13 @@ import { DOT } from "./trie";
 
 /** Direct mapped, a power of two. */
 const CAPACITY: u32 = 64;
-/** Larger matches are not remembered: they are worth an entry, and are counted there. */
+/** Larger matches are not cached here. They belong in the subject table, which accounts for their size. */
 const MATCH_BYTES_MAX: u32 = 4096;
-/** Longer prefixes are not remembered. */
+/** Longer prefixes are not cached. */
 const PREFIX_MAX: usize = 88;
-/** With room for what a comparison may touch behind a prefix. */
+/** The size of a cache entry, including the bytes that a comparison may read past the prefix. */
 const PLACE_BYTES: usize = 120;
-/** What stands for the entry of a match that is kept here. */
+/** The value of `Match.entry` for a match that is cached here. */
 const KEPT: u32 = 1;
 
 @unmanaged
@@ -26,7 +26,7 @@ class PrefixMatch {
   match: u32;
   bucket: u16;
   length: u16;
-  // 16: then the prefix, its dot with it
+  // 16: then the prefix, including its last dot
 }
 
 const places: usize = memory.data(64 * 120);
@@ -40,14 +40,14 @@ if (
 
 /** "$JS.ACK." as a little-endian word. */
 const ACK_WORD: u64 = 0x2e4b43412e534a24;
-/** Of an acknowledgement: deliveries, both sequences, time, and how many are pending. */
+/** The varying tokens of an acknowledgement subject: delivery count, both sequences, timestamp and pending count. */
 const ACK_TOKENS: u32 = 5;
 
 export function isAcknowledgement(start: usize, length: usize): bool {
   return length > 8 && load<u64>(start) == ACK_WORD;
 }
 
-/** How much of it, its last dot included, others have too; 0 when nothing is, or a token behind it is empty. */
+/** Returns the length of the shared prefix, including its last dot, or 0 if there is none or a later token is empty. */
 function sharedLength(start: usize, length: usize): usize {
   let left: u32 = isAcknowledgement(start, length) ? ACK_TOKENS : 1;
   let behind = DOT;
@@ -77,7 +77,7 @@ function placeOf(account: Account, start: usize, length: usize): PrefixMatch {
   return changetype<PrefixMatch>(places + PLACE_BYTES * <usize>(hash & (CAPACITY - 1)));
 }
 
-/** The match of a subject that has no entry of its own; 0 when it is not known. */
+/** Returns the cached match for a subject without an entry in the subject table, or 0 on a miss. */
 export function matchOfPrefix(account: Account, start: usize, length: usize): usize {
   const prefix = sharedLength(start, length);
   if (prefix == 0 || prefix > PREFIX_MAX) {
@@ -94,8 +94,8 @@ export function matchOfPrefix(account: Account, start: usize, length: usize): us
 }
 
 /**
- * Keeps the match of a subject for all that share its beginning, if it is the same for them. It does not depend on what the
- * last token is; up to `reach` it was asked what tokens say. As many tokens follow the beginning in each of them.
+ * Caches a match for all subjects with the same prefix, which all have the same number of tokens. The caller ensures that the
+ * match does not depend on the last token. `reach` is the end of the last token whose text affected it.
  */
 export function rememberPrefix(
   account: Account,
@@ -122,7 +122,7 @@ export function rememberPrefix(
   match.entry = KEPT;
 }
 
-/** Whether it is kept here, by no entry. */
+/** Whether the match is owned by this cache rather than by a subject entry. */
 export function isKeptByPrefix(match: Match): bool {
   return match.entry == KEPT;
 }

@@ -1,5 +1,5 @@
-// Names, each kept once: two subscriptions are in one group when they point at the same name. Clusters and accounts are named
-// by such records, too.
+// Interns queue group names, so that two subscriptions are in the same group if they point to the same record. Cluster and
+// account names use these records too.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -11,14 +11,14 @@ export class QueueName {
   next: u32;
   hash: u32;
   users: u32;
-  /** While one match is compiled: which group of it this is, and for which compilation that holds. */
+  /** The group's index in the match being compiled, and the compilation for which that index is valid. */
   group: u32;
   compilation: u32;
-  /** The last message from a link that named this group. */
+  /** The sequence number of the last message from a link that named this group. */
   namedBy: u32;
-  /** The last list of subscriptions in which a link was told of this group. */
+  /** The number of the last subscription list for which this group was advertised (initial-interest.ts). */
   advertisedIn: u32;
-  /** The account that links call by this name, or null. */
+  /** The account that has this name on links, or null. */
   account: Account | null;
   length: u32;
   // then the bytes
@@ -30,7 +30,7 @@ export function queueBytes(name: QueueName): usize {
   return changetype<usize>(name) + offsetof<QueueName>();
 }
 
-/** The name's record, or null when nobody uses it. */
+/** Returns the name's record, or null if the name is not in use. */
 export function findQueueName(start: usize, length: usize): QueueName | null {
   const hash = hashBytes(start, length, 1);
   let record: usize = load<u32>(headOf(names, hash));
@@ -48,7 +48,7 @@ export function findQueueName(start: usize, length: usize): QueueName | null {
   return null;
 }
 
-/** The name's one record, used once more; null when memory is out. */
+/** Interns the name and increments its reference count. Returns null when out of memory. */
 export function takeQueueName(start: usize, length: usize): QueueName | null {
   const known = findQueueName(start, length);
   if (known != null) {
@@ -77,7 +77,7 @@ export function takeQueueName(start: usize, length: usize): QueueName | null {
   return name;
 }
 
-/** The account that links call so, or null. */
+/** Returns the account that has this name on links, or null. */
 export function accountNamed(start: usize, length: usize): Account | null {
   const name = findQueueName(start, length);
   return name == null ? null : name.account;

@@ -1,5 +1,5 @@
-// What few subscriptions have: the links between one and those that stand in for it in other accounts (stream imports),
-// how the published subject turns into the one the client is shown, and subjects denied to this one alone.
+// Defines the extension record for state that few subscriptions need: the links between a subscription and its shadows in other
+// accounts (stream imports), the template that transforms the delivered subject, and a per-subscription deny list.
 
 import { alloc, free } from "../memory/arena";
 import { giveQueueName, QueueName } from "./queue-name";
@@ -7,21 +7,21 @@ import { STAR, TAIL, tokenEnd } from "./trie";
 
 @unmanaged
 export class Extension {
-  /** Of a shadow: the subscription it stands in for. */
+  /** For a shadow: the subscription that it represents. */
   primary: u32;
   firstShadow: u32;
   nextShadow: u32;
-  /** Compiled template, or 0: the published subject is shown. */
+  /** The compiled template, or 0 to deliver the published subject unchanged. */
   show: u32;
   showBytes: u32;
-  /** Of a primary: a pattern set of its own, of subjects it must not be sent, or 0. */
+  /** For a primary: its own pattern set of subjects that it must not receive, or 0. */
   denied: u32;
-  /** Of a route's interest: the cluster of the leaf nodes that it stands for, or null. */
+  /** For a route's interest: the leaf node cluster that it represents, or null. */
   cluster: QueueName | null;
 }
 
-// A compiled template is a row of pieces: length u16, kind u8, then for LITERAL that many bytes. For TOKEN the length
-// is the index of a token of the published subject, for REST the index of the first of the tokens shown.
+// A compiled template is a sequence of pieces: length u16, kind u8, and for LITERAL that many bytes. For TOKEN, the length field
+// is the index of a token of the published subject. For REST, it is the index of the first of the remaining tokens.
 const LITERAL: u8 = 0;
 const TOKEN: u8 = 1;
 const REST: u8 = 2;
@@ -52,7 +52,7 @@ function isDigit(byte: u8): bool {
   return byte >= 48 && byte <= 57;
 }
 
-// The index of the token that the n-th wildcard (from 1) of a pattern stands at; the kind tells whether it is `>`.
+// Returns the token index of a pattern's n-th wildcard (from 1), shifted left by one. The low bit is set for `>`.
 function wildcardAt(pattern: usize, end: usize, wanted: u32): u32 {
   let token = pattern;
   let index: u32 = 0;
@@ -76,7 +76,7 @@ function writePiece(target: usize, length: u32, kind: u8): void {
   store<u8>(target + 2, kind);
 }
 
-/** The number that a whole token `$n` names, or 0. */
+/** Returns n if the whole token is `$n`, otherwise 0. */
 function placeholder(token: usize, stop: usize): u32 {
   if (stop - token < 2 || stop - token > 6 || load<u8>(token) != 36) {
     return 0;
@@ -101,8 +101,8 @@ function writeLiteral(target: usize, from: usize, stop: usize): usize {
 }
 
 /**
- * Compiles a template whose tokens $1, $2... stand for what the wildcards of a pattern match; a number without a
- * wildcard stays as it is. False when memory is out.
+ * Compiles a template whose tokens $1, $2... refer to the wildcards of a pattern. A number without a corresponding wildcard stays
+ * literal. Returns false when out of memory.
  */
 export function compileShow(
   extension: Extension,
@@ -148,8 +148,8 @@ function tokenAt(subject: usize, end: usize, wanted: u32): usize {
 }
 
 /**
- * Writes what a client is shown for a published subject; gives its length. Never more than the template's literals
- * and once the subject for each of its placeholders.
+ * Writes the transformed subject and returns its length, which is at most the template's literals plus one subject length per
+ * placeholder.
  */
 export function writeShown(
   extension: Extension,

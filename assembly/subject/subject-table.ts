@@ -1,5 +1,5 @@
-// Literal subjects, each once: the subscriptions made to exactly it, and the compiled match of everything that wants it.
-// An entry stays while it has subscriptions; else it is only a cache line, and the ring of cached entries may drop it.
+// Implements the table of literal subjects. An entry holds the subscriptions to exactly that subject, and its cached match. An
+// entry without subscriptions is only a cache entry, which the ring (a clock algorithm) may evict.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -14,7 +14,7 @@ export class SubjectEntry {
   account: Account;
   length: u16;
   bucket: u8;
-  /** Used since the ring's hand last passed. */
+  /** The entry was used since the clock hand last passed it. */
   isUsed: u8;
   // 16
   first: u32;
@@ -22,7 +22,7 @@ export class SubjectEntry {
   /** Address of the compiled match, or 0. */
   match: u32;
   generation: u32;
-  // 32: place in the ring, plus one; 0 is none
+  // 32: the position in the ring plus one, or 0 if the entry is not in it
   ringPlace: u32;
   spare: u32;
   // then the subject
@@ -31,15 +31,15 @@ export class SubjectEntry {
 /** The head of a compiled match; see match.ts. */
 @unmanaged
 export class Match {
-  /** Of the whole record. */
+  /** The size of the whole record. */
   bytes: u32;
-  /** The entry that keeps it, or 0: whoever asked frees it. */
+  /** The entry that owns the match, or 0 if the caller must free it. */
   entry: u32;
   plain: u32;
   groups: u32;
-  /** Plain ones and group members together. */
+  /** The number of subscriptions, counting plain ones and queue group members. */
   total: u32;
-  /** Those of links among them. */
+  /** How many of the subscriptions belong to links. */
   links: u32;
   // then `total` subscriptions, plain ones first; then start and count of each group
 }
@@ -115,7 +115,7 @@ export function makeEntry(
   return entry;
 }
 
-/** Lets go of the compiled match without freeing it. */
+/** Detaches the compiled match from its entry without freeing it. */
 export function detachMatch(entry: SubjectEntry): void {
   const match = changetype<Match>(<usize>entry.match);
   cachedBytes -= match.bytes;
@@ -131,7 +131,7 @@ export function dropMatch(entry: SubjectEntry): void {
   }
 }
 
-/** Takes the entry out of the ring, its match with it. */
+/** Removes the entry from the ring and frees its match. */
 function uncache(entry: SubjectEntry): void {
   dropMatch(entry);
   if (entry.ringPlace != 0) {
@@ -147,7 +147,7 @@ export function dropEntry(entry: SubjectEntry): void {
   free(changetype<usize>(entry), offsetof<SubjectEntry>() + <usize>entry.length);
 }
 
-// Moves the hand to a place whose entry was not used since it last passed, and empties it; never that of `kept`.
+// Advances the clock hand to a position that is empty or was not used since the last pass, and frees it. Never evicts `kept`.
 function freePlace(kept: SubjectEntry): u32 {
   while (true) {
     const place = ringHand;
@@ -174,7 +174,7 @@ function evict(entry: SubjectEntry): void {
   }
 }
 
-/** Keeps a compiled match with its entry, and makes room when the cache is above its limits. */
+/** Caches a compiled match in its entry, and evicts others while the cache exceeds its limits. */
 export function keepMatch(entry: SubjectEntry, match: Match, generation: u32): void {
   entry.match = <u32>changetype<usize>(match);
   entry.generation = generation;
@@ -192,7 +192,7 @@ export function keepMatch(entry: SubjectEntry, match: Match, generation: u32): v
   }
 }
 
-/** Drops every cached entry of an account that has no subscriptions left, so that the account can go. */
+/** Drops all cached entries of an account that has no subscriptions left, so that it can be closed. */
 export function dropCachedOf(account: Account): void {
   for (let place: u32 = 0; place < CACHE_CAPACITY && cachedEntries > 0; place++) {
     const record: usize = load<u32>(cacheRingBase + ((<usize>place) << 2));
@@ -202,7 +202,7 @@ export function dropCachedOf(account: Account): void {
   }
 }
 
-/** The table itself, for whoever lists everything. */
+/** Returns the hash table, for callers that iterate over all entries. */
 export function allEntries(): Buckets {
   return entries;
 }

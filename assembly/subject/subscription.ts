@@ -1,4 +1,4 @@
-// One interest: who wants it, under which sid, and where it is linked in. Also the table from slot and sid to it.
+// Defines the subscription record and the lists it is linked into, and the table that finds a subscription by slot and sid.
 
 import { Slot } from "../connection/slot";
 import { alloc, free } from "../memory/arena";
@@ -6,30 +6,30 @@ import { Buckets, hasChainToSplit, headOf, makeBuckets, wantsGrowth } from "../m
 import { equalBytes, hashBytes } from "../memory/copy";
 import { QueueName } from "./queue-name";
 
-/** For a receiver inside the server; `sid` holds its number. */
+/** An internal subscriber's subscription. `sid` holds the receiver number. */
 export const SUB_INTERNAL: u16 = 1;
-/** In a list of patterns ending with `>`. */
+/** The subscription is in a list of patterns that end with `>`. */
 export const SUB_TAIL: u16 = 2;
-/** In a list of a trie node, not of a literal subject. */
+/** The subscription is in a trie node's list, not a literal subject's. */
 export const SUB_PATTERN: u16 = 4;
 export const SUB_FILTERS_DENIED: u16 = 8;
-/** The sid does not fit and stands elsewhere. */
+/** The sid does not fit in the record and is allocated separately. */
 export const SUB_LONG_SID: u16 = 16;
-/** Its last message was delivered; removed when that message is through. */
+/** The subscription reached its message limit, and is removed when the current delivery finishes. */
 export const SUB_SPENT: u16 = 32;
 /** A shadow subscription of another subscription. */
 export const SUB_SHADOW: u16 = 64;
-/** It, or its primary, has subjects denied to it alone. */
+/** The subscription, or its primary, has its own deny list. */
 export const SUB_OWN_DENIALS: u16 = 128;
-/** What a service import listens with in the importing account. */
+/** A service import's subscription in the importing account. */
 export const SUB_SERVICE_IMPORT: u16 = 256;
 /**
- * What another server wants: its slot is a link. `max` is how many members of its group it stands for; in place of a sid it
- * has what link-interest.ts finds it by.
+ * Another server's interest; its slot is a link. `max` is the number of queue group members that it represents. In place of a sid
+ * it has the lookup key of link-interest.ts.
  */
 export const SUB_LINK: u16 = 512;
 
-/** A receiver inside that is for this server alone: no link is told of it. */
+/** An internal subscription for this server only. It is not advertised to any link. */
 export const SUB_UNSHARED: u16 = 1024;
 /** An internal subscription that is advertised on leaf node links only. */
 export const SUB_LEAF_ONLY: u16 = 2048;
@@ -37,7 +37,7 @@ export const SUB_LEAF_ONLY: u16 = 2048;
 const SHORT_SID: u32 = 8;
 
 /**
- * A subscription, 64 bytes: a million of them is the budget that this size comes from.
+ * A subscription. The size of 64 bytes follows from the memory budget for a million of them.
  *
  *   in its list:  previous, next        in its slot:  previousOfSlot, nextOfSlot        in the sid table:  nextOfSid
  */
@@ -55,17 +55,17 @@ export class Subscription {
   queue: QueueName | null;
   // 32
   delivered: u64;
-  /** 0 is no limit; another thing of SUB_LINK. */
+  /** The message limit, or 0 for none. With SUB_LINK it is the weight instead. */
   max: u32;
-  /** What only shadows and those who have them need (shadow.ts), or 0. */
+  /** The address of the extension record (shadow.ts), or 0. */
   extension: u32;
   // 48
   flags: u16;
   sidLength: u16;
-  /** Eight bytes of sid, or the address of a longer one, or the receiver's number. */
+  /** Up to eight bytes of sid, or the address of a longer sid, or the receiver number. */
   sid: u32;
   sidEnd: u32;
-  /** Counts up with every subscription made: matches are delivered oldest first. */
+  /** A sequence number assigned at creation. Messages are delivered to the oldest subscription first. */
   order: u32;
 }
 
@@ -75,7 +75,7 @@ if (offsetof<Subscription>() != 64) {
 
 let lastOrder: u32 = 0;
 
-/** Of the next one that is made. */
+/** Returns the `order` that the next subscription will get. */
 export function nextOrder(): u32 {
   return lastOrder;
 }
@@ -89,7 +89,7 @@ export function sidBytes(subscription: Subscription): usize {
   return changetype<usize>(subscription) + offsetof<Subscription>("sid");
 }
 
-/** A cleared subscription with its sid; null when memory is out. */
+/** Allocates a zeroed subscription with this sid. Returns null when out of memory. */
 export function newSubscription(sid: usize, sidLength: u32): Subscription | null {
   const piece = alloc(offsetof<Subscription>());
   if (piece == 0) {
@@ -129,7 +129,7 @@ export function findSid(slot: Slot, sid: usize, sidLength: u32): Subscription | 
   return nextWithSid(slot, sid, sidLength, null);
 }
 
-/** The next one behind `after`, or the first: of links several may have the same. */
+/** Returns the next subscription with this sid after `after`, or the first if that is null. A link's keys may collide. */
 export function nextWithSid(
   slot: Slot,
   sid: usize,
@@ -172,7 +172,7 @@ export function unlinkSid(slot: Slot, subscription: Subscription): void {
   sids.count--;
 }
 
-// As buckets.grow, but the hash is computed again: four bytes less in each of a million subscriptions.
+// Like `grow` in buckets.ts, but recomputes the hash, which saves four bytes per subscription.
 function growSids(): void {
   if (!hasChainToSplit(sids)) {
     return;
@@ -199,7 +199,7 @@ function growSids(): void {
   sids.chains++;
 }
 
-/** Puts it behind the newest of its slot. */
+/** Appends the subscription to its slot's list. */
 export function linkSlot(slot: Slot, subscription: Subscription): void {
   const address = <u32>changetype<usize>(subscription);
   subscription.previousOfSlot = slot.lastSubscription;
@@ -226,7 +226,7 @@ export function unlinkSlot(slot: Slot, subscription: Subscription): void {
   }
 }
 
-/** Puts it behind the newest of a list. */
+/** Appends the subscription to a subject's or pattern's list. */
 export function linkList(list: usize, subscription: Subscription): void {
   const address = <u32>changetype<usize>(subscription);
   const last = load<u32>(list + 4);

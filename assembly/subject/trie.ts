@@ -1,6 +1,6 @@
-// Patterns as a tree of tokens. A node is found by its parent and its token in one table, so that a node with a million
-// children is as quick as one with two. Interest, permissions and mapped subjects are such trees; what hangs on a node
-// is two lists (head, tail): of the patterns ending here, and of those ending with `>` right below.
+// Implements the trie of subject patterns, which is used for subscriptions, permissions and mappings. One hash table finds a node
+// by its parent and token, so lookup time does not depend on the number of children. Each node has two lists (head, tail): the
+// patterns that end at it, and those that end with `>` directly below it.
 
 import { alloc, free } from "../memory/arena";
 import { Buckets, grow, headOf, link, makeBuckets, unlink, wantsGrowth } from "../memory/buckets";
@@ -25,7 +25,7 @@ export class TrieNode {
   // 32
   star: u32;
   literals: u32;
-  /** Whose tree it is. */
+  /** The account that owns the trie, or 0 for a pattern set. */
   owner: u32;
   isStar: u32;
   // then the token
@@ -59,7 +59,7 @@ function newNode(parent: u32, owner: u32, token: usize, tokenLength: usize): usi
   return piece;
 }
 
-/** The root of a new tree, 0 when memory is out. */
+/** Returns the root of a new trie, or 0 when out of memory. */
 export function newTrie(owner: usize): usize {
   return newNode(0, <u32>owner, 0, 0);
 }
@@ -119,7 +119,7 @@ function childOf(parent: usize, token: usize, tokenLength: usize): usize {
   return literalChild(parent, token, tokenLength);
 }
 
-/** The list that a valid pattern belongs to, its nodes made where they were missing; 0 when memory is out. */
+/** Returns the list for a valid pattern, creating missing nodes. Returns 0 when out of memory. */
 export function makePattern(root: usize, start: usize, length: usize): usize {
   const end = start + length;
   let node = root;
@@ -145,7 +145,7 @@ export function makePattern(root: usize, start: usize, length: usize): usize {
   }
 }
 
-/** The list that a valid pattern belongs to, or 0 when there is none. */
+/** Returns the list for a valid pattern, or 0 if its node does not exist. */
 export function findPattern(root: usize, start: usize, length: usize): usize {
   const end = start + length;
   let node = root;
@@ -164,7 +164,7 @@ export function findPattern(root: usize, start: usize, length: usize): usize {
   return 0;
 }
 
-/** Takes away a node that nothing hangs on, and every one above it that is then bare; never the root. */
+/** Removes a node that has no patterns or children, and each ancestor that becomes empty. The root is never removed. */
 export function pruneNode(bare: usize): void {
   let record = bare;
   while (true) {
@@ -191,12 +191,12 @@ export function pruneNode(bare: usize): void {
   }
 }
 
-/** Gives back a root that nothing hangs on. */
+/** Frees the root of an empty trie. */
 export function freeTrie(root: usize): void {
   free(root, offsetof<TrieNode>());
 }
 
-/** Writes the pattern of a node to `target` (without the `.>` of a tail list); gives its length. */
+/** Writes a node's pattern to `target`, without the `.>` of a tail list. Returns its length. */
 export function writePattern(record: usize, target: usize): usize {
   const node = changetype<TrieNode>(record);
   if (node.parent == 0) {
@@ -211,7 +211,7 @@ export function writePattern(record: usize, target: usize): usize {
   return length + node.tokenLength;
 }
 
-/** No empty token anywhere. */
+/** Whether every token of the subject is non-empty. */
 export function hasNoEmptyToken(start: usize, length: usize): bool {
   if (length == 0 || load<u8>(start) == DOT || load<u8>(start + length - 1) == DOT) {
     return false;
@@ -224,7 +224,7 @@ export function hasNoEmptyToken(start: usize, length: usize): bool {
   return true;
 }
 
-/** What a subject may be when subscribed to: no empty token, `>` only as the last one. */
+/** Whether the subject is valid for a subscription: no token is empty, and `>` appears only as the last token. */
 export function isValidPattern(start: usize, length: usize): bool {
   if (!hasNoEmptyToken(start, length)) {
     return false;
@@ -256,7 +256,7 @@ export function hasWildcard(start: usize, length: usize): bool {
   return false;
 }
 
-/** The table of all nodes below a literal token, for whoever lists everything. */
+/** Returns the hash table of all nodes with a literal token, for callers that iterate over them. */
 export function allNodes(): Buckets {
   return nodes;
 }

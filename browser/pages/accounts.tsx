@@ -1,4 +1,4 @@
-// Accounts with their traffic, the busiest first.
+// Renders the Accounts page, which lists accounts with their traffic, busiest first.
 
 import type { JSX } from "preact";
 import type { Accounts as AccountsPage } from "../parts/pages.ts";

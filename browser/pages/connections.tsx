@@ -1,4 +1,4 @@
-// Clients, in the order that the server makes: those for whom most bytes wait first.
+// Renders the Connections page. The server sorts the clients, by default with the most pending bytes first.
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -12,7 +12,7 @@ import { Act } from "../session/act.tsx";
 import { request, useSession } from "../session/session.ts";
 
 const limit = 50;
-/** With more clients the server has something to sort: it is asked less often. */
+/** With more clients than this, sorting is expensive for the server, so the page polls less often. */
 const manyClients = 5000;
 
 function columnsOf(
@@ -150,7 +150,7 @@ function Detail({ cid, state, onClose }: DetailProps): JSX.Element {
   const session = useSession();
   const subscriptions = one?.subscriptions_list_detail ?? [];
   const closer = useRef<HTMLButtonElement>(null);
-  // Whoever opened it by keyboard goes on inside, and later where they were.
+  // For keyboard users, the focus moves into the panel, and returns to the previous element when the panel closes.
   useEffect(() => {
     const opener = document.activeElement;
     closer.current?.focus();

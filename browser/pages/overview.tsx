@@ -1,4 +1,4 @@
-// The first page: whether all is well, what is going on, and the last hour.
+// Renders the Overview page: key metrics, links to other servers, health, and graphs of the last hour.
 
 import type { JSX } from "preact";
 import { Health } from "../parts/health.tsx";

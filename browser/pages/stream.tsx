@@ -1,4 +1,4 @@
-// One stream: how it stands, and its consumers.
+// Renders the page of one stream: its state, its consumers and its messages.
 
 import type { JSX } from "preact";
 import type { ConsumerInfo, Source, StreamInfo } from "../parts/pages.ts";

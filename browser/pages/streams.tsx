@@ -1,4 +1,4 @@
-// All streams of this server, in the order that it makes.
+// Renders the Streams page, which lists this server's streams. The server sorts them.
 
 import type { JSX } from "preact";
 import type { Cluster, StreamRow, Streams as StreamsPage } from "../parts/pages.ts";
@@ -11,7 +11,7 @@ import { type Column, Pager, Table } from "../parts/table.tsx";
 const limit = 50;
 const subjectsShown = 3;
 
-/** The leader, and what is wrong with the other replicas. */
+/** Shows the leader, and any replicas that are down or lagging. */
 export function Replicas({ cluster }: { readonly cluster: Cluster | undefined }): JSX.Element {
   const others = cluster?.replicas ?? [];
   const behind = others.filter(({ current, offline = false }) => offline || !current);
@@ -86,7 +86,7 @@ const columns: readonly Column<StreamRow>[] = [
   { title: "Last message", sort: "last", isNumber: true, show: ({ last }) => ago(last) },
 ];
 
-/** A server alone leads all that it has. */
+/** Omits the Leader column if no listed stream is replicated. */
 function columnsFor(rows: readonly StreamRow[]): readonly Column<StreamRow>[] {
   const hasOthers = rows.some(({ cluster }) => cluster.replicas !== undefined);
   return hasOthers ? columns : columns.filter(({ title }) => title !== "Leader");

@@ -1,4 +1,4 @@
-// One graph over time, drawn by uPlot in the colours of the page.
+// Draws one time series graph with uPlot, in the page's colours.
 
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -11,10 +11,10 @@ export interface Line {
 
 interface GraphProps {
   readonly title: string;
-  /** Seconds since 1970. */
+  /** Unix timestamps in seconds. */
   readonly times: readonly number[];
   readonly lines: readonly Line[];
-  /** Nothing is between two whole numbers. */
+  /** The values are integers, so the axis has no fractional ticks. */
   readonly isWhole?: boolean;
   show(value: number): string;
 }
@@ -46,7 +46,7 @@ function optionsOf(
     hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? null)] },
     cursor: { sync: { key: "hour" }, points: { size: 5 }, drag: { x: false, y: false } },
     scales: {
-      // Around a single sample uPlot would show years.
+      // With a single sample, uPlot's default range would span years.
       x: { range: ({ data: [times] }) => spanOf(times[0], times[times.length - 1]) },
       y: { range: (_plot, _low, high) => [0, high > 0 ? high * 1.1 : 1] },
     },
@@ -73,7 +73,7 @@ function optionsOf(
   };
 }
 
-/** A minute at least. */
+/** Returns the range of the time axis, which is at least one minute. */
 function spanOf(first: number | undefined, last: number = Date.now() / 1000): [number, number] {
   return [Math.min(first ?? last, last - 60), last];
 }
@@ -83,7 +83,7 @@ function clockTime(seconds: number, isExact: boolean): string {
   return isExact ? time : time.slice(0, 5);
 }
 
-/** With seconds while there is little to see. */
+/** Formats the axis labels, with seconds if the ticks are less than a minute apart. */
 function timesOf(splits: readonly number[]): string[] {
   const isExact = (splits[1] ?? 0) - (splits[0] ?? 0) < 60;
   return splits.map((at) => clockTime(at, isExact));

@@ -1,4 +1,4 @@
-// What is not well, and what to do about it.
+// Renders the Health panel, which lists the server's problems with advice on each.
 
 import type { JSX } from "preact";
 import type { Healthz, Jsz, Varz } from "./pages.ts";
@@ -6,7 +6,7 @@ import { usePolled } from "./polled.ts";
 import { count, Panel, serverName, share, visible } from "./shown.tsx";
 
 interface Advice {
-  /** Something does not work, or it soon may not. */
+  /** "bad" means that something is not working; "warning" means that it may fail soon. */
   readonly level: "bad" | "warning";
   readonly what: string;
   readonly todo: string;

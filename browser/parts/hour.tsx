@@ -1,4 +1,4 @@
-// The last hour as graphs. Only what is new is asked for.
+// Renders the graphs of the last hour. Each poll fetches only the new samples.
 
 import type { JSX } from "preact";
 import { useEffect, useMemo, useState } from "preact/hooks";
@@ -27,7 +27,7 @@ function useHistory(): History {
         samples = [...samples, ...next.samples].filter(([at = 0]) => at >= oldest);
         setHistory({ measures: next.measures, samples });
       } catch {
-        // The page says that the server does not answer; the graphs go on when it does.
+        // The page already reports that the server is not responding. The graphs resume when it does.
       } finally {
         isAsking = false;
       }
@@ -39,7 +39,7 @@ function useHistory(): History {
   return history;
 }
 
-/** By measure: as sampled, or what was added in a second. */
+/** Derives series from the history by metric name: as sampled, as an average, or as a rate per second. */
 class Columns {
   readonly times: readonly number[];
   readonly #history: History;
@@ -54,7 +54,7 @@ class Columns {
     return this.#history.samples.map((sample) => sample[at] ?? 0);
   }
 
-  /** Of one in milliseconds, where `times` says how long `counts` took together. */
+  /** Returns the average milliseconds per operation in each interval, from a cumulative time and a cumulative count. */
   average(times: string, counts: string): readonly (number | null)[] {
     const totals = this.level(times);
     const numbers = this.level(counts);
@@ -69,7 +69,7 @@ class Columns {
     return totals.map((total, index) => {
       const before = totals[index - 1];
       const seconds = (this.times[index] ?? 0) - (this.times[index - 1] ?? 0);
-      // A server that began anew counts from nothing.
+      // A counter that decreased means that the server restarted.
       return before === undefined || seconds <= 0 || total < before
         ? null
         : (total - before) / seconds;

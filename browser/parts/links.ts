@@ -1,19 +1,19 @@
-// The servers that this one is linked with, as far as its pages tell, and what goes over each link in a second.
+// Reads this server's links from the monitoring endpoints, and computes the message rates of each.
 
 import { useRef } from "preact/hooks";
 import type { Gatewayz, Leafz, Routez, Traffic } from "./pages.ts";
 import { usePolled } from "./polled.ts";
 
-/** "hub": this server is its leaf node. */
+/** "hub" means that this server is the leaf node. */
 export type LinkKind = "route" | "gateway" | "leaf node" | "hub";
 
 export interface Link {
   readonly key: string;
   readonly kind: LinkKind;
   readonly name: string;
-  /** A word more about the link: an account, a round trip. */
+  /** A short detail about the link: its account or its round-trip time. */
   readonly note: string;
-  /** Messages since the link began. */
+  /** Message counts since the link was established. */
   readonly received: number;
   readonly sent: number;
 }
@@ -38,7 +38,7 @@ interface Seen {
   readonly link: RatedLink;
 }
 
-/** Between two answers that differ; what did not change for longer is idle. */
+/** Computes rates between two responses that differ. A link whose counters stay unchanged for 1.5 polling intervals is idle. */
 function useRates(links: readonly Link[]): readonly RatedLink[] {
   const seen = useRef<Map<string, Seen>>(new Map());
   const now = performance.now();
@@ -60,7 +60,7 @@ function useRates(links: readonly Link[]): readonly RatedLink[] {
   return Array.from(next.values(), ({ link }) => link);
 }
 
-/** Servers have several routes between them. */
+/** Merges the pooled routes to each server into one link. */
 function routeLinks(page: Routez | null): readonly Link[] {
   const links = new Map<string, Link>();
   for (const route of page?.routes ?? []) {

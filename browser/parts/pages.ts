@@ -1,4 +1,4 @@
-// The pages of the server as far as they are shown here.
+// Declares the types of the monitoring endpoints' responses, limited to the fields that the dashboard uses.
 
 export interface Varz {
   readonly server_id: string;
@@ -32,7 +32,7 @@ export interface Varz {
   };
 }
 
-/** What connections of all kinds tell. */
+/** The fields common to all kinds of connection. */
 export interface Traffic {
   readonly ip: string;
   readonly port: number;
@@ -141,7 +141,7 @@ export interface Cluster {
   }[];
 }
 
-/** Of /jsz: who keeps streams together. */
+/** The part of /jsz that describes the meta group. */
 export interface Jsz {
   readonly meta_cluster?: Cluster;
 }

@@ -1,4 +1,5 @@
-// This server and those it is linked with, drawn. Dashes run along a link the way messages go, faster where more go.
+// Draws this server and the servers linked to it. Dashes move along a link in the direction of its messages, faster at higher
+// rates.
 
 import type { JSX } from "preact";
 import { type LinkKind, type RatedLink, useLinks } from "./links.ts";
@@ -12,7 +13,7 @@ const maxNameLength = 18;
 interface Size {
   readonly width: number;
   readonly height: number;
-  /** Neighbours that there is room for. */
+  /** The number of linked servers that fit in the picture. */
   readonly maxShown: number;
 }
 
@@ -23,14 +24,14 @@ const colors: Readonly<Record<LinkKind, string>> = {
   hub: "link-hub",
 };
 
-/** Servers of one cluster often differ in the end of their names alone. */
+/** Shortens a name in the middle, because the names of a cluster's servers often differ only at the end. */
 function cut(text: string): string {
   const shown = visible(serverName(text));
   const half = maxNameLength / 2;
   return shown.length > maxNameLength ? `${shown.slice(0, half - 1)}…${shown.slice(-half)}` : shown;
 }
 
-/** Seconds for one dash: 1 a second is slow, 100,000 is as fast as eyes follow. */
+/** Returns the animation period in seconds: slow at 1 message per second, and as fast as the eye can follow at 100,000. */
 function paceOf(perSecond: number): number {
   return 4 / (1 + Math.log10(1 + perSecond) * 2);
 }
@@ -102,7 +103,7 @@ export function Picture({
   const busiest = links.toSorted(
     (one, other) => other.receivedRate + other.sentRate - one.receivedRate - one.sentRate,
   );
-  // The busiest are drawn, each where it was before.
+  // The busiest links are drawn, sorted by key so that their positions are stable.
   const shown = busiest.slice(0, maxShown).sort((one, other) => (one.key < other.key ? -1 : 1));
   const center = { x: width / 2, y: height / 2 };
   const spotOf = (index: number): Spot => {

@@ -1,16 +1,16 @@
-// What a page of the server says, asked again and again while somebody looks.
+// Provides a hook that polls a monitoring endpoint while the browser tab is visible.
 
 import { useEffect, useState } from "preact/hooks";
 import { read } from "./server.ts";
 
 export interface Polled<T> {
-  /** Null until the first answer. */
+  /** Null until the first response. */
   readonly value: T | null;
-  /** "" while answers come. */
+  /** The error of the last request, or "" if it succeeded. */
   readonly error: string;
 }
 
-/** Null asks nothing. The next question waits for the answer, so that a busy server is asked less. */
+/** A null path disables polling. The delay starts after each response and grows with its latency, to spare a busy server. */
 export function usePolled<T>(path: string | null, everyMillis: number): Polled<T> {
   const [state, setState] = useState<Polled<T> & { readonly of: string | null }>({
     value: null,

@@ -1,12 +1,12 @@
-// Where in the dashboard somebody is: it stands behind the # of the address, so that it can be kept and sent on.
+// Keeps the dashboard's current location in the URL fragment, so that it can be bookmarked and shared.
 
 import { useEffect, useState } from "preact/hooks";
 
 export interface Place {
-  /** As it stands in the address. */
+  /** The fragment as it appears in the URL. */
   readonly hash: string;
   readonly page: string;
-  /** What follows the page's name, one by one. */
+  /** The path segments after the page name. */
   readonly names: readonly string[];
   readonly query: URLSearchParams;
 }
@@ -32,7 +32,7 @@ export function linkTo(...names: readonly string[]): string {
 const loginPage = "login";
 let beforeLogin = "#/";
 
-/** To where somebody was who has now logged in. */
+/** Returns to the page that the user was on before logging in. */
 export function leaveLogin(): void {
   location.hash = beforeLogin;
 }
@@ -44,14 +44,14 @@ export function usePlace(): Place {
     window.addEventListener("hashchange", onChange);
     return () => window.removeEventListener("hashchange", onChange);
   }, []);
-  // The address itself may be that of the login already.
+  // The login page itself is never the place to return to.
   if (place.page !== loginPage) {
     beforeLogin = place.hash || "#/";
   }
   return place;
 }
 
-/** Changes what stands behind the question mark, and adds no step to go back. */
+/** Updates the query parameters in the fragment without adding a history entry. */
 export function settle(place: Place, changes: Readonly<Record<string, string | number>>): void {
   const query = new URLSearchParams(place.query);
   for (const [name, value] of Object.entries(changes)) {

@@ -1,4 +1,4 @@
-// Asks the server that gave this page. Paths are those of the monitoring port, without a slash in front.
+// Sends HTTP requests to the server that served this page. Paths are those of the monitoring port, without a leading slash.
 
 const root: string = document.documentElement.dataset["root"] ?? "./";
 
@@ -11,7 +11,7 @@ export class Refusal extends Error {
   }
 }
 
-/** Values that are "" are left out. */
+/** Builds a path with a query string. Empty values are omitted. */
 export function pathOf(path: string, query: Readonly<Record<string, string | number>>): string {
   const given = Object.entries(query).filter(([, value]) => value !== "");
   const text = new URLSearchParams(given.map(([name, value]) => [name, String(value)])).toString();
@@ -21,7 +21,7 @@ export function pathOf(path: string, query: Readonly<Record<string, string | num
 export async function read<T>(path: string): Promise<T> {
   const answer = await fetch(root + path, { headers: { accept: "application/json" } });
   const text = await answer.text();
-  // Health is told with an error's status, in JSON all the same.
+  // An unhealthy server responds to healthz with an error status, but still with a JSON body.
   if (answer.ok || path.startsWith("healthz")) {
     return JSON.parse(text) as T;
   }

@@ -1,4 +1,4 @@
-// How numbers, times and the texts of users look.
+// Formats numbers, times and user-supplied text for display.
 
 import type { ComponentChildren, JSX } from "preact";
 
@@ -49,14 +49,14 @@ export function ago(time: string | number | null | undefined): string {
     : `${Math.round(seconds / step[1])} ${step[0]} ago`;
 }
 
-/** Go's way to write a duration, with no more digits than anybody reads. */
+/** Truncates a duration in Go's format to one decimal place. */
 export function duration(text: string | undefined): string {
   return (text ?? "").replace(/(\.\d)\d+/, "$1");
 }
 
 const control = /(?![\t\n])\p{Cc}/gu;
 
-/** Control characters as something that can be seen; line ends and tabs stay. */
+/** Replaces control characters with visible symbols. Line feeds and tabs are kept. */
 export function visible(text: string): string {
   return text.replace(control, (character) => {
     const code = character.charCodeAt(0);
@@ -69,15 +69,15 @@ export function visible(text: string): string {
 
 const serverId = /^N[A-Z2-7]{55}$/;
 
-/** A server without a name is called by its id, of which the beginning is enough. */
+/** A server without a name uses its id as the name, which is shortened here. */
 export function serverName(name: string): string {
   return serverId.test(name) ? `${name.slice(0, 8)}…` : name;
 }
 
-/** What somebody else wrote: it changes neither the order nor the direction of what stands around it. */
+/** Shows user-supplied text, isolated so that it cannot change the order or direction of the surrounding text. */
 export function Name({ text }: { readonly text: string }): JSX.Element {
   const shown = visible(text);
-  // Where there is little room it is cut.
+  // The title has the full text, because the element is truncated where space is short.
   return <bdi title={shown}>{shown}</bdi>;
 }
 

@@ -1,14 +1,14 @@
-// Tables whose order the server makes, and the way from page to page.
+// Renders tables that the server sorts, and the controls for paging through them.
 
 import type { ComponentChildren, JSX } from "preact";
 
 export interface Column<Row> {
   readonly title: string;
-  /** The word by which the server sorts; "" is not at all. */
+  /** The server's sort key for this column. "" means that it is not sortable. */
   readonly sort?: string;
-  /** Numbers stand to the right. */
+  /** Numeric columns are right-aligned. */
   readonly isNumber?: boolean;
-  /** Left out where there is little width. */
+  /** The column is hidden on narrow screens. */
   readonly isExtra?: boolean;
   show(row: Row): ComponentChildren;
 }

@@ -1,4 +1,4 @@
-// Buttons that change something: each asks once more, says what will happen, and tells what came of it.
+// Renders a button for an action that changes something. It asks for confirmation, describes the effect, and shows any error.
 
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
@@ -9,9 +9,9 @@ interface ActProps {
   readonly title: string;
   /** What will happen, and whether it can be undone. */
   readonly what: string;
-  /** It cannot be undone. */
+  /** The action cannot be undone. */
   readonly isFinal?: boolean;
-  /** Fields that say more; their values come by name. */
+  /** Additional form fields. Their values are passed to `act` by name. */
   readonly children?: ComponentChildren;
   act(values: FormData): Promise<unknown>;
   onDone?(): void;
@@ -36,7 +36,7 @@ function Question(props: ActProps & { onClose(): void }): JSX.Element {
   const [problem, setProblem] = useState("");
   const [isBusy, setBusy] = useState(false);
   useEffect(() => dialog.current?.showModal(), []);
-  // It gives the focus back to the button, and then tells that it is closed.
+  // Closing the dialog returns the focus to the button and then fires `onClose`.
   const close = (): void => dialog.current?.close();
   const submit = async (values: FormData): Promise<void> => {
     setBusy(true);

@@ -1,9 +1,9 @@
-// Signs a login with a user's key. The key never leaves the page: the server gets its public half and the signature.
+// Signs a login with a user's nkey. The seed never leaves the page: the server receives the public key or JWT, and the signature.
 
 import { getPublicKey, hashes, sign } from "@noble/ed25519";
 import { sha512 } from "@noble/hashes/sha2.js";
 
-// Browsers have ed25519 of their own only on pages that came by https.
+// Browsers provide Ed25519 only on pages loaded over HTTPS, so a library is used.
 hashes.sha512 = sha512;
 
 const letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
@@ -45,7 +45,7 @@ function encoded(bytes: readonly number[]): string {
   return bits === 0 ? text : text + letters[(held << (bitsPerLetter - bits)) & 31];
 }
 
-/** CRC-16 of XMODEM, which ends every key. */
+/** Computes the CRC-16/XMODEM that ends every nkey. */
 function checksum(bytes: readonly number[]): number {
   let sum = 0;
   for (const byte of bytes) {
@@ -68,7 +68,7 @@ function base64url(bytes: Uint8Array): string {
   return text.replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
 }
 
-/** The fields of a login by a seed, or by the text of a credentials file. Null: there is no key of a user in it. */
+/** Returns the login fields for a seed or the text of a credentials file, or null if the text contains no user seed. */
 export function signedLogin(text: string, nonce: string): Readonly<Record<string, string>> | null {
   const seedText = seedForm.exec(text)?.[0];
   if (seedText === undefined) {

@@ -1,4 +1,4 @@
-// Logging in with the credentials that clients have.
+// Renders the login form, which accepts the same credentials as clients use.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";

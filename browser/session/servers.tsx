@@ -1,4 +1,4 @@
-// All servers that hear the system account: only its users may ask them.
+// Lists all servers that respond in the system account. Only users of that account may request this.
 
 import type { JSX } from "preact";
 import { useEffect } from "preact/hooks";
@@ -24,7 +24,7 @@ async function servers(): Promise<readonly Varz[]> {
 
 const everyMillis = 15_000;
 
-/** Of a cluster with streams one server decides which of them has which. */
+/** Whether any server runs clustered JetStream, in which case there is a meta leader. */
 function hasStreamCluster(all: readonly Varz[]): boolean {
   return all.some(({ cluster, jetstream }) => cluster.name && jetstream.config !== undefined);
 }

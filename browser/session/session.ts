@@ -1,5 +1,5 @@
-// Who is logged in on this page, and requests in their name. The secret lives as long as the tab, and is sent by this page
-// alone: other sites cannot use it.
+// Tracks the logged-in user and sends requests on that user's behalf. The session token lasts as long as the tab, and only this
+// page sends it, so other sites cannot use it.
 
 import { useEffect, useState } from "preact/hooks";
 import { post, Refusal } from "../parts/server.ts";
@@ -42,7 +42,7 @@ export function useSession(): Session | null {
 
 type Fields = Readonly<Record<string, string>>;
 
-/** `fieldsFor` is given what a key signs. Rejects with what the server said. */
+/** Logs in. `fieldsFor` receives the nonce for an nkey to sign. Rejects with the server's error. */
 export async function logIn(user: string, fieldsFor: (nonce: string) => Fields): Promise<void> {
   const { login, nonce } = await post<{ login: string; nonce: string }>("dashboard/login", {});
   const session = await post<Omit<Session, "user">>("dashboard/login", {
@@ -58,7 +58,7 @@ export async function logOut(): Promise<void> {
   await post("dashboard/logout", {}, session);
 }
 
-/** For who is logged in; a session that ended is forgotten. */
+/** Sends a request as the logged-in user. If the session has ended, it is cleared. */
 export async function asUser<T>(name: string, body: object): Promise<T> {
   try {
     return await post<T>(`dashboard/${name}`, body, current?.session ?? "");
@@ -70,7 +70,7 @@ export async function asUser<T>(name: string, body: object): Promise<T> {
   }
 }
 
-/** What the protocol says to a client, as it is said to people. */
+/** Rewords the protocol's permissions violation for display. */
 function plain(failure: unknown): unknown {
   const subject = /^Permissions Violation for Publish to "(.*)"$/s.exec(wordsOf(failure))?.[1];
   return subject === undefined ? failure : new Error(`This user may not publish to ${subject}.`);
@@ -103,7 +103,7 @@ interface RequestOptions {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** Sends a text and gives the answer as JSON. Rejects with what is wrong when the answer says so. */
+/** Sends a NATS request and parses the response as JSON. Rejects if the response contains an error. */
 export async function request<T>(
   subject: string,
   text = "",
@@ -120,7 +120,7 @@ export async function request<T>(
   return answer;
 }
 
-/** The same of the API for streams. */
+/** Like `request`, for the JetStream API. */
 export function api<T>(what: string, body?: object): Promise<T> {
   return request<T>(`$JS.API.${what}`, body === undefined ? "" : JSON.stringify(body));
 }

@@ -1,16 +1,16 @@
-// Something that is asked for once, and again when what it depends on changes.
+// Provides a hook that fetches a value once, and again when its inputs change.
 
 import { useEffect, useState } from "preact/hooks";
 import { wordsOf } from "../session/session.ts";
 
 export interface Asked<T> {
-  /** Null while there is none. */
+  /** Null before the first response and after a failure. */
   readonly value: T | null;
   readonly problem: string;
   again(): void;
 }
 
-/** `key` names all that the question depends on. */
+/** `key` must include every input that the request depends on. */
 export function useAsked<T>(key: string, ask: () => Promise<T>): Asked<T> {
   const [state, setState] = useState<Omit<Asked<T>, "again">>({ value: null, problem: "" });
   const [round, setRound] = useState(0);

@@ -1,4 +1,4 @@
-// A bucket of keys and values: each key with its value, and what it was before.
+// Renders a key-value bucket: each key with its value and its history.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -37,7 +37,7 @@ function prefixOf(stream: string): string {
   return `$KV.${stream.slice("KV_".length)}.`;
 }
 
-/** "" is a value. */
+/** Returns "deleted" or "purged" for a marker, and "" for an ordinary value. */
 function operationOf(message: Stored): string {
   const word = headerOf(message, "KV-Operation") || headerOf(message, "Nats-Marker-Reason");
   return word === "" ? "" : word === "PURGE" ? "purged" : "deleted";

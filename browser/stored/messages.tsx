@@ -1,4 +1,4 @@
-// The messages of a stream: the latest, or from a sequence or a time on, of all subjects or some.
+// Renders a stream's messages: the latest, or those from a sequence or time on, optionally filtered by subject.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -14,7 +14,7 @@ const atOnce = 20;
 interface MessagesProps {
   readonly stream: string;
   readonly lastSequence: number;
-  /** Messages may be taken out. */
+  /** Messages may be deleted. */
   readonly isEditable: boolean;
 }
 
@@ -79,7 +79,7 @@ function Search({ onSearch }: { onSearch(wanted: Wanted): void }): JSX.Element {
 
 export function Messages({ stream, lastSequence, isEditable }: MessagesProps): JSX.Element {
   const [wanted, setWanted] = useState<Wanted>({});
-  // What comes meanwhile is announced, and does not move what somebody reads.
+  // Messages that arrive later are only announced, so that the list does not move while the user reads it.
   const [newest, setNewest] = useState(lastSequence);
   const isLatest = wanted.from === undefined && wanted.since === undefined;
   const start = isLatest ? { before: wanted.before ?? newest + 1 } : {};

@@ -1,4 +1,4 @@
-// The objects of a store, as their descriptions tell.
+// Lists the objects of an object store from their metadata messages.
 
 import type { JSX } from "preact";
 import { ago, bytes, count, Name, Panel, Problem } from "../parts/shown.tsx";

@@ -1,4 +1,4 @@
-// Bytes that somebody stored, as JSON, text or bytes. It stays text, whatever it holds.
+// Renders a stored payload as JSON, text or a hex dump. The content is always inserted as text, never as HTML.
 
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
@@ -11,7 +11,7 @@ const bytesPerRow = 16;
 const maxRows = 512;
 const previewBytes = 200;
 
-/** Null when the bytes are no UTF-8. */
+/** Returns null if the bytes are not valid UTF-8. */
 function textIn(bytes: Uint8Array): string | null {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
@@ -20,7 +20,7 @@ function textIn(bytes: Uint8Array): string | null {
   }
 }
 
-/** Null when it is none. Numbers stay as they were written: the longest have more digits than scripts can count with. */
+/** Returns indented JSON, or null if the text is not JSON. Numbers stay as written, because JavaScript would round long ones. */
 function jsonIn(text: string | null): string | null {
   if (text === null || !/^\s*[[{"]/.test(text)) {
     return null;
@@ -65,7 +65,7 @@ function bytesShown(bytes: Uint8Array): string {
   return rows.join("\n");
 }
 
-/** The beginning on one line; of what is no text, only how much it is. */
+/** Returns the start of the payload on one line, or "bytes" if it does not look like text. */
 export function preview(bytes: Uint8Array): string {
   const start = bytes.subarray(0, previewBytes);
   const text = new TextDecoder().decode(start);

@@ -1,4 +1,4 @@
-// Messages of a stream, asked for in the name of who is logged in.
+// Fetches a stream's messages on behalf of the logged-in user.
 
 import { asUser, bytesOf, textOf } from "../session/session.ts";
 

@@ -1,4 +1,4 @@
-// What who is logged in may do with a stream and its consumers. Whether they may, the server decides.
+// Renders the actions on a stream and its consumers. The server decides whether the logged-in user may perform them.
 
 import type { JSX } from "preact";
 import type { ConsumerInfo, StreamInfo } from "../parts/pages.ts";
