@@ -69,6 +69,8 @@ export class Mutator {
     let root: Container;
     try {
       root = { document: JSON.parse(text) };
+      // A document that an earlier mutation nested too deeply to serialise gets damaged as bytes.
+      JSON.stringify(root);
     } catch {
       return null;
     }
