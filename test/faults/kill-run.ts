@@ -1,9 +1,10 @@
 // Rounds of life and sudden death of one server over one store, from a seed. Between them everything is checked; now and
 // then all consumers are drained and the streams emptied, so that a long run checks as much as a short one.
 
-import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { recordOverhead } from "../../src/storage/log/record.ts";
 import { Dice } from "../fuzz/delivery-dice.ts";
 import { ServerProcess, serverCommand } from "../support/server-process.ts";
 import { waitUntil } from "../support/wait-until.ts";
@@ -60,8 +61,17 @@ export async function killOver(options: KillOptions): Promise<KillReport> {
 const startMillis = 120_000;
 /** The line that the server logs at startup for a file with an interrupted write. */
 const cutWrite = /JetStream: (.+): truncating the last \d+ bytes, which were never acknowledged$/;
-/** The system ends a write of a killed process between two pages. */
+/** The kernel interrupts the write of a killed process only at a page boundary. */
 const pageBytes = 4096;
+
+/**
+ * Whether the data in a file stops at a page boundary. Preallocated zeros may follow the data, and the last bytes written may
+ * themselves be zeros of a record header.
+ */
+function stopsAtPageBoundary(path: string): boolean {
+  const dataBytes = readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;
+  return Math.ceil(dataBytes / pageBytes) * pageBytes - dataBytes < recordOverhead;
+}
 
 class KillRun {
   readonly #options: KillOptions;
@@ -70,7 +80,7 @@ class KillRun {
   readonly #flags: readonly string[];
   readonly #complaints: string[] = [];
   #server: ServerProcess | null = null;
-  /** Files in which a write may have been under way when the one before was killed: they end with a page. */
+  /** The files in which the last kill may have interrupted a write. */
   #cutFiles: ReadonlySet<string> = new Set();
   #port = -1;
   #kills = 0;
@@ -206,7 +216,7 @@ class KillRun {
       ledger.nextLife();
     }
     await this.#buryServer();
-    this.#cutFiles = isClean ? new Set() : this.#filesOfWholePages();
+    this.#cutFiles = isClean ? new Set() : this.#possiblyTornFiles();
   }
 
   /** A start that is killed somewhere on its way. */
@@ -221,7 +231,7 @@ class KillRun {
     await child.exited;
     this.#kills += 1;
     this.#killsWhileStarting += 1;
-    this.#cutFiles = this.#filesOfWholePages();
+    this.#cutFiles = this.#possiblyTornFiles();
   }
 
   /** Every consumer gets to its end; then the streams are emptied, with what was known of them. */
@@ -252,10 +262,10 @@ class KillRun {
     world.count("drainings");
   }
 
-  #filesOfWholePages(): ReadonlySet<string> {
+  #possiblyTornFiles(): ReadonlySet<string> {
     const store = join(this.#directory, "store");
     const paths = readdirSync(store, { recursive: true }).map((name) => join(store, String(name)));
-    return new Set(paths.filter((path) => statSync(path).size % pageBytes === 0));
+    return new Set(paths.filter((path) => statSync(path).isFile() && stopsAtPageBoundary(path)));
   }
 
   async #buryServer(): Promise<void> {
