@@ -8,7 +8,7 @@ const seconds = Number(process.env["MIDGE_FAULT_SECONDS"] ?? 8);
 const seed = Number(process.env["MIDGE_SEED"] ?? 1);
 
 test(
-  "what a cluster acknowledged is there, whoever was killed, paused or restarted",
+  "a cluster keeps acknowledged messages when servers are killed, paused or restarted",
   async () => {
     await using world = new ClusterWorld(seed);
     const report = (): string =>

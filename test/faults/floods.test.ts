@@ -44,7 +44,7 @@ describe("floods", () => {
     expect(await client.roundTrip()).toContain("MSG other.x 2 2\r\nok\r\n");
   }, 40_000);
 
-  test("a flood of subscriptions is held, answered and given back", async () => {
+  test("a flood of subscriptions is accepted, and its memory is released afterwards", async () => {
     await using server = await ServerProcess.start();
     using bystander = await RawClient.open(server.port);
     const total = 100_000;
@@ -91,7 +91,7 @@ describe("floods", () => {
 });
 
 describe("connections that misbehave by doing nothing", () => {
-  test("one that never sends CONNECT is told and closed when authentication is asked for", async () => {
+  test("one that never sends CONNECT gets an error and is closed if authentication is required", async () => {
     await using server = await ServerProcess.start({
       config: 'authorization { user: a, password: b, timeout: 0.3 }\nhttp: "127.0.0.1:-1"',
     });
@@ -117,7 +117,7 @@ describe("connections that misbehave by doing nothing", () => {
     await client.roundTrip();
   });
 
-  test("one that drips a byte at a time is understood, and slows nobody", async () => {
+  test("one that sends a byte at a time is understood and delays no other client", async () => {
     await using server = await ServerProcess.start();
     using drip = await RawClient.open(server.port);
     using listener = await RawClient.open(server.port);
@@ -130,7 +130,7 @@ describe("connections that misbehave by doing nothing", () => {
     await listener.until("MSG drip.a 1 5\r\nhello\r\n");
   });
 
-  test("one that drips and never finishes its op can be left and forgotten", async () => {
+  test("one that closes in the middle of an operation is cleaned up", async () => {
     await using server = await ServerProcess.start();
     const before = server.openSockets();
     const drips = await Promise.all(Array.from({ length: 100 }, () => RawClient.open(server.port)));
@@ -147,7 +147,7 @@ describe("connections that misbehave by doing nothing", () => {
     await client.roundTrip();
   });
 
-  test("one that has vanished is asked, waited for and closed as stale", async () => {
+  test("one that answers no PING is closed as stale", async () => {
     await using server = await ServerProcess.start({
       monitoring: true,
       config: 'ping_interval: "200ms"\nping_max: 2',
@@ -161,7 +161,7 @@ describe("connections that misbehave by doing nothing", () => {
   }, 10_000);
 });
 
-describe("many at once", () => {
+describe("many simultaneous connections", () => {
   test("1,000 clients that connect at the same moment are all served", async () => {
     await using server = await ServerProcess.start();
     const clients = await Promise.all(
@@ -181,7 +181,7 @@ describe("many at once", () => {
     await waitUntil("the sockets' end", () => server.openSockets() < 20, 10_000);
   }, 30_000);
 
-  test("clients that come and vanish without a word leave nothing behind", async () => {
+  test("clients that connect and vanish leak no resources", async () => {
     await using server = await ServerProcess.start();
     const round = async (): Promise<void> => {
       const clients = await Promise.all(

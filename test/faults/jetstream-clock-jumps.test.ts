@@ -27,7 +27,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
     expect(fetched(rig, "three", 2)).toMatchObject([{ stream: 2, deliveries: 2 }]);
   });
 
-  test("makes a redelivery after a restart come at once or in its whole wait, and once", () => {
+  test("causes one redelivery after a restart, either at once or after the full ack_wait", () => {
     const rig = new ConsumerRig({ ackWaitNanos: seconds(30) }).start().store(1);
     fetched(rig, "one", 1);
     rig.time.advance(10_000);
@@ -38,7 +38,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
     expect(fetched(rig, "three", 2)).toEqual([]);
   });
 
-  test("lets no message expire before its age by either clock, and none stay", () => {
+  test("expires every message, and none before max_age on either clock", () => {
     const rig = new StreamRig({ maxAgeNanos: seconds(60) });
     rig.publish("s.a", "before");
     rig.time.advance(20_000);
@@ -56,7 +56,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
     expect(rig.publish("s.a")).toContain('"seq":3');
   });
 
-  test("lets a message with a time to live go, sooner or later", () => {
+  test("still expires a message with a TTL", () => {
     const rig = new StreamRig({ allowMessageTtl: true });
     rig.publish("s.a", "before", { "Nats-TTL": "60s" });
     rig.publish("s.b", "for ever", { "Nats-TTL": "never" });
@@ -70,7 +70,7 @@ describe.each(jumps)("a clock that jumps by %d ms", (jump) => {
     expect(rig.sequences).toEqual([2]);
   });
 
-  test("keeps message ids apart while their window is open", () => {
+  test("still detects duplicates within the duplicate window", () => {
     const rig = new StreamRig({ duplicateWindowNanos: seconds(60) });
     rig.publish("s.a", "", { "Nats-Msg-Id": "one" });
     rig.time.advance(1000);

@@ -50,7 +50,7 @@ async function afterDamage(
   }
 }
 
-test("a damaged description of a stream leaves the other streams", async () => {
+test("a stream's damaged configuration file does not affect other streams", async () => {
   await afterDamage(["A", "meta"], async (js, server) => {
     expect(await js.messages("B")).toBe(5);
     await js.ask("B.x", "more");
@@ -60,7 +60,7 @@ test("a damaged description of a stream leaves the other streams", async () => {
   });
 }, 20_000);
 
-test("a damaged description of a consumer leaves its stream and the other consumers", async () => {
+test("a consumer's damaged configuration file does not affect its stream or other consumers", async () => {
   await afterDamage(["A", "consumers", "c", "meta"], async (js, server) => {
     expect(await js.messages("A")).toBe(5);
     await js.ask("A.x", "more");
@@ -71,7 +71,7 @@ test("a damaged description of a consumer leaves its stream and the other consum
   });
 }, 20_000);
 
-test("what only a damaged consumer needs is there when the damage is undone", async () => {
+test("messages that only a damaged consumer needs are kept until it is repaired", async () => {
   const store = mkdtempSync(join(tmpdir(), "midge-damage-"));
   const flags = ["-js", "-sd", store];
   const meta = join(store, "jetstream", "$G", "streams", "I", "consumers", "c", "meta");
@@ -102,7 +102,7 @@ test("what only a damaged consumer needs is there when the damage is undone", as
   }
 }, 20_000);
 
-test("a damaged state of a consumer leaves it, and the others", async () => {
+test("a consumer with a damaged state file still opens, and so do the others", async () => {
   await afterDamage(["A", "consumers", "c", "first"], async (js, server) => {
     expect(server.log()).toMatch(/\[ERR\].*consumers\/c\/first/);
     expect(await js.messages("A")).toBe(5);
@@ -111,7 +111,7 @@ test("a damaged state of a consumer leaves it, and the others", async () => {
   });
 }, 20_000);
 
-test("a damaged message is told of as lost, and the others are there", async () => {
+test("a damaged message is reported as lost, and the others stay readable", async () => {
   await afterDamage(["A", "messages", "0"], async (js, server) => {
     expect(await js.messages("A")).toBe(4);
     const answer = await js.ask("A.x", "more");

@@ -111,7 +111,7 @@ function expectWholeBatches(stored: readonly Stored[], acknowledged: ReadonlyMap
   expect([...acknowledged.keys()].filter((id) => !seen.has(id))).toEqual([]);
 }
 
-test("copies end up as their origins when the server is killed, again and again", async () => {
+test("mirrors and sources match their origins after repeated kills", async () => {
   const directory = mkdtempSync(join(tmpdir(), "midge-kill-copies-"));
   const config = `jetstream { store_dir: "${directory}" }\n`;
   const run = new Run();

@@ -20,7 +20,7 @@ function found(attempt: Attempt, seq: number): FoundMessage {
   return { seq, subject: attempt.subject, body: attempt.body };
 }
 
-test("all is well when everything acknowledged is there, and the rest is there or not", () => {
+test("the ledger accepts a stream with all acknowledged messages, with or without the others", () => {
   const stream = ledger();
   const one = acknowledged(stream, 1);
   const open = stream.attempt("s.b", dice);
@@ -31,7 +31,7 @@ test("all is well when everything acknowledged is there, and the rest is there o
   expect(stream.faults).toEqual(["S: S-2 at 2 is missing"]);
 });
 
-test("a missing, an altered and a doubled message are found", () => {
+test("the ledger detects a missing, an altered and a duplicated message", () => {
   const stream = ledger();
   const [one, two] = [acknowledged(stream, 1), acknowledged(stream, 2)];
   const altered = { ...found(two, 2), body: `${two.body.slice(0, -1)}?` };
@@ -44,7 +44,7 @@ test("a missing, an altered and a doubled message are found", () => {
   ]);
 });
 
-test("a sequence that is given twice is found, and a last sequence that went back", () => {
+test("the ledger detects a reused sequence and a last sequence that decreased", () => {
   const stream = ledger();
   acknowledged(stream, 7);
   stream.removed(stream.removing(() => true));
@@ -58,7 +58,7 @@ test("a sequence that is given twice is found, and a last sequence that went bac
   expect(other.faults).toEqual(["S: the last sequence is 6, 7 was given"]);
 });
 
-test("an answered purge holds; one that nobody answered may have happened", () => {
+test("an acknowledged purge must have happened, and an unacknowledged one may have", () => {
   const stream = ledger();
   const one = acknowledged(stream, 1);
   stream.removing(() => true);
@@ -72,7 +72,7 @@ test("an answered purge holds; one that nobody answered may have happened", () =
   expect(stream.faults).toEqual(["S: S-1 at 1 was removed and is there"]);
 });
 
-test("what was refused, or never sent, may not be there", () => {
+test("the ledger detects a stored message that was rejected or never sent", () => {
   const stream = ledger();
   const refused = stream.attempt("s.a", dice);
   stream.refused(refused);
@@ -85,7 +85,7 @@ test("what was refused, or never sent, may not be there", () => {
   ]);
 });
 
-test("a consumer that skips a message, or brings a confirmed one again, is found", () => {
+test("the ledger detects a consumer that skips a message or redelivers a confirmed one", () => {
   const stream = ledger();
   const [one, two] = [acknowledged(stream, 1), acknowledged(stream, 2)];
   const consumer = new ConsumerLedger("c", stream);

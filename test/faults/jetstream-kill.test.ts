@@ -3,7 +3,7 @@
 import { expect, test } from "bun:test";
 import { killOver } from "./kill-run.ts";
 
-test("nothing that was promised is lost when the server is killed, again and again", async () => {
+test("nothing acknowledged is lost when the server is killed repeatedly", async () => {
   const report = await killOver({
     kills: 8,
     seed: 3,

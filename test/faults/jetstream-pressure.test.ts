@@ -75,7 +75,7 @@ async function fill(stream: string, count: number, size: number): Promise<void> 
   publisher[Symbol.dispose]();
 }
 
-describe("many", () => {
+describe("large numbers of requests and messages", () => {
   test("ten thousand waiting pulls each get their message, and cost little", async () => {
     await admin.addStream({ name: "W", subjects: ["W.*"] });
     await admin.addConsumer("W", { durable_name: "c", max_waiting: 20_000, max_ack_pending: -1 });
@@ -144,7 +144,7 @@ describe("many", () => {
 });
 
 describe("clients that vanish or stop reading", () => {
-  test("a fetch by one that vanishes without a word goes to others after its wait", async () => {
+  test("messages fetched by a client that vanishes are redelivered after ack_wait", async () => {
     await admin.addStream({ name: "V", subjects: ["V.*"] });
     await admin.addConsumer("V", { durable_name: "c", ack_wait: 1_500_000_000 });
     const gone = await RawClient.open(server.port);
@@ -174,7 +174,7 @@ describe("clients that vanish or stop reading", () => {
     await admin.ask("$JS.API.STREAM.DELETE.V");
   }, 60_000);
 
-  test("one that stops reading a push of a big stream is cut, others get all of it", async () => {
+  test("a push subscriber that stops reading is disconnected, and others receive the whole stream", async () => {
     const count = 1500;
     const size = 32 * 1024;
     await admin.addStream({ name: "P", subjects: ["P.*"] });
@@ -204,7 +204,7 @@ describe("clients that vanish or stop reading", () => {
     await admin.ask("$JS.API.STREAM.DELETE.P");
   }, 40_000);
 
-  test("flow control that nobody answers stalls its consumer alone, and goes on when answered", async () => {
+  test("unanswered flow control stalls only its own consumer, until it is answered", async () => {
     const count = 2000;
     const size = 8 * 1024;
     await admin.addStream({ name: "F", subjects: ["F.*"] });

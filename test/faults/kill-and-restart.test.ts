@@ -96,7 +96,7 @@ test("killed and restarted under load, three times", async () => {
   }
 }, 40_000);
 
-test("a clean end tells nobody's client to give up", async () => {
+test("a clean shutdown sends no error that would stop clients from reconnecting", async () => {
   const server = await ServerProcess.start();
   const connection = await client(server);
   const { port } = server;

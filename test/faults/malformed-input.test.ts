@@ -166,7 +166,7 @@ describe("a connection survives", () => {
   });
 });
 
-test("after all of it the server has logged and lives", async () => {
+test("the server has logged the errors and is still running", async () => {
   expect(server.isRunning).toBe(true);
   await bystander.roundTrip();
 });

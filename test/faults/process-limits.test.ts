@@ -43,7 +43,7 @@ describe("at start", () => {
     expect(result.stderr).toContain("open missing.conf: no such file or directory");
   }, 15_000);
 
-  test("a config that is a folder is named", async () => {
+  test("the error names a configuration path that is a directory", async () => {
     const result = await runProgram(["-c", directory], directory);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain("is a directory");
@@ -63,7 +63,7 @@ describe("at start", () => {
     expect(result.stderr).toContain("permission denied");
   }, 15_000);
 
-  test("a config that is no text is refused", async () => {
+  test("a binary configuration file is rejected", async () => {
     const path = join(directory, "binary.conf");
     writeFileSync(
       path,
@@ -84,7 +84,7 @@ describe("at start", () => {
 });
 
 describe("a full table of file descriptors", () => {
-  test("keeps who is there served, and lets in again when there is room", async () => {
+  test("does not affect connected clients, and new ones are accepted once descriptors are free", async () => {
     const limit = 80;
     await using server = await ServerProcess.start({ fileLimit: limit });
     const clients: RawClient[] = [];

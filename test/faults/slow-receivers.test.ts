@@ -37,7 +37,7 @@ async function listener(server: ServerProcess): Promise<RawClient> {
 }
 
 describe("a client that stops reading", () => {
-  test("is cut by its deadline, and the healthy one gets every message", async () => {
+  test("is disconnected at write_deadline, and the healthy one gets every message", async () => {
     await using server = await ServerProcess.start({
       monitoring: true,
       config: 'write_deadline: "500ms"',
@@ -62,7 +62,7 @@ describe("a client that stops reading", () => {
     expect((await server.page("/varz"))["slow_consumers"]).toBe(1);
   }, 40_000);
 
-  test("is cut by its bytes where the deadline is far away", async () => {
+  test("is disconnected at max_pending if write_deadline is long", async () => {
     await using server = await ServerProcess.start({
       monitoring: true,
       config: "max_pending: 100KB\nmax_payload: 90KB\nwrite_deadline: 60s",
@@ -86,7 +86,7 @@ describe("a client that stops reading", () => {
     );
   }, 40_000);
 
-  test("holds bounded memory, which comes back when it is cut", async () => {
+  test("holds bounded memory, which is released when it is disconnected", async () => {
     await using server = await ServerProcess.start({
       monitoring: true,
       config: 'write_deadline: "1s"\nmax_pending: 32MB',
@@ -123,7 +123,7 @@ describe("a client that stops reading", () => {
 });
 
 describe("a client that reads slowly", () => {
-  test("slows its publisher instead of being cut, and gets every message", async () => {
+  test("slows its publisher instead of being disconnected, and gets every message", async () => {
     await using server = await ServerProcess.start({ monitoring: true });
     using slow = await listener(server);
     using publisher = await RawClient.open(server.port);

@@ -48,7 +48,7 @@ class Greeted implements Disposable {
   }
 }
 
-test("a thousand handshakes at once all succeed, and who was in before is served meanwhile", async () => {
+test("a thousand handshakes at once all succeed, and connected clients are served meanwhile", async () => {
   const config = `tls { ${serverFiles}, timeout: 60, handshake_first: true }`;
   await using server = await ServerProcess.start({ files, config, fileLimit: 4096 });
   using before = await Greeted.open(server.port);
@@ -72,7 +72,7 @@ const renegotiation = `
 `;
 
 test.skipIf(foundNode === null)(
-  "nobody gets a second handshake, and others notice nothing",
+  "TLS renegotiation is rejected without affecting other clients",
   async () => {
     const config = `tls { ${serverFiles}, handshake_first: true }`;
     await using server = await ServerProcess.start({ files, config });
