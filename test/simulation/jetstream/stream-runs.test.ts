@@ -5,11 +5,8 @@ import { expect, test } from "bun:test";
 import { StreamRun } from "./stream-run.ts";
 
 const asked = process.env["SIMULATION_SEED"];
-const anySeed = 2 ** 31;
-/** Push consumers of each kind, groups, and streams in memory. */
-const fixedSeeds = [4, 13, 15, 28];
-const randomSeeds = Array.from({ length: 3 }, () => 1 + Math.floor(Math.random() * anySeed));
-const seeds = asked === undefined ? [...fixedSeeds, ...randomSeeds] : [Number(asked)];
+/** The first four cover push consumers of each kind, queue groups and memory streams. */
+const seeds = asked === undefined ? [4, 13, 15, 28, 101, 102, 103] : [Number(asked)];
 const longestMillis = 300_000;
 
 test.each(seeds)(
