@@ -98,7 +98,7 @@ export class DigestComparison {
   }
 
   answer(peer: ReplicaId, request: Compare, { applied, lastIndex }: LogPosition): void {
-    const { integrity, stream, send } = this.#context;
+    const { integrity, stream, send, hasSeenDamage } = this.#context;
     if (applied < request.index) {
       this.#requests.set(peer, request);
       return;
@@ -112,7 +112,7 @@ export class DigestComparison {
         kind: "compared",
         round: request.round,
         index: lastIndex,
-        hasSeenDamage: integrity.hasSeenDamage,
+        hasSeenDamage: hasSeenDamage(),
         inventory: digestOf(taken) === request.digest ? null : { below, present, lost, hashes },
       });
     }
@@ -192,15 +192,16 @@ export class DigestComparison {
     from: number,
     below: number,
   ): number {
-    const { integrity, drop } = this.#context;
-    const damage = [integrity.hasSeenDamage, ...peerDamage];
-    let [missing, dropped, end] = [0, 0, below];
+    const { integrity, drop, hasSeenDamage } = this.#context;
+    const damage = [hasSeenDamage(), ...peerDamage];
+    let [missing, dropped, disputed, end] = [0, 0, 0, below];
     for (const { first, last, states } of uniformRanges(inventories, from, below)) {
       const action = actionFor(states, damage);
       if (action === "fetch") {
         missing += states[0] === "removed" ? last - first + 1 : 0;
         this.#fetch(first, last, states[0] === "removed");
       }
+      disputed += action === "report" ? last - first + 1 : 0;
       let at = action === "drop" ? integrity.nextPresent(first) : Number.POSITIVE_INFINITY;
       for (; at <= last && dropped < maxDropsPerRound; at = integrity.nextPresent(at + 1)) {
         drop(at);
@@ -210,6 +211,10 @@ export class DigestComparison {
     }
     this.#report(missing, "are missing here but present on other replicas; fetching them");
     this.#report(dropped, "are present here but removed on all other replicas; removing them");
+    this.#report(
+      disputed,
+      "are removed here but present on other replicas, and no majority shows which is right",
+    );
     return end;
   }
 
@@ -257,7 +262,7 @@ export class DigestComparison {
 function actionFor(
   states: readonly SequenceState[],
   damage: readonly boolean[],
-): "fetch" | "drop" | "nothing" {
+): "fetch" | "drop" | "report" | "nothing" {
   const [own] = states;
   if (!states.includes("present")) {
     return "nothing";
@@ -266,5 +271,9 @@ function actionFor(
   if (own === "present") {
     return result === "remove" ? "drop" : "nothing";
   }
-  return result === "keep" || own === "lost" ? "fetch" : "nothing";
+  if (result === "keep" || own === "lost") {
+    return "fetch";
+  }
+  // Only this side can report a difference: on the other side, the removal may simply be newer than the inventory.
+  return result === "undecided" ? "report" : "nothing";
 }

@@ -131,8 +131,8 @@ export function hashesOf({ present, hashes }: Inventory): ReadonlyMap<number, nu
 /**
  * Decides about a message that some replicas have and others consider removed. Every replica reaches the same result.
  *
- * The message is removed only if a single replica has it, every other replica says that it was removed, and nothing suggests that they
- * are the ones in error. Otherwise it is kept if at least as many have it as not, or if only replicas that lack it have seen damage.
+ * Damage that only one side has seen shows which side is in error. Without such evidence, a majority keeps the message, and it is removed
+ * only if a single replica has it. A tie changes nothing: either choice could lose a message or bring back a removed one.
  */
 export function decide(
   states: readonly SequenceState[],
@@ -140,13 +140,11 @@ export function decide(
 ): "keep" | "remove" | "undecided" {
   const holders = hasSeenDamage.filter((_, at) => states[at] === "present");
   const removers = hasSeenDamage.filter((_, at) => states[at] === "removed");
-  const isHolderDamaged = holders.includes(true) && !removers.includes(true);
+  const areHoldersDamaged = !holders.includes(false) && !removers.includes(true);
   const isRemoverDamaged = removers.includes(true) && !holders.includes(true);
-  if (isRemoverDamaged) {
+  if (isRemoverDamaged || holders.length > removers.length) {
     return "keep";
   }
-  if (holders.length === 1 && (isHolderDamaged || removers.length > 1)) {
-    return states.includes("lost") ? "undecided" : "remove";
-  }
-  return holders.length >= removers.length ? "keep" : "undecided";
+  const isOutvoted = holders.length === 1 && removers.length > 1;
+  return (areHoldersDamaged || isOutvoted) && !states.includes("lost") ? "remove" : "undecided";
 }

@@ -8,6 +8,8 @@ import type { RepairMessage } from "./repair-message.ts";
 export interface RepairContext {
   readonly stream: Stream;
   readonly integrity: StoreIntegrity;
+  /** Whether this replica has found its own files damaged or incomplete since the server started. */
+  hasSeenDamage(): boolean;
   /** The other members of the replica group. */
   peers(): readonly ReplicaId[];
   send(to: ReplicaId, message: RepairMessage): void;

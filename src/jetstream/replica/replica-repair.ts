@@ -18,6 +18,7 @@ export interface RepairedReplica {
   readonly stream: Stream;
   readonly group: ReplicaGroup | null;
   readonly isLeading: boolean;
+  readonly hasLostRemovals: boolean;
 }
 
 export class ReplicaRepair {
@@ -34,6 +35,7 @@ export class ReplicaRepair {
       stream,
       integrity,
       where: `JetStream stream '${stream.account} > ${stream.name}'`,
+      hasSeenDamage: () => integrity.hasSeenDamage || replica.hasLostRemovals,
       peers: () => replica.group?.peers ?? [],
       send: (to, message) => {
         const isReply = message.kind === "fetched" || message.kind === "compared";

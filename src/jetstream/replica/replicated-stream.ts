@@ -57,6 +57,8 @@ export class ReplicatedStream implements ReplicatedState {
   /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
   durableIndex = 0;
+  /** At startup the store had messages whose removal had been synced. No checksum shows that, if the file was cut between records. */
+  hasLostRemovals = false;
   readonly #deps: ReplicatedStreamDeps;
   readonly #committer: LogCommitter;
   readonly #file: ReplacedFile | null;
@@ -67,6 +69,7 @@ export class ReplicatedStream implements ReplicatedState {
   /** The log index up to which the message store is durable, and the stream's last sequence at that index. */
   #stored = 0;
   #storedSequence = 0;
+  #storedRemovals = 0;
   #idsIndex = 0;
   #isSaving = false;
   #isLeading = false;
@@ -221,12 +224,15 @@ export class ReplicatedStream implements ReplicatedState {
       return;
     }
     const index = this.#applied;
-    const { lastSequence } = this.stream.store.state;
+    const { state, integrity } = this.stream.store;
+    const { lastSequence } = state;
+    const removals = lastSequence - state.messages - (integrity?.lost.size ?? 0);
     this.#isSaving = true;
     this.#sync(index, (idsIndex) => {
       this.#stored = Math.max(this.#stored, index);
       this.#idsIndex = idsIndex;
       this.#storedSequence = Math.max(this.#storedSequence, lastSequence);
+      this.#storedRemovals = Math.max(this.#storedRemovals, removals);
       const finish = (failure: string | null): void => {
         this.#isSaving = false;
         this.durableIndex =
@@ -253,25 +259,34 @@ export class ReplicatedStream implements ReplicatedState {
   }
 
   #content(): Uint8Array {
-    const [index, stored, lastSequence] = [this.#applied, this.#stored, this.#storedSequence];
-    const entries = [...this.#erased.entries, ...this.replica.entries()];
-    return progressOf({ index, stored, lastSequence, idsIndex: this.#idsIndex, entries });
+    return progressOf({
+      index: this.#applied,
+      stored: this.#stored,
+      lastSequence: this.#storedSequence,
+      idsIndex: this.#idsIndex,
+      removals: this.#storedRemovals,
+      entries: [...this.#erased.entries, ...this.replica.entries()],
+    });
   }
 
   #recover(bytes: Uint8Array): void {
-    const { index, stored, lastSequence, idsIndex = 0, entries, erasures } = readProgress(bytes);
+    const { index, stored, lastSequence, idsIndex, removals, entries, erasures } =
+      readProgress(bytes);
+    const { state } = this.stream.store;
+    this.hasLostRemovals = state.lastSequence - state.messages < removals;
     for (const erasure of erasures) {
       this.#erased.add(erasure);
     }
     this.replica.take(entries, index);
     const hasLostIds = (this.stream.ids.gone?.checkpointIndex ?? 0) < idsIndex;
-    if (hasLostIds || this.stream.store.state.lastSequence < lastSequence) {
+    if (hasLostIds || state.lastSequence < lastSequence) {
       // Synced data is missing from the files. The log is replayed from its start, or a snapshot is requested.
       return;
     }
     this.#applied = stored;
     this.#stored = stored;
     this.#storedSequence = lastSequence;
+    this.#storedRemovals = removals;
     this.#idsIndex = idsIndex;
     this.durableIndex = stored;
   }
@@ -336,39 +351,44 @@ export interface ReplicaProgress {
   readonly lastSequence: number;
   /** The index of the last synced checkpoint of message ids, if there is one. */
   readonly idsIndex?: number;
+  /** How many sequences up to `lastSequence` had been removed at index `stored`. */
+  readonly removals?: number;
   /** Entries that restore the replica's state other than its messages. */
   readonly entries: readonly Uint8Array[];
 }
 
 export function readProgress(
   bytes: Uint8Array,
-): ReplicaProgress & { readonly erasures: readonly Uint8Array[] } {
+): Required<ReplicaProgress> & { readonly erasures: readonly Uint8Array[] } {
   const reader = new VarintReader(bytes);
   const [index, stored] = [reader.number(), reader.number()];
   const entries: Uint8Array[] = [];
   const erasures: Uint8Array[] = [];
   let lastSequence = 0;
   let idsIndex = 0;
+  let removals = 0;
   while (!reader.isAtEnd) {
     const entry = reader.range();
     if (entry[0] === sequenceMark) {
       const numbers = new VarintReader(entry.subarray(1));
       lastSequence = numbers.number();
       idsIndex = numbers.isAtEnd ? 0 : numbers.number();
+      removals = numbers.isAtEnd ? 0 : numbers.number();
     } else {
       (isErasure(entry) ? erasures : entries).push(entry);
     }
   }
-  return { index, stored, lastSequence, idsIndex, entries, erasures };
+  return { index, stored, lastSequence, idsIndex, removals, entries, erasures };
 }
 
 /** Encodes the contents of a replica's progress file. */
 export function progressOf(progress: ReplicaProgress): Uint8Array {
-  const { index, stored, lastSequence, idsIndex = 0, entries } = progress;
+  const { index, stored, lastSequence, idsIndex = 0, removals = 0, entries } = progress;
   const sequence = new VarintWriter();
   sequence.byte(sequenceMark);
   sequence.number(lastSequence);
   sequence.number(idsIndex);
+  sequence.number(removals);
   const writer = new VarintWriter();
   writer.number(index);
   writer.number(stored);

@@ -15,9 +15,10 @@ import { FileStore } from "../../../src/jetstream/store/file-store.ts";
 import type { Received } from "../host/simulated-client.ts";
 import type { SimulatedDisk } from "../host/simulated-disk.ts";
 import { agreedReplica } from "./replica-comparison.ts";
+import { untilHealthy } from "./server-health.ts";
 import { StreamCluster } from "./stream-cluster.ts";
 
-const names = ["one", "two", "three"] as const;
+const names = ["one", "two", "three", "four", "five"] as const;
 const count = 30;
 const removed: readonly number[] = [3, 20];
 const all = Array.from({ length: count }, (_, at) => at + 1);
@@ -114,7 +115,7 @@ async function health(cluster: StreamCluster, at: number): Promise<string> {
 async function expectRepaired(cluster: StreamCluster): Promise<void> {
   await cluster.pause(18_000);
   expect(await agreedReplica(cluster, "S")).toBe(`${kept.length} messages, 1 to ${count}`);
-  for (const at of names.keys()) {
+  for (const at of cluster.alive) {
     expect([at, onDisk(cluster, at)]).toEqual([at, kept]);
     expect(await health(cluster, at)).not.toContain("messages");
   }
@@ -211,6 +212,85 @@ test.each([0, 1])(
     });
   },
 );
+
+/** The sequences that a server's replica has. */
+function present(cluster: StreamCluster, at: number): readonly number[] {
+  const store = cluster.server(at)?.jetStream.engine?.account("$G")?.stream("S")?.stream?.store;
+  return all.filter((sequence) => store?.isPresent(sequence));
+}
+
+/** Creates the stream on `replicas` servers, and stops the first `faulty` of those with their tombstones cut off. */
+async function loseTombstones(
+  cluster: StreamCluster,
+  replicas: number,
+  faulty: number,
+): Promise<readonly number[]> {
+  await untilHealthy(cluster);
+  await create(cluster, replicas);
+  await publish(cluster, all);
+  const holders = cluster.alive.filter((at) => onDisk(cluster, at).length > 0);
+  const disks = holders.slice(0, faulty).map((at) => cluster.machine(at).disk);
+  const sizes = disks.map((disk) => disk.size(segments(disk).at(-1) ?? ""));
+  await remove(cluster);
+  for (const [index, at] of holders.slice(0, faulty).entries()) {
+    await cluster.stop(at);
+    removeIndex(cluster.machine(at).disk);
+    truncate(cluster.machine(at).disk, -1, () => sizes[index] ?? 0);
+  }
+  return holders;
+}
+
+test.each([
+  [1, 2, [0, 1, 2]],
+  [2, 5, [0, 1, 2, 3, 4]],
+])("tombstones that %d of %d replicas lost are restored", async (faulty, replicas, servers) => {
+  const cluster = new StreamCluster(59, servers);
+  await cluster.play(async () => {
+    const holders = await loseTombstones(cluster, replicas, faulty);
+    for (const at of holders.slice(0, faulty)) {
+      cluster.start(at);
+    }
+    await cluster.pause(45_000);
+    expect(holders.map((at) => present(cluster, at))).toEqual(holders.map(() => kept));
+  });
+});
+
+test("two replicas that disagree and are both damaged stay as they are, and report it", async () => {
+  const cluster = new StreamCluster(60);
+  await cluster.play(async () => {
+    const [faulty = 0, intact = 0] = await loseTombstones(cluster, 2, 1);
+    await cluster.stop(intact);
+    flip(cluster.machine(intact).disk, 17);
+    cluster.start(intact);
+    cluster.start(faulty);
+    await cluster.pause(45_000);
+    expect([present(cluster, faulty), present(cluster, intact)]).toEqual([all, kept]);
+    expect(cluster.complaintsOf(intact).join()).toContain("2 messages are removed here but present");
+  });
+});
+
+test("five replicas repair different damage on four of them", async () => {
+  const cluster = new StreamCluster(61, [0, 1, 2, 3, 4]);
+  await cluster.play(async () => {
+    await untilHealthy(cluster);
+    await create(cluster, 5);
+    await publish(cluster, all);
+    await remove(cluster);
+    const kinds = ["a flipped bit", "a flipped bit", "a truncated segment", "a deleted first segment"];
+    for (const at of kinds.keys()) {
+      await cluster.stop(at);
+    }
+    for (const [at, kind] of kinds.entries()) {
+      damages[kind]?.(cluster.machine(at).disk);
+      cluster.start(at);
+    }
+    await cluster.pause(30_000);
+    for (const at of cluster.alive) {
+      expect([at, present(cluster, at), onDisk(cluster, at)]).toEqual([at, kept, kept]);
+      expect(await health(cluster, at)).toContain('"ok"');
+    }
+  });
+});
 
 test("a consumer waits for a lost message while the replica that has it is down", async () => {
   const cluster = new StreamCluster(54);

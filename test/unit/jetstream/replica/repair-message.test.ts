@@ -43,11 +43,16 @@ test.each([
   ["present! removed removed", "remove"],
   ["present removed! removed", "keep"],
   ["present present removed", "keep"],
-  ["present removed lost", "keep"],
+  ["present removed lost", "undecided"],
   ["present! removed lost", "undecided"],
-  ["present removed", "keep"],
+  ["present removed", "undecided"],
+  ["present! removed!", "undecided"],
+  ["present removed!", "keep"],
   ["present! removed", "remove"],
   ["present present removed removed removed", "undecided"],
+  ["present! present removed removed removed", "undecided"],
+  ["present! present! removed removed removed", "remove"],
+  ["present! present! present! removed removed", "keep"],
 ] as const)("%s (! has seen damage): %s", (replicas, expected) => {
   const words = replicas.split(" ");
   const states = words.map((word) => word.replace("!", "") as SequenceState);
