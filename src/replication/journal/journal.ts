@@ -269,6 +269,9 @@ export class Journal {
           ? Math.max(termCeiling, term + headroom)
           : termCeiling;
     }
+    // The entries of a removed group may hold erased messages, and the previous run may have ended before it rewrote them.
+    const hasRemoved = [...groups.values()].some(({ last }) => last?.member === noMember);
+    const mustRewrite = hasLost || hasPlaintext || hasRemoved;
     return {
       owner: this.owner,
       salt: this.#salt,
@@ -277,7 +280,7 @@ export class Journal {
       firstSegment: this.#segments[0] ?? 0,
       lastSegment: this.#segments.at(-1) ?? 0,
       reservedBytes: this.#reservedBytes,
-      rewriteBelow: hasLost || hasPlaintext ? this.#nextSegment : (watermark?.rewriteBelow ?? 0),
+      rewriteBelow: mustRewrite ? this.#nextSegment : (watermark?.rewriteBelow ?? 0),
       termCeiling: Math.max(termCeiling, headroom),
       mayLackGroups: hasLost || watermark?.mayLackGroups === true,
       isReceivingSnapshot: watermark?.isReceivingSnapshot === true,
