@@ -59,6 +59,17 @@ function* examineHealth(healthz: Fields): Iterable<Diagnostic> {
         : "check the server log for when and why this started",
     };
   }
+  // Warnings about streams repeat what /jsz shows in more detail.
+  for (const warning of objectsIn(healthz, "warnings")) {
+    if (warning.string("type", "") === "CONSUMER") {
+      yield {
+        severity: "warning",
+        subject: "health",
+        problem: warning.string("error", ""),
+        advice: "delete the consumer and create it again, or restore its files from a backup",
+      };
+    }
+  }
 }
 
 function* examineGeneral(varz: Fields, wallMillis: number): Iterable<Diagnostic> {

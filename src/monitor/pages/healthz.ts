@@ -69,7 +69,7 @@ export function healthz(view: ServerView, options: HealthzOptions): Health {
   const errors = links.map(({ problem }): Problem => ({ type: "CONNECTION", error: problem }));
   return {
     code: health.code === ok ? serviceUnavailable : health.code,
-    body: { status: "error", errors: [...(health.body.errors ?? []), ...errors] },
+    body: { ...health.body, status: "error", errors: [...(health.body.errors ?? []), ...errors] },
   };
 }
 

@@ -105,7 +105,14 @@ describe("a server", () => {
       cluster: { urls: ["b:6222"] },
       jetstream: { config: { max_storage: 100 }, stats: { storage: 99 } },
     },
-    "/healthz": { status: "error", errors: [{ error: "it is ill" }] },
+    "/healthz": {
+      status: "error",
+      errors: [{ error: "it is ill" }],
+      warnings: [
+        { type: "CONSUMER", error: "JetStream consumer 'A > S > C' is offline" },
+        { type: "STREAM", error: "JetStream stream 'A > S' has lost 4 messages" },
+      ],
+    },
     "/jsz": {
       account_details: [
         {
@@ -148,6 +155,7 @@ describe("a server", () => {
   test("is told what is wrong with it, its streams and consumers", async () => {
     expect(await ask(pages)).toEqual([
       "health: it is ill",
+      "health: JetStream consumer 'A > S > C' is offline",
       "connections: 95 clients are connected, close to the limit of 100",
       "connections: 3 clients were disconnected as slow consumers since the server started",
       "certificate: it expires in 5 days",
