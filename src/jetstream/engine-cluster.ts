@@ -212,7 +212,7 @@ export class EngineCluster {
 
   /** Streams that are not served because of a conflict with the cluster. */
   get failures(): readonly AssetFailure[] {
-    return this.#replicas.failures;
+    return this.#replicas.unassigned.failures;
   }
 
   /** Returns the stored streams that run without a Raft log. The caller recovers and adopts them. */
@@ -233,7 +233,7 @@ export class EngineCluster {
   }
 
   adopt(account: AccountAssets, local: AccountStream): void {
-    this.#replicas.adopt(account, local);
+    this.#replicas.unassigned.adopt(account, local);
   }
 
   /** Calls `onReady` when the server can accept clients. */
@@ -320,7 +320,7 @@ export class EngineCluster {
   #look(): void {
     const { meta, replicator } = this.#service;
     this.#advisories.look(this.#replicas.followAssignments());
-    this.#replicas.reconcile();
+    this.#replicas.unassigned.reconcile();
     if (meta.isLeading && meta.state?.servers.has(replicator.peer)) {
       this.#becomeReady();
     }

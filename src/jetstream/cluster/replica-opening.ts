@@ -1,0 +1,95 @@
+// Opens the stream of a local replica: a new or stored one without a Raft group, or one that a group will drive.
+
+import { failureOf } from "../../base/server-error.ts";
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import { ReplacedFile } from "../../storage/file/replaced-file.ts";
+import type { AccountAssets } from "../account/account-assets.ts";
+import { recoverStream } from "../account/account-recovery.ts";
+import { hostReplica } from "../account/local-replica.ts";
+import type { MetaStream } from "../meta/meta-entry.ts";
+import { replicaFiles, type StreamLocation } from "../store/stores.ts";
+import { descriptionOf } from "./cluster-streams.ts";
+import type { ReplicaRegistry } from "./replica-registry.ts";
+import type { Replica, Replicated } from "./replica-state.ts";
+
+/** Holds the progress file of each replica that has a Raft group. */
+export const replicasDirectory = "replicas";
+
+export function createStandalone(registry: ReplicaRegistry, id: ReplicaId, account: AccountAssets, stream: MetaStream): void {
+  const { markers } = registry.deps;
+  const wanted = descriptionOf(stream);
+  if (wanted === null) {
+    return;
+  }
+  const replica = registry.add(id, account, stream.name, { kind: "opening" });
+  if (!stream.isInMemory) {
+    markers.begin(replica.place, { id, isShared: false });
+  }
+  account.host.create(wanted, (local) => {
+    if (local === null) {
+      // The next periodic pass tries again.
+      markers.gone(replica.place);
+      registry.remove(replica);
+      replica.onSettled?.();
+    } else {
+      account.advisories.created(stream.name, wanted.createdNanos);
+      registry.settle(replica, { kind: "standalone", local, description: stream.description });
+    }
+  });
+}
+
+export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): void {
+  const { account, place } = replica;
+  const { accountDeps } = registry.deps;
+  const found = accountDeps.stores
+    .find(account.name)
+    .find((one) => one.place.stream === place.stream);
+  const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
+  local?.start();
+  registry.settle(replica, local && { kind: "standalone", local, description: null });
+}
+
+export function openReplicated(registry: ReplicaRegistry, id: ReplicaId, account: AccountAssets, stream: MetaStream): Replicated | null {
+  const { storage, accountDeps, markers } = registry.deps;
+  const description = descriptionOf(stream);
+  if (description === null) {
+    return null;
+  }
+  const place = { account: stream.account, stream: stream.name };
+  const files = markers.claim(id, stream) ?? filesOf(id);
+  const isNew = !markers.isDescribed(files, stream.description);
+  let opened: Replicated | null = null;
+  const failure = failureOf(() => {
+    const local = hostReplica(account, accountDeps, {
+      description,
+      files,
+      isNew,
+      copyBytes: storage.copyBytes,
+      openFile: (content) => progressFile(registry, id, content),
+      onLead: () => {
+        registry.changed.add(id);
+        registry.deps.onLead();
+      },
+      onTurnEnded: () => registry.active.add(id),
+      onHalted: (reason) => registry.logError(place, reason),
+    });
+    opened = { kind: "replicated", followed: null, ...local };
+  });
+  if (failure !== null) {
+    registry.logError(place, `its replica cannot be opened: ${failure.message}`);
+  } else if (isNew) {
+    accountDeps.stores.describeStream(files, stream.description, () => undefined);
+  }
+  return opened;
+}
+
+/** Records a replica's log position and its consumers. */
+export function progressFile(registry: ReplicaRegistry, id: ReplicaId, content: () => Uint8Array): ReplacedFile {
+  const { storage, directory, sealer } = registry.deps;
+  return new ReplacedFile(storage, `${directory}/${replicasDirectory}`, id, content, sealer);
+}
+
+/** Where a replica's files go if its stream's own directory is taken. */
+export function filesOf(replica: ReplicaId): StreamLocation {
+  return { account: replicaFiles, stream: replica };
+}

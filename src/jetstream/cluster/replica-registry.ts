@@ -1,0 +1,121 @@
+// Lists the stream replicas on a clustered server by id and by name, and records their transitions between the states of
+// replica-state.ts.
+
+import type { ReplicaId } from "../../replication/replica-id.ts";
+import type { Sealer } from "../../storage/crypto/sealing.ts";
+import type { LogDeps } from "../../storage/log/log-deps.ts";
+import type { AccountAssets } from "../account/account-assets.ts";
+import type { AccountDeps } from "../account/account-deps.ts";
+import type { ClusterService } from "../meta/cluster-service.ts";
+import type { StreamLocation } from "../store/stores.ts";
+import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
+import { isClosed, type Recovered, type Replica, type ReplicaState, type Standalone } from "./replica-state.ts";
+
+export interface LocalReplicasDeps {
+  readonly storage: LogDeps;
+  readonly directory: string;
+  readonly sealer: Sealer | null;
+  readonly accountDeps: AccountDeps;
+  readonly account: (name: string) => AccountAssets | null;
+  readonly service: () => ClusterService;
+  readonly markers: ReplicaMarkers;
+  /** A replica became its group's leader. */
+  readonly onLead: () => void;
+  /** A transition ended, which assignments and requests may be waiting for. */
+  readonly onChanged: () => void;
+}
+
+export class ReplicaRegistry {
+  readonly deps: LocalReplicasDeps;
+  /** Replicas that have just become leader, or whose assignment changed. */
+  readonly changed: Set<ReplicaId> = new Set();
+  /** Replicas whose consumers did something in this turn. */
+  readonly active: Set<ReplicaId> = new Set();
+  readonly #byId: Map<ReplicaId, Replica> = new Map();
+  /** A name belongs to one replica until its state is gone, files included. */
+  readonly #byName: Map<string, Replica> = new Map();
+
+  constructor(deps: LocalReplicasDeps) {
+    this.deps = deps;
+  }
+
+  /** Unlike `get`, this includes replicas whose account has closed their stream. */
+  get all(): ReadonlyMap<ReplicaId, Replica> {
+    return this.#byId;
+  }
+
+  get(id: ReplicaId): Replica | null {
+    return this.#ifOpen(this.#byId.get(id));
+  }
+
+  named(place: StreamLocation): Replica | null {
+    return this.#ifOpen(this.#byName.get(keyOf(place)));
+  }
+
+  /** Disabling or removing an account closes its unreplicated streams without notice. */
+  #ifOpen(replica: Replica | undefined): Replica | null {
+    if (replica !== undefined && !("replicated" in replica.state) && isClosed(replica)) {
+      this.remove(replica);
+      return null;
+    }
+    return replica ?? null;
+  }
+
+  // --- transitions
+
+  add(id: ReplicaId, account: AccountAssets, stream: string, state: ReplicaState): Replica {
+    const place = { account: account.name, stream };
+    const former = this.#byName.get(keyOf(place));
+    if (former !== undefined) {
+      this.remove(former);
+    }
+    const replica = { id, account, place, state, nameClashes: 0, onSettled: null };
+    this.#byId.set(id, replica);
+    this.#byName.set(keyOf(place), replica);
+    return replica;
+  }
+
+  remove(replica: Replica): void {
+    if (this.#byId.get(replica.id) === replica) {
+      this.#byId.delete(replica.id);
+      this.#byName.delete(keyOf(replica.place));
+    }
+  }
+
+  /** Gives the replica another id, unless it has been removed. */
+  rename(replica: Replica, id: ReplicaId): void {
+    if (this.#byId.delete(replica.id)) {
+      replica.id = id;
+      this.#byId.set(id, replica);
+    }
+  }
+
+  /** Ends a transition. Null: the replica is closed, and what is left of it is on disk. */
+  settle(replica: Replica, state: ReplicaState | null): void {
+    const { onSettled } = replica;
+    replica.onSettled = null;
+    if (state === null) {
+      this.remove(replica);
+    } else {
+      replica.state = state;
+    }
+    onSettled?.();
+    this.deps.onChanged();
+  }
+
+  fail(replica: Replica, reason: string): void {
+    this.logError(replica.place, `${reason}; it is not served until this server restarts`);
+    this.settle(replica, { kind: "halted", group: null });
+  }
+
+  logError({ account, stream }: StreamLocation, text: string): void {
+    this.deps.storage.log.error(`JetStream stream '${account} > ${stream}': ${text}`);
+  }
+
+  /** Runs a write during which the stream keeps working. The replica may be erased meanwhile. */
+  update(replica: Replica, from: Standalone | Recovered, write: (done: () => void) => void): void {
+    const state = { kind: "updating", local: from.local, from } as const;
+    replica.state = state;
+    write(() => replica.state === state && this.settle(replica, from));
+  }
+}
