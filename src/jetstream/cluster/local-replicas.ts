@@ -246,6 +246,7 @@ export class LocalReplicas implements ReplicaHost {
   tend(): void {
     const { replicator } = this.#deps.service();
     this.unassigned.recheck();
+    this.#registry.expireHolds();
     for (const replica of this.#registry.all.values()) {
       const { state, place } = replica;
       if (state.kind === "replicated") {

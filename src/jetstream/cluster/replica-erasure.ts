@@ -9,6 +9,7 @@ import type { ReplicaRegistry } from "./replica-registry.ts";
 /** Waits for a transition in progress. Calls `onDone` when no data is left, and not at all if some cannot be removed. */
 export function eraseReplica(registry: ReplicaRegistry, id: ReplicaId, onDone: () => void): void {
   const { storage, directory, accountDeps, markers } = registry.deps;
+  registry.endHold(id, null);
   const replica = registry.get(id);
   const state = replica?.state;
   if (replica !== null && state?.kind !== "halted" && !("local" in replica.state)) {

@@ -46,6 +46,7 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
     .find((one) => one.place.stream === place.stream);
   const local = found && account.isEnabled ? recoverStream(account, found, accountDeps) : null;
   local?.start();
+  registry.endHold(replica.id, local?.offlineReason === "" ? local.stream : null);
   registry.settle(replica, local && { kind: "standalone", local, description: null });
 }
 
@@ -73,6 +74,7 @@ export function openReplicated(registry: ReplicaRegistry, id: ReplicaId, account
       onTurnEnded: () => registry.active.add(id),
       onHalted: (reason) => registry.logError(place, reason),
     });
+    local.replicated.onStarted = (): void => registry.endHold(id, local.replicated.stream);
     opened = { kind: "replicated", followed: null, ...local };
   });
   if (failure !== null) {

@@ -8,6 +8,8 @@ import type { AccountAssets } from "../account/account-assets.ts";
 import type { AccountDeps } from "../account/account-deps.ts";
 import type { ClusterService } from "../meta/cluster-service.ts";
 import type { StreamLocation } from "../store/stores.ts";
+import type { Stream } from "../stream/stream.ts";
+import { HeldPublishes } from "./held-publishes.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
 import { isClosed, type Recovered, type Replica, type ReplicaState, type Standalone } from "./replica-state.ts";
 
@@ -34,6 +36,8 @@ export class ReplicaRegistry {
   readonly #byId: Map<ReplicaId, Replica> = new Map();
   /** A name belongs to one replica until its state is gone, files included. */
   readonly #byName: Map<string, Replica> = new Map();
+  /** A hold outlasts its replica's entry, which is removed and added again in the middle of a promotion or demotion. */
+  readonly #held: Map<ReplicaId, HeldPublishes> = new Map();
 
   constructor(deps: LocalReplicasDeps) {
     this.deps = deps;
@@ -103,7 +107,34 @@ export class ReplicaRegistry {
     this.deps.onChanged();
   }
 
+  /** Stops the stream, and holds its publishes until `endHold`. */
+  stopAndHold(id: ReplicaId, stream: Stream | null): void {
+    if (stream !== null && !this.#held.has(id)) {
+      this.#held.set(id, new HeldPublishes(stream));
+    }
+    stream?.stop();
+  }
+
+  /** Passes the held publishes to the stream, which must have been started in this same step. Null drops them. */
+  endHold(id: ReplicaId, stream: Stream | null): void {
+    const messages = this.#held.get(id)?.take() ?? [];
+    this.#held.delete(id);
+    for (const message of messages) {
+      stream?.ingest.publishKept(message);
+    }
+  }
+
+  /** Called once a second. */
+  expireHolds(): void {
+    for (const [id, held] of this.#held) {
+      if (!held.tick()) {
+        this.endHold(id, null);
+      }
+    }
+  }
+
   fail(replica: Replica, reason: string): void {
+    this.endHold(replica.id, null);
     this.logError(replica.place, `${reason}; it is not served until this server restarts`);
     this.settle(replica, { kind: "halted", group: null });
   }

@@ -20,7 +20,7 @@ const firstIndex = 1;
 export async function promote(registry: ReplicaRegistry, replica: Replica, local: AccountStream, stream: MetaStream): Promise<void> {
   const { id, account, place } = replica;
   replica.state = { kind: "promoting" };
-  local.stream?.stop();
+  registry.stopAndHold(id, local.stream);
   await local.local.stop("leadership");
   if (stream.isInMemory) {
     account.host.unlist(local);
@@ -73,7 +73,7 @@ export async function demote(registry: ReplicaRegistry,
 ): Promise<void> {
   const state = { kind: "demoting", local, replicated } as const;
   replica.state = state;
-  local.stream?.stop();
+  registry.stopAndHold(replica.id, local.stream);
   await local.local.stop("leadership");
   await replicated.settle();
   if (replica.state === state) {

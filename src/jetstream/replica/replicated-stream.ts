@@ -56,6 +56,8 @@ export class ReplicatedStream implements ReplicatedState {
   readonly replica: StreamReplica;
   /** Set once the replica has joined its Raft group. */
   group: ReplicaGroup | null = null;
+  /** Called when this replica has become the leader and its stream accepts messages. */
+  onStarted: (() => void) | null = null;
   durableIndex = 0;
   /** At startup the store had messages whose removal had been synced. No checksum shows that, if the file was cut between records. */
   hasLostRemovals = false;
@@ -169,6 +171,7 @@ export class ReplicatedStream implements ReplicatedState {
     // The previous leader may have committed an acknowledgement but not the removal that follows from it.
     this.stream.reconcile();
     this.#reads.lead(this.group);
+    this.onStarted?.();
   }
 
   stopLeading(): void {

@@ -3,7 +3,7 @@
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { Fields, parseJsonObject } from "../../../base/decode.ts";
-import type { PassingMessage } from "../../../broker/message.ts";
+import type { KeptMessage, PassingMessage } from "../../../broker/message.ts";
 import type { KeptTrace, Subscriber } from "../../../broker/subscriber.ts";
 import { withOnlyHeader, withoutHeader } from "../../../protocol/headers.ts";
 import { collide, matches } from "../../../subjects/overlap.ts";
@@ -89,6 +89,19 @@ export class Ingest implements Subscriber {
     this.#publishRuns.take(this.#draft, message);
   }
 
+  /** Publishes a message that arrived while the stream was not subscribed. */
+  publishKept({ subject, reply, headers, body }: KeptMessage): void {
+    if (calloutSubjects.some((reserved) => matches(reserved, subject))) {
+      return;
+    }
+    const draft = this.#draft;
+    draft.clear();
+    draft.subject = subject;
+    draft.setReply(Uint8Array.from(reply, (character) => character.charCodeAt(0)));
+    draft.setBody(body);
+    this.#publishDraft(headers, 0, headers.length);
+  }
+
   #publish(message: PassingMessage): void {
     const draft = this.#draft;
     draft.clear();
@@ -101,10 +114,14 @@ export class Ingest implements Subscriber {
     draft.bodyBytes = bytes;
     draft.bodyStart = message.bodyStart;
     draft.bodyLength = message.bodyLength;
-    const { headerLength } = message;
+    this.#publishDraft(bytes, message.headerStart, message.headerLength);
+  }
+
+  #publishDraft(headerBytes: Uint8Array, headerStart: number, headerLength: number): void {
+    const draft = this.#draft;
     if (headerLength > 0) {
-      draft.headerBytes = bytes;
-      draft.headerStart = message.headerStart;
+      draft.headerBytes = headerBytes;
+      draft.headerStart = headerStart;
       draft.headerLength = headerLength;
       try {
         readHeaders(draft);
