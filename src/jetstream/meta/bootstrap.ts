@@ -3,7 +3,6 @@
 // members have voided can never elect a leader, and only then may another be proposed. This is a pure state machine: it has no
 // clock, disk or network.
 
-import { assert } from "../../base/assert.ts";
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
 
 /**
@@ -64,7 +63,7 @@ export type BootstrapAction =
   | { readonly kind: "send"; readonly to: PeerId; readonly message: BootstrapMessage }
   | { readonly kind: "begin"; readonly group: FoundGroup }
   /** The other servers already have a group, which this server should join. */
-  | { readonly kind: "join"; readonly group: string; readonly through: PeerId }
+  | { readonly kind: "join"; readonly group: string }
   /** The group was voided, so this server's replica of it should be removed. */
   | { readonly kind: "abandon"; readonly group: FoundGroup }
   /** Two established groups exist. They are never merged, so an operator has to resolve the conflict. */
@@ -85,9 +84,7 @@ type Announced = Omit<Extract<BootstrapMessage, { kind: "tell" }>, "kind">;
 
 export class MetaBootstrap {
   readonly #self: PeerId;
-  readonly #replica: ReplicaId;
-  readonly #newId: () => string;
-  readonly #isAlone: () => boolean;
+  readonly #deps: BootstrapDeps;
   #saved: SavedBootstrap;
   #actions: BootstrapAction[] = [];
   #announced: Map<PeerId, Announced> = new Map();
@@ -97,12 +94,10 @@ export class MetaBootstrap {
   #ticks = 0;
   #quietTicks = 0;
 
-  constructor({ self, saved, replica, newId, isAlone }: BootstrapDeps) {
-    this.#self = self;
-    this.#saved = saved;
-    this.#replica = replica;
-    this.#newId = newId;
-    this.#isAlone = isAlone;
+  constructor(deps: BootstrapDeps) {
+    this.#deps = deps;
+    this.#self = deps.self;
+    this.#saved = deps.saved;
   }
 
   /** The group that this server belongs to, or "" if it has none yet. */
@@ -141,29 +136,27 @@ export class MetaBootstrap {
 
   /** Proposes a group if all other servers are reachable and have made no promise, and this server has the lowest peer ID. */
   look(others: readonly PeerId[] | null): void {
-    const { group, promised, begun } = this.#saved;
-    const isFree = group === "" && promised === null && begun === null;
     const isFirst = (peer: PeerId): boolean =>
       this.#self < peer && this.#announced.get(peer)?.isFree === true;
-    if (isFree && others !== null && others.length > 0 && others.every(isFirst)) {
+    if (this.#isFree && others !== null && others.length > 0 && others.every(isFirst)) {
       this.#propose([this.#self, ...others]);
     }
   }
 
   receive(from: PeerId, message: BootstrapMessage): void {
-    const { promised, begun, voided } = this.#saved;
+    const { promised, voided } = this.#saved;
     switch (message.kind) {
       case "ask":
         this.#send(from, {
           kind: "tell",
           group: this.group,
-          isFree: this.group === "" && promised === null && begun === null,
-          isAlone: this.group !== "" && this.#isAlone(),
+          isFree: this.#isFree,
+          isAlone: this.group !== "" && this.#deps.isAlone(),
         });
         break;
       case "tell":
         this.#announced.set(from, message);
-        this.#compare(from, message);
+        this.#compare(message);
         break;
       case "propose":
         this.#promise(from, message.bootstrap);
@@ -194,13 +187,13 @@ export class MetaBootstrap {
   }
 
   /** Two groups are never merged, but a server that is alone in its group can abandon it and join the other. */
-  #compare(from: PeerId, { group, isAlone }: Extract<BootstrapMessage, { kind: "tell" }>): void {
+  #compare({ group, isAlone }: Announced): void {
     const own = this.group;
     const isOther = own !== "" && group !== "" && own !== group;
-    if (isOther && this.#isAlone() && (!isAlone || group < own)) {
+    if (isOther && this.#deps.isAlone() && (!isAlone || group < own)) {
       const voided = [...this.#saved.voided, own];
       this.#save({ group: "", promised: null, begun: null, voided });
-      this.#actions.push({ kind: "join", group, through: from });
+      this.#actions.push({ kind: "join", group });
     }
   }
 
@@ -219,19 +212,17 @@ export class MetaBootstrap {
     if (firm.size > 1) {
       this.#actions.push({ kind: "conflict", groups: [...firm] });
     } else if (group !== undefined) {
-      const through = others[announced.findIndex((one) => one?.group === group)];
-      assert(through !== undefined, "no server reported the group to join");
-      this.#actions.push({ kind: "join", group, through });
+      this.#actions.push({ kind: "join", group });
     } else if (announced.every((one) => one?.isFree) && others.every((peer) => this.#self < peer)) {
       this.#propose([this.#self, ...others]);
     }
   }
 
   #propose(peers: readonly PeerId[]): void {
-    const bootstrap = { id: this.#newId(), peers };
+    const bootstrap = { id: this.#deps.newId(), peers };
     this.#announced = new Map();
     this.#save({ promised: bootstrap });
-    this.#promises = new Map([[this.#self, this.#replica]]);
+    this.#promises = new Map([[this.#self, this.#deps.replica]]);
     this.#broadcast(bootstrap, { kind: "propose", bootstrap });
     this.#found(bootstrap);
   }
@@ -253,7 +244,7 @@ export class MetaBootstrap {
       this.#save({ promised: bootstrap });
     }
     this.#quietTicks = 0;
-    this.#send(from, { kind: "promise", id: bootstrap.id, replica: this.#replica });
+    this.#send(from, { kind: "promise", id: bootstrap.id, replica: this.#deps.replica });
   }
 
   /** Starts the group and notifies the other servers once all initial members have promised. */
@@ -346,6 +337,11 @@ export class MetaBootstrap {
   }
 
   // --- helpers
+
+  get #isFree(): boolean {
+    const { group, promised, begun } = this.#saved;
+    return group === "" && promised === null && begun === null;
+  }
 
   #save(change: Partial<SavedBootstrap>): void {
     this.#saved = { ...this.#saved, ...change };

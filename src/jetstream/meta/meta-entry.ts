@@ -2,11 +2,8 @@
 // A replica's data is erased only by an entry that names the replica, and the meta state lists it until the erasure is confirmed.
 
 import { equalBytes } from "../../base/bytes.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
-
-export const metaVersion = 1;
+import { bytes, type Codec, decode, encode, flag, list, number, record, text, variants } from "./codec.ts";
 
 export interface MetaServer {
   readonly peer: PeerId;
@@ -75,179 +72,55 @@ export type MetaEntry =
       readonly by: ReplicaId;
     };
 
-const kinds: readonly MetaEntry["kind"][] = [
-  "server",
-  "serverGone",
-  "stream",
-  "streamGone",
-  "replicas",
-  "release",
-  "erased",
-  "replaced",
-  "brought",
-  "serverLeaving",
-  "serverLeft",
-  "settled",
-];
+export const serverCodec: Codec<MetaServer> = record<MetaServer>({
+  peer: text(),
+  name: text(),
+  cluster: text(),
+  tags: list(text()),
+  fileBytes: number,
+  memoryBytes: number,
+});
+
+export const streamCodec: Codec<MetaStream> = record<MetaStream>({
+  group: text(),
+  account: text(),
+  name: text(),
+  initialMembers: list(text()),
+  isInMemory: flag,
+  maxBytes: number,
+  description: bytes,
+});
+
+/** A last field that may be absent. */
+const trailingNumber: Codec<number | undefined> = {
+  write: (writer, value) => value !== undefined && writer.number(value),
+  read: (reader) => (reader.isAtEnd ? undefined : reader.number()),
+};
+
+const entryCodec = variants<MetaEntry>({
+  server: [0, { server: serverCodec }],
+  serverGone: [1, { peer: text() }],
+  stream: [2, { stream: streamCodec }],
+  streamGone: [3, { group: text() }],
+  replicas: [4, { group: text(), replicas: list(text()), avoided: list(text()), atMillis: trailingNumber }],
+  release: [5, { group: text(), replica: text(), placement: number }],
+  erased: [6, { replica: text() }],
+  replaced: [7, { group: text(), replica: text(), by: text() }],
+  brought: [8, { stream: streamCodec }],
+  serverLeaving: [9, { peer: text() }],
+  serverLeft: [10, { peer: text() }],
+  settled: [11, { group: text(), placement: number }],
+});
 
 export function encodeMetaEntry(entry: MetaEntry): Uint8Array {
-  const writer = new VarintWriter();
-  writer.byte(metaVersion);
-  writer.byte(kinds.indexOf(entry.kind));
-  switch (entry.kind) {
-    case "server":
-      writeServer(writer, entry.server);
-      break;
-    case "serverGone":
-    case "serverLeaving":
-    case "serverLeft":
-      writer.text(entry.peer);
-      break;
-    case "stream":
-    case "brought":
-      writeStream(writer, entry.stream);
-      break;
-    case "streamGone":
-      writer.text(entry.group);
-      break;
-    case "replicas":
-      writer.text(entry.group);
-      writeTexts(writer, entry.replicas);
-      writeTexts(writer, entry.avoided);
-      if (entry.atMillis !== undefined) {
-        writer.number(entry.atMillis);
-      }
-      break;
-    case "settled":
-      writer.text(entry.group);
-      writer.number(entry.placement);
-      break;
-    case "release":
-      writer.text(entry.group);
-      writer.text(entry.replica);
-      writer.number(entry.placement);
-      break;
-    case "erased":
-      writer.text(entry.replica);
-      break;
-    case "replaced":
-      writer.text(entry.group);
-      writer.text(entry.replica);
-      writer.text(entry.by);
-      break;
-    default:
-  }
-  return writer.bytes.slice();
+  return encode(entryCodec, entry);
 }
 
 /** Returns null for a malformed entry or one of a later version. */
-export function readMetaEntry(bytes: Uint8Array): MetaEntry | null {
-  const reader = new VarintReader(bytes);
-  if (reader.byte() !== metaVersion) {
-    return null;
-  }
-  const entry = readKind(reader, kinds[reader.byte()]);
-  return reader.isBroken || !reader.isAtEnd ? null : entry;
-}
-
-function readKind(reader: VarintReader, kind: MetaEntry["kind"] | undefined): MetaEntry | null {
-  switch (kind) {
-    case "server":
-      return { kind, server: readServer(reader) };
-    case "serverGone":
-    case "serverLeaving":
-    case "serverLeft":
-      return { kind, peer: reader.text() as PeerId };
-    case "stream":
-    case "brought":
-      return { kind, stream: readStream(reader) };
-    case "streamGone":
-      return { kind, group: reader.text() };
-    case "replicas": {
-      const [group, replicas] = [reader.text(), readTexts<ReplicaId>(reader)];
-      const avoided = readTexts<PeerId>(reader);
-      const at = reader.isAtEnd ? {} : { atMillis: reader.number() };
-      return { kind, group, replicas, avoided, ...at };
-    }
-    case "settled":
-      return { kind, group: reader.text(), placement: reader.number() };
-    case "release":
-      return {
-        kind,
-        group: reader.text(),
-        replica: reader.text() as ReplicaId,
-        placement: reader.number(),
-      };
-    case "erased":
-      return { kind, replica: reader.text() as ReplicaId };
-    case "replaced": {
-      const [group, replica, by] = [reader.text(), reader.text(), reader.text()];
-      return { kind, group, replica: replica as ReplicaId, by: by as ReplicaId };
-    }
-    default:
-      return null;
-  }
+export function readMetaEntry(encoded: Uint8Array): MetaEntry | null {
+  return decode(entryCodec, encoded);
 }
 
 export function isSameServer(one: MetaServer, other: MetaServer): boolean {
-  const bytes = (server: MetaServer): Uint8Array => encodeMetaEntry({ kind: "server", server });
-  return equalBytes(bytes(one), bytes(other));
-}
-
-export function writeServer(writer: VarintWriter, server: MetaServer): void {
-  writer.text(server.peer);
-  writer.text(server.name);
-  writer.text(server.cluster);
-  writeTexts(writer, server.tags);
-  writer.number(server.fileBytes);
-  writer.number(server.memoryBytes);
-}
-
-export function readServer(reader: VarintReader): MetaServer {
-  return {
-    peer: reader.text() as PeerId,
-    name: reader.text(),
-    cluster: reader.text(),
-    tags: readTexts(reader),
-    fileBytes: reader.number(),
-    memoryBytes: reader.number(),
-  };
-}
-
-export function writeStream(writer: VarintWriter, stream: MetaStream): void {
-  const { description } = stream;
-  writer.text(stream.group);
-  writer.text(stream.account);
-  writer.text(stream.name);
-  writeTexts(writer, stream.initialMembers);
-  writer.byte(stream.isInMemory ? 1 : 0);
-  writer.number(stream.maxBytes);
-  writer.range(description, 0, description.length);
-}
-
-export function readStream(reader: VarintReader): MetaStream {
-  return {
-    group: reader.text(),
-    account: reader.text(),
-    name: reader.text(),
-    initialMembers: readTexts(reader),
-    isInMemory: reader.byte() === 1,
-    maxBytes: reader.number(),
-    description: reader.range().slice(),
-  };
-}
-
-export function writeTexts(writer: VarintWriter, texts: readonly string[]): void {
-  writer.number(texts.length);
-  for (const text of texts) {
-    writer.text(text);
-  }
-}
-
-export function readTexts<T extends string>(reader: VarintReader): readonly T[] {
-  const texts: T[] = [];
-  for (let left = reader.number(); left > 0 && !reader.isBroken; left--) {
-    texts.push(reader.text() as T);
-  }
-  return texts;
+  return equalBytes(encode(serverCodec, one), encode(serverCodec, other));
 }

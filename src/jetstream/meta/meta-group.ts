@@ -12,6 +12,7 @@ import { ReplacedFile } from "../../storage/file/replaced-file.ts";
 import type { LogDeps } from "../../storage/log/log-deps.ts";
 import {
   type BootstrapAction,
+  type BootstrapMessage,
   type FoundGroup,
   MetaBootstrap,
   notBootstrapped,
@@ -32,6 +33,7 @@ import {
 import {
   encodeBootstrap,
   encodeMetaMessage,
+  type MemberMessage,
   type MetaMessage,
   readMetaMessage,
 } from "./meta-message.ts";
@@ -386,7 +388,7 @@ export class MetaGroup {
         this.#save(action);
         break;
       case "send":
-        this.#send(action.to, { kind: "founding", message: action.message });
+        this.#send(action.to, action.message);
         break;
       case "begin":
         this.#leave();
@@ -465,33 +467,30 @@ export class MetaGroup {
   }
 
   #onMessage(from: PeerId, message: MetaMessage | null): void {
-    if (message === null) {
-      return;
-    }
-    if (message.kind === "founding") {
-      if (message.message.kind === "tell" && message.message.group !== "") {
-        this.#onGroupDiscovered(message.message.group, from, message.message.isAlone);
+    if (message?.kind === "join" || message?.kind === "report") {
+      if (this.#group?.name === message.group) {
+        this.#onMemberMessage(this.#group, from, message);
       }
-      this.#bootstrap.receive(from, message.message);
-      if (message.message.kind === "tell" && this.#bootstrap.group === "") {
-        this.#bootstrap.look(this.#deps.others());
-      }
-      this.#work();
-      if (message.message.kind === "found") {
-        this.#lead(message.message.group);
-      }
-      return;
-    }
-    if (this.#group?.name === message.group) {
-      this.#onMemberMessage(this.#group, from, message);
+    } else if (message !== null) {
+      this.#onBootstrapMessage(from, message);
     }
   }
 
-  #onMemberMessage(
-    group: ReplicaGroup,
-    from: PeerId,
-    message: Exclude<MetaMessage, { kind: "founding" }>,
-  ): void {
+  #onBootstrapMessage(from: PeerId, message: BootstrapMessage): void {
+    if (message.kind === "tell" && message.group !== "") {
+      this.#onGroupDiscovered(message.group, message.isAlone);
+    }
+    this.#bootstrap.receive(from, message);
+    if (message.kind === "tell" && this.#bootstrap.group === "") {
+      this.#bootstrap.look(this.#deps.others());
+    }
+    this.#work();
+    if (message.kind === "found") {
+      this.#lead(message.group);
+    }
+  }
+
+  #onMemberMessage(group: ReplicaGroup, from: PeerId, message: MemberMessage): void {
     if (message.kind === "join" && peerOf(message.replica) === from) {
       this.#announcements.noteReplica(from, message.replica);
     } else if (
@@ -529,7 +528,7 @@ export class MetaGroup {
   }
 
   /** A server that has promised nothing joins an existing group at once, without waiting for the other servers. */
-  #onGroupDiscovered(group: string, through: PeerId, isAlone: boolean): void {
+  #onGroupDiscovered(group: string, isAlone: boolean): void {
     const own = this.#bootstrap.group;
     const { promised, begun } = this.#saved;
     const isIdle = this.#actions.length === 0 && !this.#isSaving;
@@ -538,7 +537,7 @@ export class MetaGroup {
         this.#reportConflict([own, group]);
       }
     } else if (own === "" && promised === null && begun === null && isIdle) {
-      this.#do({ kind: "join", group, through });
+      this.#do({ kind: "join", group });
     }
   }
 
@@ -555,7 +554,7 @@ export class MetaGroup {
   }
 
   #ask(peer: PeerId): void {
-    this.#send(peer, { kind: "founding", message: { kind: "ask" } });
+    this.#send(peer, { kind: "ask" });
   }
 
   // --- members

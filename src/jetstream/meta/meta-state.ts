@@ -3,21 +3,9 @@
 
 import { unreachable } from "../../base/assert.ts";
 import type { IntegerSource } from "../../base/ids.ts";
-import { VarintReader } from "../../base/varint-reader.ts";
-import { VarintWriter } from "../../base/varint-writer.ts";
 import { newReplicaId, type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
-import {
-  type MetaEntry,
-  type MetaServer,
-  type MetaStream,
-  metaVersion,
-  readServer,
-  readStream,
-  readTexts,
-  writeServer,
-  writeStream,
-  writeTexts,
-} from "./meta-entry.ts";
+import { bytes, type Codec, decode, encode, list, number, record, text } from "./codec.ts";
+import { type MetaEntry, type MetaServer, type MetaStream, serverCodec, streamCodec } from "./meta-entry.ts";
 
 export interface PlacedStream {
   readonly stream: MetaStream;
@@ -121,11 +109,6 @@ export class MetaState {
     return this.streams.get(this.#named.get(`${account} ${name}`) ?? "");
   }
 
-  /** The replicas that this server should have. A replica's absence from the list is not an instruction to erase it. */
-  wantedAt(peer: PeerId): readonly ReplicaAssignment[] {
-    return [...this.streams.values()].flatMap((placed) => assignmentsIn(placed, peer));
-  }
-
   /** The replicas on this server whose data must be erased. */
   erasingAt(peer: PeerId): readonly ReplicaId[] {
     return [...this.erasing.keys()].filter((replica) => peerOf(replica) === peer);
@@ -144,62 +127,39 @@ export class MetaState {
   }
 
   encode(): Uint8Array {
-    const writer = new VarintWriter();
-    writer.byte(metaVersion);
-    writer.number(this.servers.size);
-    for (const server of this.servers.values()) {
-      writeServer(writer, server);
-    }
-    writer.number(this.streams.size);
-    for (const placed of this.streams.values()) {
-      writeStream(writer, placed.stream);
-      writeTexts(writer, placed.replicas);
-      writeTexts(writer, placed.leaving);
-      writer.number(placed.placement);
-      writeTexts(writer, placed.avoided);
-      writeOrigin(writer, placed.origin);
-    }
-    writer.number(this.erasing.size);
-    for (const [replica, group] of this.erasing) {
-      writer.text(replica);
-      writer.text(group);
-    }
-    writeTexts(writer, [...this.leaving]);
-    writeTexts(writer, [...this.left]);
-    return writer.bytes.slice();
+    return encode(snapshotCodec, {
+      servers: [...this.servers.values()],
+      streams: [...this.streams.values()],
+      erasing: [...this.erasing].map(([replica, group]) => ({ replica, group })),
+      leaving: [...this.leaving],
+      left: [...this.left],
+    });
   }
 
   /** Returns null if the bytes are unreadable, which the caller must never treat as an empty state. */
-  static decode(bytes: Uint8Array): MetaState | null {
-    const reader = new VarintReader(bytes);
+  static decode(encoded: Uint8Array): MetaState | null {
+    const snapshot = decode(snapshotCodec, encoded);
+    if (snapshot === null) {
+      return null;
+    }
     const state = new MetaState();
-    const isKnown = reader.byte() === metaVersion;
-    for (let left = isKnown ? reader.number() : 0; left > 0 && !reader.isBroken; left--) {
-      const server = readServer(reader);
+    for (const server of snapshot.servers) {
       state.servers.set(server.peer, server);
     }
-    for (let left = isKnown ? reader.number() : 0; left > 0 && !reader.isBroken; left--) {
-      const stream = readStream(reader);
-      const [replicas, leaving] = [readTexts<ReplicaId>(reader), readTexts<ReplicaId>(reader)];
-      const placement = reader.number();
-      const avoided = readTexts<PeerId>(reader);
-      const origin = readOrigin(reader);
-      const placed = { stream, replicas, leaving, placement, avoided, origin };
-      state.streams.set(stream.group, placed);
-      state.#named.set(nameOf(stream), stream.group);
+    for (const placed of snapshot.streams) {
+      state.streams.set(placed.stream.group, placed);
+      state.#named.set(nameOf(placed.stream), placed.stream.group);
     }
-    for (let left = isKnown ? reader.number() : 0; left > 0 && !reader.isBroken; left--) {
-      state.erasing.set(reader.text() as ReplicaId, reader.text());
+    for (const { replica, group } of snapshot.erasing) {
+      state.erasing.set(replica, group);
     }
-    for (const [peers, set] of [
-      [readTexts<PeerId>(reader), state.leaving],
-      [readTexts<PeerId>(reader), state.left],
-    ] as const) {
-      for (const peer of peers) {
-        set.add(peer);
-      }
+    for (const peer of snapshot.leaving) {
+      state.leaving.add(peer);
     }
-    return isKnown && !reader.isBroken && reader.isAtEnd ? state : null;
+    for (const peer of snapshot.left) {
+      state.left.add(peer);
+    }
+    return state;
   }
 
   /** The server will never return, so its pending erasures are dropped. */
@@ -320,26 +280,41 @@ function isSameSet(some: readonly ReplicaId[], others: readonly ReplicaId[]): bo
 /** How a snapshot encodes the origin of a change in progress. */
 const originForms = { none: 0, undated: 1, dated: 2 } as const;
 
-function writeOrigin(writer: VarintWriter, origin: StreamOrigin | null): void {
-  writer.byte(origin === null ? originForms.none : originForms.dated);
-  if (origin !== null) {
-    writeTexts(writer, origin.replicas);
-    writer.range(origin.description, 0, origin.description.length);
-    writer.number(origin.changedMillis);
-  }
-}
+const undatedOrigin = record<Omit<StreamOrigin, "changedMillis">>({ replicas: list(text()), description: bytes });
 
-function readOrigin(reader: VarintReader): StreamOrigin | null {
-  const form = reader.byte();
-  if (form === originForms.none) {
-    return null;
-  }
-  const [replicas, description] = [readTexts<ReplicaId>(reader), reader.range().slice()];
-  const changedMillis = form === originForms.dated ? reader.number() : 0;
-  return { replicas, description, changedMillis };
-}
+const originCodec: Codec<StreamOrigin | null> = {
+  write: (writer, origin) => {
+    writer.byte(origin === null ? originForms.none : originForms.dated);
+    if (origin !== null) {
+      undatedOrigin.write(writer, origin);
+      writer.number(origin.changedMillis);
+    }
+  },
+  read: (reader) => {
+    const form = reader.byte();
+    const origin = form === originForms.none ? null : undatedOrigin.read(reader);
+    return origin && { ...origin, changedMillis: form === originForms.dated ? reader.number() : 0 };
+  },
+};
 
-/** The replicas of one stream, assigned or leaving, that this server should have. */
+const placedCodec = record<PlacedStream>({
+  stream: streamCodec,
+  replicas: list(text()),
+  leaving: list(text()),
+  placement: number,
+  avoided: list(text()),
+  origin: originCodec,
+});
+
+const snapshotCodec = record({
+  servers: list(serverCodec),
+  streams: list(placedCodec),
+  erasing: list(record({ replica: text<ReplicaId>(), group: text() })),
+  leaving: list(text<PeerId>()),
+  left: list(text<PeerId>()),
+});
+
+/** The replicas of one stream, assigned or leaving, that this server should have. Absence from the list is not an instruction to erase. */
 export function assignmentsIn(
   { stream, replicas, leaving }: PlacedStream,
   peer: PeerId,

@@ -3,6 +3,7 @@
 
 import { utf8Bytes } from "../../../src/base/bytes.ts";
 import type { MetaEntry } from "../../../src/jetstream/meta/meta-entry.ts";
+import { assignmentsIn, type MetaState } from "../../../src/jetstream/meta/meta-state.ts";
 import { type Candidate, choosePeers } from "../../../src/jetstream/meta/placement.ts";
 import { type PeerId, peerOf, type ReplicaId } from "../../../src/replication/replica-id.ts";
 import type { SimulatedRandom } from "../host/simulated-random.ts";
@@ -126,7 +127,7 @@ export class MetaRun {
     const state = this.#leader?.service?.meta.state;
     const candidates = [...(state?.servers.values() ?? [])].map(
       ({ peer, cluster, tags, fileBytes }): Candidate => {
-        const streams = state?.wantedAt(peer).length ?? 0;
+        const streams = state ? wantedAt(state, peer).length : 0;
         const load = { streams, replicated: streams, availableBytes: fileBytes };
         return { peer, cluster, tags, isOnline: true, ...load };
       },
@@ -182,8 +183,7 @@ export class MetaRun {
     }
     for (const server of this.#servers) {
       const { peer } = server;
-      const wanted = state
-        .wantedAt(peer as PeerId)
+      const wanted = wantedAt(state, peer ?? "")
         .map(({ group, replica }) => `${group} ${replica}`);
       const there = [...server.replicas].sort();
       if (wanted.sort().join() !== there.join()) {
@@ -204,4 +204,9 @@ export class MetaRun {
     this.history.push(`${Math.round(this.#simulation.time.monotonicMillis())} ${what}`);
     this.history.splice(0, this.history.length - maxHistory);
   }
+}
+
+/** The replicas that a server should have. */
+function wantedAt({ streams }: MetaState, peer: string) {
+  return [...streams.values()].flatMap((placed) => assignmentsIn(placed, peer as PeerId));
 }

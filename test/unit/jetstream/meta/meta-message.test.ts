@@ -24,7 +24,7 @@ const bootstrapMessages: readonly BootstrapMessage[] = [
   { kind: "voided", id: "M-1" },
 ];
 const messages: readonly MetaMessage[] = [
-  ...bootstrapMessages.map((message) => ({ kind: "founding", message }) as const),
+  ...bootstrapMessages,
   { kind: "join", group: "M-1", replica },
   { kind: "report", group: "M-1", entry: { kind: "erased", replica } },
 ];
@@ -42,7 +42,7 @@ test("messages come as they were sent, and a part of one is none", () => {
 test("a name that could leave its folder or its subject is none", () => {
   for (const id of ["../M-1", "M.1", "M 1", ""]) {
     const message = { kind: "found", group: { ...group, id } } as const;
-    expect(readMetaMessage(encodeMetaMessage({ kind: "founding", message }))).toBeNull();
+    expect(readMetaMessage(encodeMetaMessage(message))).toBeNull();
   }
 });
 

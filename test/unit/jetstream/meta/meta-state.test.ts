@@ -4,7 +4,7 @@ import {
   type MetaEntry,
   readMetaEntry,
 } from "../../../../src/jetstream/meta/meta-entry.ts";
-import { MetaState } from "../../../../src/jetstream/meta/meta-state.ts";
+import { assignmentsIn, MetaState } from "../../../../src/jetstream/meta/meta-state.ts";
 import type { PeerId, ReplicaId } from "../../../../src/replication/replica-id.ts";
 
 const id = (text: string): ReplicaId => text as ReplicaId;
@@ -51,17 +51,17 @@ function stateOf(...entries: readonly MetaEntry[]): MetaState {
 
 test("a replica that is not wanted any more stays until its group goes on without it", () => {
   const before = stateOf(server("a"), server("b"), server("c"), stream, moved);
-  expect(before.wantedAt("a" as PeerId).map(({ replica }) => replica)).toEqual([id("a-1")]);
+  expect(wantedAt(before, "a").map(({ replica }) => replica)).toEqual([id("a-1")]);
   expect(before.erasingAt("a" as PeerId)).toEqual([]);
   before.apply(released);
-  expect(before.wantedAt("a" as PeerId)).toEqual([]);
+  expect(wantedAt(before, "a")).toEqual([]);
   expect(before.erasingAt("a" as PeerId)).toEqual([id("a-1")]);
 });
 
 test("who comes later is told no founders", () => {
   const state = stateOf(server("b"), server("c"), stream, moved);
-  expect(state.wantedAt("b" as PeerId)[0]?.initialMembers).toHaveLength(2);
-  expect(state.wantedAt("c" as PeerId)[0]?.initialMembers).toHaveLength(0);
+  expect(wantedAt(state, "b")[0]?.initialMembers).toHaveLength(2);
+  expect(wantedAt(state, "c")[0]?.initialMembers).toHaveLength(0);
 });
 
 test("a late word about an earlier placement releases nobody", () => {
@@ -107,7 +107,7 @@ test("who may have lost its vote makes room for another one on its server", () =
     replicas: [id("a-1"), id("b-2")],
     leaving: [id("b-1")],
   });
-  expect(state.wantedAt("b" as PeerId)).toEqual([
+  expect(wantedAt(state, "b")).toEqual([
     { group: "S-1", replica: id("b-2"), initialMembers: [] },
     { group: "S-1", replica: id("b-1"), initialMembers: stream.stream.initialMembers },
   ]);
@@ -130,3 +130,8 @@ test("a change under way has the time of its decision, also after a restart", ()
   const restarted = MetaState.decode(state.encode());
   expect(restarted?.streams.get("S-1")?.origin).toMatchObject({ changedMillis: 77 });
 });
+
+/** The replicas that a server should have. */
+function wantedAt({ streams }: MetaState, peer: string) {
+  return [...streams.values()].flatMap((placed) => assignmentsIn(placed, peer as PeerId));
+}
