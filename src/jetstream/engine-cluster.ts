@@ -139,7 +139,6 @@ export class EngineCluster {
     this.#advisories = this.#timed.use(this.#makeAdvisories());
     const routing = new RequestRouting({
       ...shared,
-      isUnreplicatedHere: isLocalUnreplicated,
       isInTransition: (account, stream) => this.#replicas.isInTransition(account, stream),
     });
     this.dispatch = this.#makeDispatch(routing);

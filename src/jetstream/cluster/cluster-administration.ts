@@ -191,10 +191,10 @@ export class ClusterAdministration implements ClusterAdmin, Disposable {
   cancelMove(account: string, stream: string): ApiError | null {
     const { meta, placement, random } = this.#deps;
     const known = this.#find(account, stream);
-    const { origin = null } = known?.placed ?? {};
     if (known === null) {
       return apiErrors.streamNotFound;
     }
+    const { origin } = known.placed;
     const before = origin && decodeStreamDescription(origin.description);
     if (origin === null || !before?.ok || meta.state === null) {
       return apiErrors.streamReconfigureNotInProgress;

@@ -7,6 +7,7 @@ import type { ReplicaGroup } from "../../replication/replica-group.ts";
 import { peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import type { Replicator } from "../../replication/replicator.ts";
 import type { AccountStream } from "../account/account-stream.ts";
+import type { LocalReplica } from "../account/local-replica.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { MetaGroup } from "../meta/meta-group.ts";
 import type { RescuedQuorum } from "../meta/rescue.ts";
@@ -33,12 +34,7 @@ export interface ClusterAdvisoriesDeps {
   readonly system: Advisories;
   readonly ofAccount: (name: string) => Advisories | null;
   /** This server's replicas that have a Raft group. */
-  readonly replicas: () => Iterable<AnnouncedReplica>;
-}
-
-export interface AnnouncedReplica {
-  readonly local: AccountStream;
-  readonly replicated: { readonly group: ReplicaGroup | null; readonly isLeading: boolean };
+  readonly replicas: () => Iterable<LocalReplica>;
 }
 
 export class ClusterAdvisories implements Disposable {
@@ -60,7 +56,7 @@ export class ClusterAdvisories implements Disposable {
   }
 
   /** Announces a new meta leader, and any of these replicas that has just become its group's leader. */
-  look(replicas: Iterable<AnnouncedReplica>): void {
+  look(replicas: Iterable<LocalReplica>): void {
     this.#lookAtMeta();
     for (const { local, replicated } of replicas) {
       const { group, isLeading } = replicated;

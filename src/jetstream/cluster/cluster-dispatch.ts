@@ -33,7 +33,6 @@ const watchMillis = 50;
 const graceMillis = 500;
 const maxRequests = 20_000;
 const maxRequestBytes = 64 * 1024 * 1024;
-const decoder: TextDecoder = new TextDecoder();
 
 export interface ClusterDispatchDeps {
   readonly clock: Clock;
@@ -85,7 +84,7 @@ export class ClusterDispatch implements RequestDispatch, Disposable {
   constructor(deps: ClusterDispatchDeps) {
     this.#deps = deps;
     this.#subscription = deps.systemClient.subscribe(peerPrefix + deps.self, {
-      deliver: ({ body }) => this.#receive(decoder.decode(body)),
+      deliver: (message) => this.#receive(message.bodyText()),
     });
   }
 

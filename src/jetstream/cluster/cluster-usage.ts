@@ -18,7 +18,6 @@ const subject = "$MIDGE.USAGE";
 const publishMillis = 1500;
 /** Every this many updates include unchanged accounts too, for servers that have joined since. */
 const wholeEvery = 10;
-const decoder: TextDecoder = new TextDecoder();
 
 /** The usage of the streams with one replica count, summed over all their replicas. */
 export interface TierUsage {
@@ -53,7 +52,7 @@ export class ClusterUsage implements Disposable {
 
   constructor(deps: ClusterUsageDeps) {
     this.#deps = deps;
-    const deliver = (message: PassingMessage): void => this.#onUsage(decoder.decode(message.body));
+    const deliver = (message: PassingMessage): void => this.#onUsage(message.bodyText());
     this.#resources.use(deps.systemClient.subscribe(subject, { deliver }));
     this.#resources.use(deps.timers.every(publishMillis, () => this.#publishUsage()));
   }

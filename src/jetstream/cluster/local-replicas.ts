@@ -204,11 +204,8 @@ export class LocalReplicas implements ReplicaHost {
       if (state.kind !== "replicated") {
         return [];
       }
-      const {
-        local,
-        replicated: { group, isLeading },
-        followed,
-      } = state;
+      const { local, replicated, followed } = state;
+      const { group, isLeading } = replicated;
       const stream = group === null ? undefined : assigned?.streams.get(group.name)?.stream;
       if (isLeading && group !== null && stream !== undefined) {
         const isDone =

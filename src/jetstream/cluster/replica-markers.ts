@@ -14,15 +14,10 @@ import {
   type StreamLocation,
 } from "../store/stores.ts";
 
-interface Marked {
-  readonly place: StreamLocation;
-  readonly mark: ReplicaMarker;
-}
-
 export class ReplicaMarkers {
   readonly #stores: Stores;
   /** Keyed by account and stream name. */
-  readonly #all: Map<string, Marked> = new Map();
+  readonly #all: Map<string, ReplicaMarker> = new Map();
   readonly #places: Map<string, StreamLocation> = new Map();
   /** The stored configurations of replicated streams, as found at startup. */
   readonly #described: Map<string, Uint8Array> = new Map();
@@ -47,7 +42,7 @@ export class ReplicaMarkers {
   }
 
   at(place: StreamLocation): ReplicaMarker | null {
-    return this.#all.get(keyOf(place))?.mark ?? null;
+    return this.#all.get(keyOf(place)) ?? null;
   }
 
   /** Writes a marker. It takes effect when `onDone` is called with null. */
@@ -69,15 +64,15 @@ export class ReplicaMarkers {
   /** Forgets a directory whose files have been removed. */
   gone(place: StreamLocation): void {
     const key = keyOf(place);
-    this.#places.delete(this.#all.get(key)?.mark.id ?? "");
+    this.#places.delete(this.#all.get(key)?.id ?? "");
     this.#all.delete(key);
     this.#described.delete(key);
   }
 
   #set(place: StreamLocation, marker: ReplicaMarker): void {
     const key = keyOf(place);
-    this.#places.delete(this.#all.get(key)?.mark.id ?? "");
-    this.#all.set(key, { place, mark: marker });
+    this.#places.delete(this.#all.get(key)?.id ?? "");
+    this.#all.set(key, marker);
     this.#places.set(marker.id, place);
   }
 

@@ -87,10 +87,8 @@ export async function demote(registry: ReplicaRegistry,
 /** The second half of a demotion, which also runs after a crash: each consumer gets its own state files. */
 export async function openDemoted(registry: ReplicaRegistry, replica: Replica, { description }: MetaStream): Promise<void> {
   const { id, place } = replica;
-  const {
-    accountDeps: { stores },
-    markers,
-  } = registry.deps;
+  const { accountDeps, markers } = registry.deps;
+  const { stores } = accountDeps;
   const progress = progressFile(registry, id, () => new Uint8Array(0)).read();
   const failure =
     progress === null

@@ -24,7 +24,7 @@ export interface RequestRoutingDeps {
   /** The other JetStream servers that are connected now. */
   readonly linked: () => readonly PeerId[];
   /** Whether the stream runs here without a Raft group. */
-  readonly isUnreplicatedHere: (account: string, stream: string) => boolean;
+  readonly isLocalUnreplicated: (account: string, stream: string) => boolean;
   /** Whether the stream's replica here is being opened, promoted or demoted. */
   readonly isInTransition: (account: string, stream: string) => boolean;
 }
@@ -40,14 +40,14 @@ export class RequestRouting {
 
   /** `isLate`: the request has waited for a leader as long as it can. */
   destinationOf(request: RoutedRequest, isLate: boolean): Destination {
-    const { meta, isUnreplicatedHere, linked } = this.#deps;
+    const { meta, isLocalUnreplicated, linked } = this.#deps;
     const { scope, account, stream, operation } = request;
     const isOfStream = scope === "stream" || scope === "show";
     if (operation.kind === "confirm" && (meta.group?.applied ?? 0) < operation.index) {
       return { kind: "wait" };
     }
     // A server that has not joined its cluster yet still serves the streams that it had when it was standalone.
-    if ((isOfStream || meta.group === null) && isUnreplicatedHere(account, stream)) {
+    if ((isOfStream || meta.group === null) && isLocalUnreplicated(account, stream)) {
       return { kind: "here", epoch: "" };
     }
     const placed = isOfStream ? meta.state?.find(account, stream) : undefined;

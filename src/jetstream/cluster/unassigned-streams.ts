@@ -166,10 +166,8 @@ export class UnassignedStreams {
 
   /** Stops serving the stream, and keeps its files where a standalone server can open them. */
   async #setAside(replica: Replica, local: AccountStream): Promise<void> {
-    const {
-      accountDeps: { log, stores },
-      markers,
-    } = this.#deps;
+    const { accountDeps, markers } = this.#deps;
+    const { log, stores } = accountDeps;
     const { id, account, place } = replica;
     const directory = `${this.#deps.directory}/aside/${id}`;
     replica.state = { kind: "erasing" };

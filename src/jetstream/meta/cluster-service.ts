@@ -2,13 +2,9 @@
 // The streams themselves are behind the ReplicaHost interface.
 
 import type { PeerTransport } from "../../replication/peer-transport.ts";
-import type { PeerId } from "../../replication/replica-id.ts";
 import { Replicator } from "../../replication/replicator.ts";
 import { Ticker } from "../../replication/ticker.ts";
-import type { Sealer } from "../../storage/crypto/sealing.ts";
-import type { LogDeps } from "../../storage/log/log-deps.ts";
-import type { MetaServer } from "./meta-entry.ts";
-import { MetaGroup } from "./meta-group.ts";
+import { MetaGroup, type MetaGroupDeps } from "./meta-group.ts";
 import { PlacedReplicas, type ReplicaHost } from "./placed-replicas.ts";
 
 const tickMillis = 200;
@@ -19,21 +15,9 @@ const obeyTicks = 5;
 /** At this interval all assignments are checked, not only the new and unfinished ones. */
 const allTicks = 15;
 
-export interface ClusterServiceDeps {
-  readonly storage: LogDeps;
-  readonly directory: string;
-  /** Encrypts log entries and the meta state. */
-  readonly sealer: Sealer | null;
+export interface ClusterServiceDeps extends Omit<MetaGroupDeps, "replicator" | "listener"> {
   /** Carries the Raft traffic of all groups. */
   readonly frames: PeerTransport;
-  /** Carries the meta group's other messages: bootstrap, join requests and reports. */
-  readonly messages: PeerTransport;
-  /** All other known servers of the cluster, or null while any of them is unreachable. */
-  readonly others: () => readonly PeerId[] | null;
-  /** Whether servers of the named cluster may be voters of the meta group. */
-  readonly mayDecide: (cluster: string) => boolean;
-  /** This server's record for the meta state. */
-  readonly describeServer: () => Omit<MetaServer, "peer">;
   readonly host: ReplicaHost;
   /** Called when this server gains or loses the meta leadership. */
   readonly onLeading: (isLeading: boolean) => void;
@@ -59,26 +43,9 @@ export class ClusterService {
 
   /** Throws ServerError if the server's stored Raft state cannot be read. Unreadable state is never treated as empty. */
   constructor(deps: ClusterServiceDeps) {
-    const {
-      storage,
-      directory,
-      sealer,
-      frames,
-      messages,
-      others,
-      describeServer: facts,
-      host,
-    } = deps;
-    const { segmentBytes, wantTurnEnd } = deps;
+    const { storage, directory, frames, host } = deps;
     this.#deps = deps;
-    this.replicator = new Replicator({
-      storage,
-      directory: `${directory}/journal`,
-      sealer,
-      transport: frames,
-      ...(segmentBytes === undefined ? {} : { segmentBytes }),
-      ...(wantTurnEnd === undefined ? {} : { wantTurnEnd }),
-    });
+    this.replicator = new Replicator({ ...deps, directory: `${directory}/journal`, transport: frames });
     const { replicator } = this;
     const listener = {
       changed: (): void => {
@@ -105,18 +72,7 @@ export class ClusterService {
       isAtRest: () => this.meta.isSettled,
       onTick: () => this.#tick(),
     });
-    const metaDirectory = `${directory}/meta`;
-    this.meta = new MetaGroup({
-      storage,
-      directory: metaDirectory,
-      sealer,
-      replicator,
-      messages,
-      others,
-      describeServer: facts,
-      listener,
-      mayDecide: deps.mayDecide,
-    });
+    this.meta = new MetaGroup({ ...deps, directory: `${directory}/meta`, replicator, listener });
     this.#replicas = new PlacedReplicas({
       replicator,
       meta: this.meta,

@@ -37,7 +37,7 @@ import {
   type MetaMessage,
   readMetaMessage,
 } from "./meta-message.ts";
-import { type MembershipListener, MetaReplica } from "./meta-replica.ts";
+import { type MetaListener, MetaReplica } from "./meta-replica.ts";
 import type { MetaState } from "./meta-state.ts";
 import { PendingChanges } from "./pending-changes.ts";
 import { MetaRescue, type RescuedQuorum } from "./rescue.ts";
@@ -54,7 +54,7 @@ const currentTicks = 2;
 export interface MetaGroupDeps {
   readonly storage: LogDeps;
   readonly directory: string;
-  /** Encrypts the meta state on disk. */
+  /** Encrypts the meta state and the log entries on disk. */
   readonly sealer: Sealer | null;
   readonly replicator: Replicator;
   /** Carries meta messages between servers. Raft traffic uses a separate transport. */
@@ -65,7 +65,7 @@ export interface MetaGroupDeps {
   readonly mayDecide: (cluster: string) => boolean;
   /** This server's record for the meta state. */
   readonly describeServer: () => Omit<MetaServer, "peer">;
-  readonly listener: MembershipListener;
+  readonly listener: MetaListener;
 }
 
 export class MetaGroup {

@@ -29,10 +29,6 @@ export interface MetaListener {
   halted(reason: string): void;
   /** The meta state has become durable. Erasures of replicas may have been waiting for that. */
   settled(): void;
-}
-
-/** Adds the events of MetaGroup to those of its replica. */
-export interface MembershipListener extends MetaListener {
   /** An operator has removed this server from the cluster. */
   dismissed(): void;
 }
@@ -169,11 +165,12 @@ export class MetaReplica implements ReplicatedState {
     const reader = new VarintReader(bytes);
     const index = reader.number();
     const state = MetaState.decode(reader.range());
-    if (state !== null && !reader.isBroken) {
-      this.#index = index;
-      this.state = state;
+    if (state === null || reader.isBroken) {
+      return false;
     }
-    return state !== null && !reader.isBroken;
+    this.#index = index;
+    this.state = state;
+    return true;
   }
 
   #save(onDone: (isDurable: boolean) => void): void {

@@ -37,35 +37,14 @@ export interface PlacementRequest {
   readonly excluded: readonly PeerId[];
 }
 
-/** Collects the reasons why servers were passed over, and reports them in a fixed order. */
-class Reasons {
-  readonly #reasons: Set<string> = new Set();
-  readonly #missing: Set<string> = new Set();
-  readonly #unwanted: Set<string> = new Set();
-
-  add(reason: Reason): void {
-    this.#reasons.add(reason);
-  }
-
-  missing(tag: string): void {
-    this.#missing.add(tag);
-  }
-
-  unwanted(tag: string): void {
-    this.#unwanted.add(tag);
-  }
-
-  get text(): string {
-    const reported = reasons.filter((reason) => this.#reasons.has(reason));
-    return [
-      "no suitable peers for placement",
-      ...reported,
-      ...(this.#missing.size > 0 ? [`tags not matched [${quoted(this.#missing)}]`] : []),
-      ...(this.#unwanted.size > 0 ? [`tags excluded [${quoted(this.#unwanted)}]`] : []),
-    ].join(", ");
-  }
+/** Why servers were passed over. */
+interface Rejections {
+  readonly reasons: Set<(typeof reasons)[number]>;
+  readonly missingTags: Set<string>;
+  readonly unwantedTags: Set<string>;
 }
 
+/** In the order in which they are reported. */
 const reasons = [
   "peer offline",
   "exclude tag set",
@@ -74,10 +53,16 @@ const reasons = [
   "miscellaneous issue",
   "jetstream not enabled in cluster",
 ] as const;
-type Reason = (typeof reasons)[number];
 
-function quoted(tags: ReadonlySet<string>): string {
-  return [...tags].map((tag) => `'${tag}'`).join(", ");
+function textOf(why: Rejections): string {
+  const listed = (what: string, tags: ReadonlySet<string>): readonly string[] =>
+    tags.size > 0 ? [`${what} [${[...tags].map((tag) => `'${tag}'`).join(", ")}]`] : [];
+  return [
+    "no suitable peers for placement",
+    ...reasons.filter((reason) => why.reasons.has(reason)),
+    ...listed("tags not matched", why.missingTags),
+    ...listed("tags excluded", why.unwantedTags),
+  ].join(", ");
 }
 
 /** Returns the staying servers followed by the newly chosen ones. A refusal is the text of the API error. */
@@ -90,7 +75,7 @@ export function choosePeers(
   if (staying.length >= replicas) {
     return accepted(staying.slice(0, replicas));
   }
-  const why = new Reasons();
+  const why: Rejections = { reasons: new Set(), missingTags: new Set(), unwantedTags: new Set() };
   for (const cluster of request.clusters) {
     const chosen = chooseIn(cluster, candidates, request, draw, why);
     if (chosen.length + staying.length >= replicas) {
@@ -98,9 +83,9 @@ export function choosePeers(
     }
   }
   if (candidates.length === 0) {
-    why.add("jetstream not enabled in cluster");
+    why.reasons.add("jetstream not enabled in cluster");
   }
-  return refused(why.text);
+  return refused(textOf(why));
 }
 
 function chooseIn(
@@ -108,7 +93,7 @@ function chooseIn(
   candidates: readonly Candidate[],
   request: PlacementRequest,
   draw: IntegerSource,
-  why: Reasons,
+  why: Rejections,
 ): readonly PeerId[] {
   const { replicas, staying } = request;
   const isListed = request.tags.some((tag) => tag.replace(/^!/, "").startsWith(request.uniqueTag));
@@ -124,7 +109,7 @@ function chooseIn(
     .filter((candidate) => {
       const isUnique = unique.take(candidate);
       if (!isUnique) {
-        why.add("server tag not unique");
+        why.reasons.add("server tag not unique");
       }
       return isUnique;
     })
@@ -137,32 +122,32 @@ export function hasTag(tags: readonly string[], wanted: string): boolean {
   return tags.includes(wanted.trim().toLowerCase());
 }
 
-function mayHave(candidate: Candidate, request: PlacementRequest, why: Reasons): boolean {
+function mayHave(candidate: Candidate, request: PlacementRequest, why: Rejections): boolean {
   const { tags, isOnline, availableBytes, replicated } = candidate;
   if (!isOnline) {
-    why.add("peer offline");
+    why.reasons.add("peer offline");
     return false;
   }
   if (tags.includes(excludingTag)) {
-    why.add("exclude tag set");
+    why.reasons.add("exclude tag set");
     return false;
   }
   for (const tag of request.tags) {
     if (tag.startsWith("!") && hasTag(tags, tag.slice(1))) {
-      why.unwanted(tag.slice(1));
+      why.unwantedTags.add(tag.slice(1));
       return false;
     }
     if (!tag.startsWith("!") && !hasTag(tags, tag)) {
-      why.missing(tag);
+      why.missingTags.add(tag);
       return false;
     }
   }
   if (request.maxBytes > availableBytes) {
-    why.add("insufficient storage");
+    why.reasons.add("insufficient storage");
     return false;
   }
   if (request.maxReplicatedStreams > 0 && replicated >= request.maxReplicatedStreams) {
-    why.add("miscellaneous issue");
+    why.reasons.add("miscellaneous issue");
     return false;
   }
   return true;

@@ -11,7 +11,7 @@ import { isJsonObject } from "../../base/decode.ts";
 export type Runs = readonly number[];
 
 /** Limits every list in a message. */
-export const maxListLength = 16_384;
+const maxListLength = 16_384;
 
 /** Asks for messages that the sender has lost. */
 export interface Fetch {

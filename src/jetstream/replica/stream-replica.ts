@@ -31,7 +31,8 @@ export class StreamReplica {
       return false;
     }
     if (entry.kind === "consumer") {
-      return this.#applyToConsumer(index, entry);
+      const known = this.consumers.get(entry.name);
+      return (known !== undefined && index <= known.index) || this.#change(index, entry);
     }
     this.stream.replay(entry);
     return true;
@@ -85,11 +86,6 @@ export class StreamReplica {
       consumer.index = index;
     }
     return isTaken;
-  }
-
-  #applyToConsumer(index: number, entry: ConsumerEntry): boolean {
-    const known = this.consumers.get(entry.name);
-    return known !== undefined && index <= known.index ? true : this.#change(index, entry);
   }
 
   #change(index: number, { name, change, bytes }: ConsumerEntry): boolean {

@@ -44,10 +44,7 @@ export class StreamSnapshot implements SnapshotSource {
     const { lastSequence } = state;
     // The store's first sequence is that of its first readable message. Lost messages before it were not removed.
     const firstLost = integrity?.lost.nextPresent(0) ?? -1;
-    const firstSequence = Math.min(
-      state.firstSequence,
-      firstLost < 0 ? state.firstSequence : firstLost,
-    );
+    const firstSequence = Math.min(state.firstSequence, firstLost < 0 ? Infinity : firstLost);
     this.#next = firstSequence;
     this.#last = lastSequence;
     const write = (entry: Parameters<EntryWriter["write"]>[0]): Uint8Array =>
@@ -167,7 +164,7 @@ export const recordKind = {
   lost: 3,
 } as const;
 
-export function gapOf(from: number, below: number): Uint8Array {
+function gapOf(from: number, below: number): Uint8Array {
   return recordOf(recordKind.gap, [from, below]);
 }
 

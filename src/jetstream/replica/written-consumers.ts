@@ -7,6 +7,8 @@ import type { Stores, StreamLocation } from "../store/stores.ts";
 import { consumerChange } from "./entry-layout.ts";
 import { readEntry } from "./entry-reader.ts";
 
+type Decoded = ReturnType<typeof readEntry>;
+
 /** Replaces the stream's stored consumers with those in `entries`. Returns null once all are durable, otherwise the failure. */
 export async function writeConsumers(
   stores: Stores,
@@ -20,16 +22,13 @@ export async function writeConsumers(
   );
   const failure = firstOf(await Promise.all(work));
   // Direct consumers feed mirrors and sources, which recreate them.
-  const direct = new Set(entries.flatMap(directName));
-  const kept = entries.filter((bytes) => {
-    const entry = readEntry(bytes);
-    return entry?.kind !== "consumer" || !direct.has(entry.name);
-  });
-  return failure ?? firstOf(await Promise.all(kept.map((bytes) => write(stores, place, bytes))));
+  const decoded = entries.map(readEntry);
+  const direct = new Set(decoded.flatMap(directName));
+  const kept = decoded.filter((entry) => entry?.kind !== "consumer" || !direct.has(entry.name));
+  return failure ?? firstOf(await Promise.all(kept.map((entry) => write(stores, place, entry))));
 }
 
-function directName(bytes: Uint8Array): readonly string[] {
-  const entry = readEntry(bytes);
+function directName(entry: Decoded): readonly string[] {
   if (entry?.kind !== "consumer" || entry.change !== consumerChange.configured) {
     return [];
   }
@@ -41,9 +40,8 @@ function directName(bytes: Uint8Array): readonly string[] {
 async function write(
   stores: Stores,
   place: StreamLocation,
-  entry: Uint8Array,
+  read: Decoded,
 ): Promise<string | null> {
-  const read = readEntry(entry);
   if (read?.kind === "origins") {
     return replace(stores.openOrigins(place, "file"), utf8Bytes(JSON.stringify(read.state)));
   }
