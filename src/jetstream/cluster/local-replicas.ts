@@ -76,7 +76,9 @@ export class LocalReplicas implements ReplicaHost {
   isFree(account: string, stream: string): boolean {
     const place = { account, stream };
     const isListed = (this.#deps.account(account)?.stream(stream) ?? null) !== null;
-    return !isListed && this.#registry.named(place) === null && this.#deps.markers.at(place) === null;
+    return (
+      !isListed && this.#registry.named(place) === null && this.#deps.markers.at(place) === null
+    );
   }
 
   // --- assignments with one replica
@@ -100,7 +102,11 @@ export class LocalReplicas implements ReplicaHost {
     }
     if (account?.isEnabled && this.#registry.named(place) === null) {
       if (hadGroup) {
-        void openDemoted(this.#registry, this.#registry.add(id, account, stream.name, { kind: "opening" }), stream);
+        void openDemoted(
+          this.#registry,
+          this.#registry.add(id, account, stream.name, { kind: "opening" }),
+          stream,
+        );
       } else if (service().meta.isCurrent && this.isFree(stream.account, stream.name)) {
         createStandalone(this.#registry, id, account, stream);
       }

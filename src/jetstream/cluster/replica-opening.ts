@@ -15,7 +15,12 @@ import type { Replica, Replicated } from "./replica-state.ts";
 /** Holds the progress file of each replica that has a Raft group. */
 export const replicasDirectory = "replicas";
 
-export function createStandalone(registry: ReplicaRegistry, id: ReplicaId, account: AccountAssets, stream: MetaStream): void {
+export function createStandalone(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  account: AccountAssets,
+  stream: MetaStream,
+): void {
   const { markers } = registry.deps;
   const wanted = descriptionOf(stream);
   if (wanted === null) {
@@ -50,7 +55,12 @@ export function reopenStandalone(registry: ReplicaRegistry, replica: Replica): v
   registry.settle(replica, local && { kind: "standalone", local, description: null });
 }
 
-export function openReplicated(registry: ReplicaRegistry, id: ReplicaId, account: AccountAssets, stream: MetaStream): Replicated | null {
+export function openReplicated(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  account: AccountAssets,
+  stream: MetaStream,
+): Replicated | null {
   const { storage, accountDeps, markers } = registry.deps;
   const description = descriptionOf(stream);
   if (description === null) {
@@ -86,7 +96,11 @@ export function openReplicated(registry: ReplicaRegistry, id: ReplicaId, account
 }
 
 /** Records a replica's log position and its consumers. */
-export function progressFile(registry: ReplicaRegistry, id: ReplicaId, content: () => Uint8Array): ReplacedFile {
+export function progressFile(
+  registry: ReplicaRegistry,
+  id: ReplicaId,
+  content: () => Uint8Array,
+): ReplacedFile {
   const { storage, directory, sealer } = registry.deps;
   return new ReplacedFile(storage, `${directory}/${replicasDirectory}`, id, content, sealer);
 }

@@ -11,7 +11,13 @@ import type { StreamLocation } from "../store/stores.ts";
 import type { Stream } from "../stream/stream.ts";
 import { HeldPublishes } from "./held-publishes.ts";
 import { keyOf, type ReplicaMarkers } from "./replica-markers.ts";
-import { isClosed, type Recovered, type Replica, type ReplicaState, type Standalone } from "./replica-state.ts";
+import {
+  isClosed,
+  type Recovered,
+  type Replica,
+  type ReplicaState,
+  type Standalone,
+} from "./replica-state.ts";
 
 export interface LocalReplicasDeps {
   readonly storage: LogDeps;

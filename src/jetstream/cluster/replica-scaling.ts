@@ -17,7 +17,12 @@ import type { Replica, Replicated } from "./replica-state.ts";
 const firstIndex = 1;
 
 /** The stream's present state becomes the first entry of its group. */
-export async function promote(registry: ReplicaRegistry, replica: Replica, local: AccountStream, stream: MetaStream): Promise<void> {
+export async function promote(
+  registry: ReplicaRegistry,
+  replica: Replica,
+  local: AccountStream,
+  stream: MetaStream,
+): Promise<void> {
   const { id, account, place } = replica;
   replica.state = { kind: "promoting" };
   registry.stopAndHold(id, local.stream);
@@ -39,7 +44,9 @@ export async function promote(registry: ReplicaRegistry, replica: Replica, local
   const entries = [...origins, ...entriesOf(local.local.logged)];
   const { lastSequence } = local.access.store.state;
   const progress = progressOf({ index: firstIndex, stored: firstIndex, lastSequence, entries });
-  let failure = await completion((done) => progressFile(registry, id, () => progress).replace(done));
+  let failure = await completion((done) =>
+    progressFile(registry, id, () => progress).replace(done),
+  );
   await account.host.close(local, "leadership");
   // From here on the files are only valid together with the log.
   failure ??= await completion((done) =>
@@ -54,7 +61,11 @@ export async function promote(registry: ReplicaRegistry, replica: Replica, local
 }
 
 /** Replicas of memory streams are kept in files. */
-function copy(registry: ReplicaRegistry, { stream, local }: AccountStream, { replicated }: Replicated): Promise<boolean> {
+function copy(
+  registry: ReplicaRegistry,
+  { stream, local }: AccountStream,
+  { replicated }: Replicated,
+): Promise<boolean> {
   const target = replicated.receiveSnapshot(firstIndex);
   const snapshot = stream && new StreamSnapshot(stream, entriesOf(local.logged));
   return new Promise((resolve) => {
@@ -66,7 +77,8 @@ function copy(registry: ReplicaRegistry, { stream, local }: AccountStream, { rep
   });
 }
 
-export async function demote(registry: ReplicaRegistry, 
+export async function demote(
+  registry: ReplicaRegistry,
   replica: Replica,
   { local, replicated }: Replicated,
   onReady: () => void,
@@ -85,7 +97,11 @@ export async function demote(registry: ReplicaRegistry,
 }
 
 /** The second half of a demotion, which also runs after a crash: each consumer gets its own state files. */
-export async function openDemoted(registry: ReplicaRegistry, replica: Replica, { description }: MetaStream): Promise<void> {
+export async function openDemoted(
+  registry: ReplicaRegistry,
+  replica: Replica,
+  { description }: MetaStream,
+): Promise<void> {
   const { id, place } = replica;
   const { accountDeps, markers } = registry.deps;
   const { stores } = accountDeps;

@@ -6,7 +6,10 @@ import type { AccountAssets } from "../account/account-assets.ts";
 import type { AssetFailure } from "../account/account-deps.ts";
 import type { AccountStream } from "../account/account-stream.ts";
 import type { PlacedStream } from "../meta/meta-state.ts";
-import { decodeStreamDescription, encodeStreamDescription } from "../stream/config/stream-config-json.ts";
+import {
+  decodeStreamDescription,
+  encodeStreamDescription,
+} from "../stream/config/stream-config-json.ts";
 import { descriptionOf } from "./cluster-streams.ts";
 import type { LocalReplicasDeps, ReplicaRegistry } from "./replica-registry.ts";
 import { isIdle, type Recovered, type Replica, type Standalone } from "./replica-state.ts";
@@ -69,7 +72,11 @@ export class UnassignedStreams {
     this.#hasUnassigned = false;
     for (const replica of [...this.#registry.all.values()]) {
       const { id, place } = replica;
-      if (this.#registry.get(id) === null || !isIdle(replica.state) || meta.state?.erasing.has(id)) {
+      if (
+        this.#registry.get(id) === null ||
+        !isIdle(replica.state) ||
+        meta.state?.erasing.has(id)
+      ) {
         continue;
       }
       const placed = meta.state?.find(place.account, place.stream);

@@ -45,7 +45,11 @@ export class ClusterService {
   constructor(deps: ClusterServiceDeps) {
     const { storage, directory, frames, host } = deps;
     this.#deps = deps;
-    this.replicator = new Replicator({ ...deps, directory: `${directory}/journal`, transport: frames });
+    this.replicator = new Replicator({
+      ...deps,
+      directory: `${directory}/journal`,
+      transport: frames,
+    });
     const { replicator } = this;
     const listener = {
       changed: (): void => {

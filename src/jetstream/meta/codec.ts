@@ -106,7 +106,7 @@ export function record<T>(fields: FieldCodecs<T>): Codec<T> {
 
 export function variants<T extends { readonly kind: string }>(table: VariantCodecs<T>): Codec<T> {
   const rows = Object.entries(table) as [string, readonly [number, FieldCodecs<object>]][];
-  const all = rows.map(([kind, [tag, fields]]) => ({ kind, tag, codec: record(fields) }));
+  const all = rows.map(([kind, [tag, fields]]) => ({ kind, tag, codec: record<object>(fields) }));
   return {
     write: (writer, value) => {
       const variant = all.find(({ kind }) => kind === value.kind);

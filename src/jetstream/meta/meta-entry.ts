@@ -3,7 +3,18 @@
 
 import { equalBytes } from "../../base/bytes.ts";
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
-import { bytes, type Codec, decode, encode, flag, list, number, record, text, variants } from "./codec.ts";
+import {
+  bytes,
+  type Codec,
+  decode,
+  encode,
+  flag,
+  list,
+  number,
+  record,
+  text,
+  variants,
+} from "./codec.ts";
 
 export interface MetaServer {
   readonly peer: PeerId;
@@ -102,7 +113,10 @@ const entryCodec = variants<MetaEntry>({
   serverGone: [1, { peer: text() }],
   stream: [2, { stream: streamCodec }],
   streamGone: [3, { group: text() }],
-  replicas: [4, { group: text(), replicas: list(text()), avoided: list(text()), atMillis: trailingNumber }],
+  replicas: [
+    4,
+    { group: text(), replicas: list(text()), avoided: list(text()), atMillis: trailingNumber },
+  ],
   release: [5, { group: text(), replica: text(), placement: number }],
   erased: [6, { replica: text() }],
   replaced: [7, { group: text(), replica: text(), by: text() }],

@@ -3,7 +3,18 @@
 
 import type { PeerId, ReplicaId } from "../../replication/replica-id.ts";
 import type { Bootstrap, BootstrapMessage, FoundGroup, SavedBootstrap } from "./bootstrap.ts";
-import { bytes, type Codec, decode, encode, flag, list, nullable, record, text, variants } from "./codec.ts";
+import {
+  bytes,
+  type Codec,
+  decode,
+  encode,
+  flag,
+  list,
+  nullable,
+  record,
+  text,
+  variants,
+} from "./codec.ts";
 import { encodeMetaEntry, type MetaEntry, readMetaEntry } from "./meta-entry.ts";
 
 export type MemberMessage =

@@ -5,7 +5,13 @@ import { unreachable } from "../../base/assert.ts";
 import type { IntegerSource } from "../../base/ids.ts";
 import { newReplicaId, type PeerId, peerOf, type ReplicaId } from "../../replication/replica-id.ts";
 import { bytes, type Codec, decode, encode, list, number, record, text } from "./codec.ts";
-import { type MetaEntry, type MetaServer, type MetaStream, serverCodec, streamCodec } from "./meta-entry.ts";
+import {
+  type MetaEntry,
+  type MetaServer,
+  type MetaStream,
+  serverCodec,
+  streamCodec,
+} from "./meta-entry.ts";
 
 export interface PlacedStream {
   readonly stream: MetaStream;
@@ -280,7 +286,10 @@ function isSameSet(some: readonly ReplicaId[], others: readonly ReplicaId[]): bo
 /** How a snapshot encodes the origin of a change in progress. */
 const originForms = { none: 0, undated: 1, dated: 2 } as const;
 
-const undatedOrigin = record<Omit<StreamOrigin, "changedMillis">>({ replicas: list(text()), description: bytes });
+const undatedOrigin = record<Omit<StreamOrigin, "changedMillis">>({
+  replicas: list(text()),
+  description: bytes,
+});
 
 const originCodec: Codec<StreamOrigin | null> = {
   write: (writer, origin) => {

@@ -37,11 +37,7 @@ function directName(entry: Decoded): readonly string[] {
 }
 
 /** Entries hold configurations and states in their on-disk format, so the bytes are written unchanged. */
-async function write(
-  stores: Stores,
-  place: StreamLocation,
-  read: Decoded,
-): Promise<string | null> {
+async function write(stores: Stores, place: StreamLocation, read: Decoded): Promise<string | null> {
   if (read?.kind === "origins") {
     return replace(stores.openOrigins(place, "file"), utf8Bytes(JSON.stringify(read.state)));
   }

@@ -183,8 +183,7 @@ export class MetaRun {
     }
     for (const server of this.#servers) {
       const { peer } = server;
-      const wanted = wantedAt(state, peer ?? "")
-        .map(({ group, replica }) => `${group} ${replica}`);
+      const wanted = wantedAt(state, peer ?? "").map(({ group, replica }) => `${group} ${replica}`);
       const there = [...server.replicas].sort();
       if (wanted.sort().join() !== there.join()) {
         return `${server.address} should have ${wanted.join(", ")}, and has ${there.join(", ")}`;

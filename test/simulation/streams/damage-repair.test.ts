@@ -265,7 +265,9 @@ test("two replicas that disagree and are both damaged stay as they are, and repo
     cluster.start(faulty);
     await cluster.pause(45_000);
     expect([present(cluster, faulty), present(cluster, intact)]).toEqual([all, kept]);
-    expect(cluster.complaintsOf(intact).join()).toContain("2 messages are removed here but present");
+    expect(cluster.complaintsOf(intact).join()).toContain(
+      "2 messages are removed here but present",
+    );
   });
 });
 
@@ -276,7 +278,12 @@ test("five replicas repair different damage on four of them", async () => {
     await create(cluster, 5);
     await publish(cluster, all);
     await remove(cluster);
-    const kinds = ["a flipped bit", "a flipped bit", "a truncated segment", "a deleted first segment"];
+    const kinds = [
+      "a flipped bit",
+      "a flipped bit",
+      "a truncated segment",
+      "a deleted first segment",
+    ];
     for (const at of kinds.keys()) {
       await cluster.stop(at);
     }

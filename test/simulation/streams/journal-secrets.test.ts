@@ -115,19 +115,22 @@ test.each([
 test.each([
   ["scaled down", scaleDown],
   ["deleted", deleteStream],
-] as const)("an erasure is completed after a crash just after its stream was %s", async (_name, step) => {
-  const cluster = new StreamCluster(96);
-  await cluster.play(async () => {
-    await storeSecret(cluster);
-    await erase(cluster);
-    await step(cluster);
-    await cluster.pause(100);
-    expect(readable(cluster, secret)).not.toEqual([]);
-    await crashAll(cluster);
-    await cluster.pause(8000);
-    expect(readable(cluster, secret)).toEqual([]);
-  });
-});
+] as const)(
+  "an erasure is completed after a crash just after its stream was %s",
+  async (_name, step) => {
+    const cluster = new StreamCluster(96);
+    await cluster.play(async () => {
+      await storeSecret(cluster);
+      await erase(cluster);
+      await step(cluster);
+      await cluster.pause(100);
+      expect(readable(cluster, secret)).not.toEqual([]);
+      await crashAll(cluster);
+      await cluster.pause(8000);
+      expect(readable(cluster, secret)).toEqual([]);
+    });
+  },
+);
 
 async function restartEach(
   cluster: StreamCluster,

@@ -37,7 +37,10 @@ test.each([
       const outcomes = (await Promise.all(replies)).map(outcomeOf);
       expect(outcomes).toEqual(replies.map((_, index) => index + 1));
       const info = JSON.parse(await cluster.ask(0, "$JS.API.STREAM.INFO.S", "", succeeded));
-      expect([info.state.messages, info.cluster.replicas?.length ?? 0]).toEqual([publishes, to - 1]);
+      expect([info.state.messages, info.cluster.replicas?.length ?? 0]).toEqual([
+        publishes,
+        to - 1,
+      ]);
     });
   },
 );
