@@ -34,7 +34,7 @@ const sharing = `accounts {
 }`;
 
 describe("accounts", () => {
-  test("do not hear each other", async () => {
+  test("are isolated from each other", async () => {
     await using server = await ServerProcess.start({ config: sharing });
     const maker = await login(server, "maker");
     const stranger = await login(server, "stranger");
@@ -50,7 +50,7 @@ describe("accounts", () => {
     await stranger.close();
   });
 
-  test("a stream is heard where it is imported, under the importer's name", async () => {
+  test("deliver an exported stream to the importing account, under the importer's subject", async () => {
     await using server = await ServerProcess.start({ config: sharing });
     const maker = await login(server, "maker");
     const taker = await login(server, "taker");
@@ -69,7 +69,7 @@ describe("accounts", () => {
     await Promise.all([maker.close(), taker.close(), trusted.close()]);
   });
 
-  test("a service answers over the border, once or as a stream", async () => {
+  test("share a service that sends single or streamed responses", async () => {
     await using server = await ServerProcess.start({ config: sharing });
     const maker = await login(server, "maker");
     const taker = await login(server, "taker");
@@ -99,7 +99,7 @@ describe("accounts", () => {
     await Promise.all([maker.close(), taker.close()]);
   });
 
-  test("a request over the border that nobody hears fails at once", async () => {
+  test("fail a cross-account request immediately if it has no responders", async () => {
     await using server = await ServerProcess.start({ config: sharing });
     const taker = await login(server, "taker");
     const failure = await taker.request("question.time", "", { timeout: 5000 }).then(
@@ -110,7 +110,7 @@ describe("accounts", () => {
     await taker.close();
   });
 
-  test("have limits of their own", async () => {
+  test("have their own limits", async () => {
     await using server = await ServerProcess.start({
       config:
         "accounts { A { users: [ {user: a, password: pw} ], limits { max_connections: 1 } } }",
@@ -146,7 +146,7 @@ describe("accounts", () => {
     await client.close();
   });
 
-  test("the system account is told who comes and goes", async () => {
+  test("report connects and disconnects to the system account", async () => {
     await using server = await ServerProcess.start({
       config: `accounts { A { users: [ {user: a, password: pw} ] }, SYS { users: [ {user: sys, password: pw} ] } }
         system_account: SYS`,

@@ -67,7 +67,7 @@ function userToken(issuer: KeyPair, request: Request, account: string, nats = {}
   });
 }
 
-describe("a callout of the configuration", () => {
+describe("an auth callout in the configuration", () => {
   const issuer = createAccount();
   const config = (more = "", timeout = 1): string => `
     accounts {
@@ -113,7 +113,7 @@ describe("a callout of the configuration", () => {
     }
   }
 
-  test("lets in whom the service knows, as whom it says, and nobody else", async () => {
+  test("accepts only the clients that the service approves, as the user it names", async () => {
     await using server = await ServerProcess.start({ config: config() });
     expect(await attempt(server, { user: "ann", pass: "right" })).toMatch(refused);
     const service = await connect({ servers: server.url, user: "auth", pass: "a" });
@@ -164,7 +164,7 @@ describe("a callout of the configuration", () => {
     expect(server.log()).not.toContain("eyJ");
   });
 
-  test("is heard by the service alone, whoever else is in its account", async () => {
+  test("sends requests only to the service, whichever other users are in its account", async () => {
     await using server = await ServerProcess.start({ config: config() });
     await using service = await connect({ servers: server.url, user: "auth", pass: "a" });
     service.subscribe(subject, {
@@ -184,7 +184,7 @@ describe("a callout of the configuration", () => {
     expect(heard).toEqual(["later"]);
   });
 
-  test("is answered by the service alone, whoever else knows where", async () => {
+  test("accepts responses only from the service, even if another user knows the reply subject", async () => {
     await using server = await ServerProcess.start({ config: config("", 10) });
     await using service = await connect({ servers: server.url, user: "auth", pass: "a" });
     const questions = service.subscribe(subject)[Symbol.asyncIterator]();
@@ -203,7 +203,7 @@ describe("a callout of the configuration", () => {
   });
 
   test.each(['publish: "_INBOX.>"', "allow_responses: true"])(
-    "may be answered by a service that has only %s",
+    "can be answered by a service whose permissions allow only %s",
     async (permission) => {
       const limited = config().replace("password: a", `password: a, permissions { ${permission} }`);
       await using server = await ServerProcess.start({ config: limited });
@@ -216,7 +216,7 @@ describe("a callout of the configuration", () => {
     },
   );
 
-  test("reaches a service at another server of the cluster", async () => {
+  test("reaches a service on another server of the cluster", async () => {
     const cluster = (routes: string): string =>
       `${config("", 10)}\ncluster { name: c, listen: "127.0.0.1:-1", routes: [${routes}] }`;
     await using one = await ServerProcess.start({ config: cluster("") });
@@ -234,7 +234,7 @@ describe("a callout of the configuration", () => {
     }
   });
 
-  test("is sealed for the service's xkey", async () => {
+  test("is encrypted to the service's xkey", async () => {
     const curve = createCurve();
     const more = `, xkey: ${curve.getPublicKey()}`;
     await using server = await ServerProcess.start({ config: config(more, 10) });
@@ -254,7 +254,7 @@ describe("a callout of the configuration", () => {
   });
 });
 
-test("an account of an operator asks its own service, which may put users into others", async () => {
+test("in operator mode an account calls its own auth service, which can place users in other accounts", async () => {
   const operator = new TestOperator();
   const [home, target, closed] = ["HOME", "TARGET", "CLOSED"].map((name) => operator.account(name));
   if (!(home && target && closed)) {
@@ -293,7 +293,7 @@ test("an account of an operator asks its own service, which may put users into o
   await Promise.all([user.close(), service.close()]);
 });
 
-test("who brings no token of an operator is led to the service by the default sentinel", async () => {
+test("in operator mode a client without a JWT reaches the auth service through the default sentinel", async () => {
   const operator = new TestOperator();
   const [home, other] = [operator.account("HOME"), operator.account("OTHER")];
   const serviceUser = createUser();

@@ -26,7 +26,7 @@ async function attempt(server: ServerProcess, options: ConnectionOptions): Promi
 
 const refused = /authorization violation/i;
 
-describe("who is let in", () => {
+describe("authentication", () => {
   test("by token", async () => {
     await using server = await ServerProcess.start({ config: "authorization { token: s3cret }" });
     expect(await attempt(server, { token: "s3cret" })).toBe("in");
@@ -46,7 +46,7 @@ describe("who is let in", () => {
     expect(await attempt(server, { user: "nobody", pass: "pw1" })).toMatch(refused);
   });
 
-  test("by a password that is kept as a bcrypt hash", async () => {
+  test("by a password that is stored as a bcrypt hash", async () => {
     const hash = await Bun.password.hash("long secret", { algorithm: "bcrypt", cost: 4 });
     await using server = await ServerProcess.start({
       config: `authorization { users: [ { user: joe, password: "${hash.replace("$2b$", "$2a$")}" } ] }`,
@@ -70,7 +70,7 @@ describe("who is let in", () => {
     expect(await attempt(server, {})).toMatch(refused);
   });
 
-  test("without a word, as no_auth_user", async () => {
+  test("without credentials, as no_auth_user", async () => {
     await using server = await ServerProcess.start({
       config:
         "no_auth_user: guest\naccounts { A { users: [ { user: guest, password: g }, { user: joe, password: j } ] } }",
@@ -81,7 +81,7 @@ describe("who is let in", () => {
   });
 });
 
-describe("what they may do", () => {
+describe("authorization", () => {
   async function noteErrors(connection: NatsConnection): Promise<Status[]> {
     const seen: Status[] = [];
     void (async () => {
@@ -95,7 +95,7 @@ describe("what they may do", () => {
     return seen;
   }
 
-  test("publishing and subscribing beyond the permissions is told and not done", async () => {
+  test("a publish or subscribe outside the permissions is rejected with an error", async () => {
     await using server = await ServerProcess.start({
       config: `authorization { users: [
         { user: joe, password: pw, permissions: { publish: ["ok.>"], subscribe: { allow: [">"], deny: ["secret.>"] } } }
@@ -123,7 +123,7 @@ describe("what they may do", () => {
     await all.close();
   });
 
-  test("a wildcard subscription gets all but what is denied", async () => {
+  test("a wildcard subscription receives everything except denied subjects", async () => {
     await using server = await ServerProcess.start({
       config: `authorization { users: [
         { user: joe, password: pw, permissions: { subscribe: { deny: ["a.secret"] } } }
@@ -148,7 +148,7 @@ describe("what they may do", () => {
     await all.close();
   });
 
-  test("allow_responses lets a service answer where it may not publish", async () => {
+  test("allow_responses lets a service reply on a subject that it may not publish to", async () => {
     await using server = await ServerProcess.start({
       config: `authorization { users: [
         { user: service, password: pw, permissions: { subscribe: ["ask"], publish: { deny: [">"] }, allow_responses: { max: 1, expires: "1m" } } }

@@ -34,7 +34,7 @@ accounts {
 
 const purge = "STREAM.PURGE.V";
 
-describe("with streams in two accounts", () => {
+describe("with JetStream in two accounts", () => {
   const resources = new AsyncDisposableStack();
   let server: ServerProcess;
   let ofA: JetStreamManager;
@@ -77,7 +77,7 @@ describe("with streams in two accounts", () => {
   beforeEach(() => asA.request("v"));
   afterAll(() => resources.disposeAsync());
 
-  test("a leaf node has no pull answered to a request", async () => {
+  test("a leaf node cannot use an API subject as the reply subject of a pull", async () => {
     using leaf = await openLeaf("a");
     leaf.send(`LMSG $JS.API.CONSUMER.MSG.NEXT.Q.pulled $JS.API.${purge} 1\r\n1\r\n`);
     await leaf.roundTrip();
@@ -85,7 +85,7 @@ describe("with streams in two accounts", () => {
     expect(await stored()).toBe(1);
   });
 
-  test("a consumer does not deliver to a request under another name", async () => {
+  test("a consumer's delivery to an imported alias of an API subject is not executed", async () => {
     const heard = asB.subscribe(`alias.${purge}`, { max: 1 });
     const pushed = { name: "pushed", ack_policy: AckPolicy.None };
     await ofB.consumers.add("Q", { ...pushed, deliver_subject: `alias.${purge}` });
@@ -98,17 +98,23 @@ describe("with streams in two accounts", () => {
     ["a pull", "$JS.API.CONSUMER.MSG.NEXT.Q.pulled", null],
     ["a service that may only answer", "near", "service"],
     ["a service of another account", "far", "a"],
-  ])("%s is not answered to a request under another name", async (_name, subject, user) => {
-    const service = user === null ? null : await open(user);
-    service?.subscribe(subject, { max: 1, callback: (_error, message) => void message.respond() });
-    await service?.flush();
-    const heard = asB.subscribe(`alias.${purge}`, { max: 1 });
-    asB.publish(subject, "1", { reply: `alias.${purge}` });
-    await heard[Symbol.asyncIterator]().next();
-    expect(await stored()).toBe(1);
-  });
+  ])(
+    "the reply of %s to an imported alias of an API subject is not executed",
+    async (_name, subject, user) => {
+      const service = user === null ? null : await open(user);
+      service?.subscribe(subject, {
+        max: 1,
+        callback: (_error, message) => void message.respond(),
+      });
+      await service?.flush();
+      const heard = asB.subscribe(`alias.${purge}`, { max: 1 });
+      asB.publish(subject, "1", { reply: `alias.${purge}` });
+      await heard[Symbol.asyncIterator]().next();
+      expect(await stored()).toBe(1);
+    },
+  );
 
-  test("a leaf node that may only answer makes no request under another name", async () => {
+  test("a leaf node that may only respond cannot send an API request through an imported alias", async () => {
     using leaf = await openLeaf("service");
     leaf.send("LS+ below\r\n");
     await leaf.roundTrip();
@@ -119,7 +125,7 @@ describe("with streams in two accounts", () => {
     expect(await stored()).toBe(1);
   });
 
-  test("clients, leaf nodes and mirrors ask under that name for themselves", async () => {
+  test("clients, leaf nodes and mirrors can use the imported alias for their own requests", async () => {
     asB.publish(`alias.${purge}`);
     await waitUntil("the client's purge", async () => (await stored()) === 0);
     await asA.request("v");
@@ -132,14 +138,14 @@ describe("with streams in two accounts", () => {
     expect((await asked[Symbol.asyncIterator]().next()).done).toBeFalsy();
   });
 
-  test("a leaf node asks for its loop subject whatever its lists say", async () => {
+  test("a leaf node can subscribe to its loop detection subject regardless of its permissions", async () => {
     using leaf = await openLeaf("narrow");
     leaf.send("LS+ $LDS.own\r\n");
     await leaf.roundTrip();
     expect(leaf.received).not.toContain("-ERR");
   });
 
-  test("what MQTT keeps is held to a leaf node's lists, and its link stays", async () => {
+  test("$MQTT subjects are subject to a leaf node's permissions, and its link stays open", async () => {
     using leaf = await openLeaf("narrow");
     const heard = asA.subscribe("*.x");
     await asA.flush();
@@ -152,7 +158,7 @@ describe("with streams in two accounts", () => {
   });
 
   test.each(["", "Nats-Trace-Dest: traces\r\n"])(
-    "a leaf node asks as its account, with %j",
+    "a leaf node's request info names the link's account, with the extra header %j",
     async (more) => {
       using leaf = await openLeaf("a");
       const heard = asA.subscribe("who", { max: 1 });
@@ -166,7 +172,7 @@ describe("with streams in two accounts", () => {
   );
 });
 
-test("a leaf node that may answer acknowledges what it is delivered", async () => {
+test("a leaf node that may respond can acknowledge the messages delivered to it", async () => {
   const lists = 'publish: ["linked.>", "_INBOX.>"], subscribe: ["linked.>", "_INBOX.>", pushed]';
   await using pair = await startLeafnodePair({
     hubConfig: `jetstream { store_dir: data }

@@ -5,7 +5,7 @@ import { connect } from "@nats-io/transport-node";
 import { ServerMesh, seesOthers } from "../support/server-mesh.ts";
 import { waitUntil } from "../support/wait-until.ts";
 
-test("a client that was told of one server goes on at another when that ends", async () => {
+test("a client configured with one server fails over to another when that one stops", async () => {
   await using mesh = await ServerMesh.start([{}, {}, {}]);
   const [first, second, third] = [0, 1, 2].map((index) => mesh.at(index));
   await using client = await connect({ port: mesh.at(0).port, reconnectTimeWait: 50 });
@@ -27,7 +27,7 @@ test("a client that was told of one server goes on at another when that ends", a
   await waitUntil("fewer servers", () => other.info?.connect_urls?.length === 2);
 });
 
-test("a server that stops leaves its clients the addresses of the others", async () => {
+test("a stopping server gives its clients the addresses of the others", async () => {
   await using mesh = await ServerMesh.start([{}, {}, {}]);
   const client = await connect({ port: mesh.at(0).port, reconnect: false });
   expect(client.info?.connect_urls).toHaveLength(3);

@@ -44,7 +44,7 @@ const subjectsOf = (messages: readonly Msg[]): readonly string[] =>
   messages.map((message) => message.subject);
 
 describe("publish and subscribe", () => {
-  test("a message comes with its subject, payload and reply", async () => {
+  test("a message arrives with its subject, payload and reply subject", async () => {
     const messages = await collect(two, "plain");
     one.publish("plain", "hello", { reply: "back" });
     await waitUntil("the message", () => messages.length === 1);
@@ -53,7 +53,7 @@ describe("publish and subscribe", () => {
     expect(messages[0]?.reply).toBe("back");
   });
 
-  test("wildcards take what they say and no more", async () => {
+  test("wildcards match exactly the subjects they should", async () => {
     const star = await collect(two, "w.*.c");
     const tail = await collect(two, "w.>");
     for (const subject of ["w.a.c", "w.b.c", "w.a", "w.a.b.c", "w", "x.a.c"]) {
@@ -78,7 +78,7 @@ describe("publish and subscribe", () => {
     );
   });
 
-  test("a subscription with a maximum ends after it", async () => {
+  test("a subscription with a maximum ends after that many messages", async () => {
     const messages = await collect(two, "upto", { max: 3 });
     for (let number = 0; number < 10; number += 1) {
       one.publish("upto", String(number));
@@ -88,7 +88,7 @@ describe("publish and subscribe", () => {
     expect(messages.length).toBe(3);
   });
 
-  test("an unsubscribed one gets nothing more", async () => {
+  test("a subscription receives nothing after unsubscribing", async () => {
     let count = 0;
     const subscription = two.subscribe("gone", {
       callback: () => {
@@ -107,7 +107,7 @@ describe("publish and subscribe", () => {
     expect(count).toBe(1);
   });
 
-  test("noEcho keeps one's own messages away", async () => {
+  test("noEcho suppresses a client's own messages", async () => {
     const quiet = await connect({ servers: server.url, noEcho: true });
     const own = await collect(quiet, "echo");
     const others = await collect(two, "echo");
@@ -131,7 +131,7 @@ describe("publish and subscribe", () => {
 });
 
 describe("request and reply", () => {
-  test("a service answers, and many requests run at once", async () => {
+  test("a service responds to many concurrent requests", async () => {
     two.subscribe("double", {
       callback: (_error, message) => {
         message.respond(String(Number(message.string()) * 2));
@@ -146,7 +146,7 @@ describe("request and reply", () => {
     );
   });
 
-  test("a request that nobody hears fails at once", async () => {
+  test("a request without responders fails immediately", async () => {
     const start = performance.now();
     const failure = await one.request("nobody.hears", "", { timeout: 5000 }).then(
       () => "answered",
@@ -156,7 +156,7 @@ describe("request and reply", () => {
     expect(performance.now() - start).toBeLessThan(2000);
   });
 
-  test("requestMany gathers from all who answer", async () => {
+  test("requestMany collects the responses of all responders", async () => {
     const responders = await Promise.all(
       Array.from({ length: 3 }, () => connect({ servers: server.url })),
     );
@@ -206,7 +206,7 @@ describe("queue groups", () => {
 });
 
 describe("headers", () => {
-  test("values come in their order, with their case", async () => {
+  test("values keep their order and case", async () => {
     const messages = await collect(two, "with.headers");
     const fields = headers();
     fields.append("Key", "one");

@@ -84,7 +84,7 @@ function certificateDirectory(): string {
   return directory;
 }
 
-describe("somebody with credentials", () => {
+describe("a user with credentials", () => {
   let server: EmbeddedServer;
   let page: Page;
   let middle: string;
@@ -108,7 +108,7 @@ describe("somebody with credentials", () => {
     await connection.close();
   });
 
-  test("reads messages by sequence, time and subject, and nobody else does", async () => {
+  test("can read messages by sequence, time and subject, unlike anyone else", async () => {
     await using _ = server;
     expect(await page.post("messages", { stream: "ORDERS" })).toMatchObject({ status: 401 });
     expect(await page.login({ user: "app", pass: "wrong" })).toEqual({
@@ -130,7 +130,7 @@ describe("somebody with credentials", () => {
     expect(await page.post("messages", { stream: "ORDERS" })).toMatchObject({ status: 401 });
   });
 
-  test("may do what the user may do as a client, and no more", async () => {
+  test("has exactly the permissions that the user has as a client", async () => {
     await using _ = server;
     const purge = { subject: "$JS.API.STREAM.PURGE.ORDERS" };
     await page.login({ user: "reader", pass: "secret" });
@@ -152,7 +152,7 @@ describe("somebody with credentials", () => {
     expect(JSON.parse(atob(answer?.data ?? ""))).toMatchObject({ success: true, purged: 10 });
   });
 
-  test("may sign with a key instead", async () => {
+  test("can log in by signing with a key", async () => {
     await using _ = server;
     const seed = new TextDecoder().decode(key.getSeed());
     const signed = (nonce: string): object => signedLogin(seed, nonce) ?? {};
@@ -160,7 +160,7 @@ describe("somebody with credentials", () => {
     expect(await page.login(() => signed("another"))).toMatchObject({ status: 401 });
   });
 
-  test("cannot try forever", async () => {
+  test("is limited in the number of login attempts", async () => {
     await using _ = server;
     const wrong = { user: "app", pass: "wrong" };
     for (let attempt = 0; attempt < 10; attempt++) {
@@ -170,7 +170,7 @@ describe("somebody with credentials", () => {
   });
 });
 
-describe("pages of other sites", () => {
+describe("requests from other sites", () => {
   test.each([
     ["another origin", { origin: "http://elsewhere.example" }],
     ["another site, as the browser says", { "sec-fetch-site": "cross-site" }],
@@ -189,19 +189,19 @@ describe("pages of other sites", () => {
   });
 });
 
-describe("a server that asks nobody for credentials", () => {
+describe("a server without authentication", () => {
   test.each([
     ["its own address", {}, 200],
     ["a name that was made to lead here", { host: "rebound.example" }, 403],
     ["a proxy", { "x-forwarded-for": "10.0.0.1" }, 403],
-  ])("lets people in at %s: %o", async (_, headers, status) => {
+  ])("allows dashboard access at %s: %o", async (_, headers, status) => {
     await using server = await start("");
     expect(await new Page(server).login({}, headers)).toMatchObject({ status });
   });
 });
 
-describe("a server whose clients come another way", () => {
-  test("lets people in behind the header of a proxy and without TLS, since nothing leaves it", async () => {
+describe("a server with special requirements for client connections", () => {
+  test("allows a dashboard login despite proxy_protocol and TLS, because the connection is internal", async () => {
     const directory = certificateDirectory();
     const tls = `cert_file: "${directory}/server.pem", key_file: "${directory}/server.key"`;
     await using server = await start(`${config} proxy_protocol: true, tls { ${tls} }`);
@@ -210,7 +210,7 @@ describe("a server whose clients come another way", () => {
     rmSync(directory, { recursive: true });
   });
 
-  test("lets nobody in where clients must show certificates", async () => {
+  test("refuses dashboard logins if clients must present certificates", async () => {
     const directory = certificateDirectory();
     const tls = `cert_file: "${directory}/server.pem", key_file: "${directory}/server.key", ca_file: "${directory}/ca.pem"`;
     await using server = await start(`${config} tls { ${tls}, verify: true }`);
@@ -219,7 +219,7 @@ describe("a server whose clients come another way", () => {
     rmSync(directory, { recursive: true });
   });
 
-  test("takes a credentials file, which signs in the page", async () => {
+  test("accepts a credentials file, with the signature made in the page", async () => {
     const operator = new TestOperator();
     const account = operator.account("A");
     await using server = await start(operator.config({ [account.id]: account.token() }));

@@ -30,7 +30,7 @@ describe("the root of the monitoring port", () => {
     expect(list.headers.get("content-security-policy")).toBeNull();
   });
 
-  test("stands below the base path", async () => {
+  test("is served under the base path", async () => {
     await using server = await start({ config: 'http: "127.0.0.1:-1", http_base_path: /a/nats' });
     const page = await fetch(`${server.monitorUrl}/a/nats`, { headers: browser });
     expect(await page.text()).toContain('data-root="./nats/"');
@@ -40,7 +40,7 @@ describe("the root of the monitoring port", () => {
 });
 
 describe("streams", () => {
-  test("come page by page in the order that was asked for, with how far their consumers are", async () => {
+  test("are listed page by page in the requested order, with their consumers' progress", async () => {
     await using server = await start();
     const connection = await connect({ servers: server.url });
     const manager = await jetstreamManager(connection);
@@ -81,7 +81,7 @@ describe("http_auth", () => {
   test.each([
     ["plain", "s:cret"],
     ["bcrypt", Bun.password.hashSync("s:cret", { algorithm: "bcrypt", cost: 4 })],
-  ])("keeps everybody out who does not know the password, kept as %s", async (_, password) => {
+  ])("rejects requests without the password (stored as %s)", async (_, password) => {
     const config = `http: "127.0.0.1:-1", http_auth { user: ops, password: '${password}' }`;
     await using server = await start({ config });
     const status = async (headers: Readonly<Record<string, string>>): Promise<number> =>

@@ -25,7 +25,7 @@ test("the cluster's configuration is valid, and names all its servers", () => {
   expect(done.exitCode).toBe(0);
 });
 
-test("the image is built by the version of Bun that the project names, from all that the executable needs", () => {
+test("the image is built with the project's Bun version, from all the files that the executable needs", () => {
   const { dependencies } = JSON.parse(read("package.json")) as {
     readonly dependencies: Readonly<Record<string, string>>;
   };

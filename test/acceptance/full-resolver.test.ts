@@ -100,7 +100,7 @@ function removalOf({ keys }: TestOperator, { id }: TestAccount, age: number): st
   return signToken(keys, { ...parts, more: secondsAgo(age) });
 }
 
-test.each(["full", "memory"])("an older token undoes no revocation: %s", async (type) => {
+test.each(["full", "memory"])("an older JWT does not undo a revocation: %s", async (type) => {
   const operator = new TestOperator();
   const account = operator.account("A");
   const old = account.token({}, secondsAgo(100));
@@ -118,7 +118,7 @@ test.each(["full", "memory"])("an older token undoes no revocation: %s", async (
   await expect(login(server, credentials)).rejects.toThrow(/authorization/i);
 });
 
-test("an older token does not replace that of an account which is not in use", async () => {
+test("an older JWT does not replace that of an account which is not in use", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
   const resolver = `{ type: full, dir: "${join(home, "unused")}" }`;
@@ -129,7 +129,7 @@ test("an older token does not replace that of an account which is not in use", a
   expect(answer.error?.description).toMatch(/older than the stored/);
 });
 
-test("a deleted account comes back only by a token issued since, also after a start", async () => {
+test("a deleted account is restored only by a JWT issued after the deletion, even after a restart", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
   const old = account.token({}, secondsAgo(100));
@@ -155,7 +155,7 @@ test("a deleted account comes back only by a token issued since, also after a st
   await (await login(server, account.credentials())).close();
 });
 
-test("a deleted token counts without its request, unless it is damaged or its account is back", async () => {
+test("a .jwt.deleted file counts as a deletion without its request, unless it is damaged or the account was restored", async () => {
   const operator = new TestOperator();
   const [gone, back, odd] = [operator.account("A"), operator.account("B"), operator.account("C")];
   const [ofGone, ofBack] = [gone.token(), back.token()];
@@ -173,7 +173,7 @@ test("a deleted token counts without its request, unless it is damaged or its ac
   expect((await push(system, odd.token())).data?.code).toBe(200);
 });
 
-test("what was pushed is there after a crash, and damaged files harm nobody else", async () => {
+test("pushed JWTs survive a crash, and damaged files do not affect other accounts", async () => {
   const operator = new TestOperator();
   const [a, b] = [operator.account("A"), operator.account("B")];
   const directory = join(home, "crashed");
@@ -193,7 +193,7 @@ test("what was pushed is there after a crash, and damaged files harm nobody else
   await expect(login(server, b.credentials())).rejects.toThrow(/authorization/i);
 });
 
-test("a cache asks others for accounts, once, and keeps what they say", async () => {
+test("a cache resolver looks up an account on other servers once, and stores the result", async () => {
   const operator = new TestOperator();
   const [a, unknown] = [operator.account("A"), operator.account("B")];
   const resolver = `{ type: cache, dir: "${join(home, "cached")}", timeout: "1s" }`;
@@ -220,7 +220,7 @@ test("a cache asks others for accounts, once, and keeps what they say", async ()
   await system.close();
 });
 
-test.each(["full", "cache"])("checking a configuration makes no folder: %s", (type) => {
+test.each(["full", "cache"])("checking a configuration creates no directory: %s", (type) => {
   const directory = mkdtempSync(join(home, "checked-"));
   const config = new TestOperator().config({}, `{ type: ${type}, dir: "${directory}/jwt" }`);
   writeFileSync(join(directory, "server.conf"), config);
@@ -229,7 +229,7 @@ test.each(["full", "cache"])("checking a configuration makes no folder: %s", (ty
   expect([checked.exitCode, readdirSync(directory)]).toEqual([0, ["server.conf"]]);
 });
 
-test("a folder that cannot be made ends the start with a word about it", async () => {
+test("startup fails with an error if the directory cannot be created", async () => {
   const file = join(home, "file");
   writeFileSync(file, "");
   const config = new TestOperator().config({}, `{ type: full, dir: "${file}/jwt" }`);

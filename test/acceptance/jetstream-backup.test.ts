@@ -39,7 +39,7 @@ async function codeOf(action: Promise<unknown>): Promise<string> {
 }
 
 for (const storage of [StorageType.File, StorageType.Memory]) {
-  test(`a stream of ${storage} comes back with its consumers and where they stand`, async () => {
+  test(`a ${storage} stream is restored with its consumers and their positions`, async () => {
     const name = `B-${storage}`;
     await manager.streams.add({ name, subjects: [`${name}.>`], storage, duplicate_window: 60e9 });
     const heads = headers();
@@ -98,7 +98,7 @@ test("a small backup comes in one chunk and ends without a status", async () => 
   expect(backup.state).toMatchObject({ messages: 1, first_seq: 1, last_seq: 1 });
 });
 
-test("who does not acknowledge gets no more than the window", async () => {
+test("a receiver that does not acknowledge gets no more than the window", async () => {
   await manager.streams.add({ name: "WINDOW", subjects: ["window"] });
   for (let index = 0; index < 50; index++) {
     const noise = crypto.getRandomValues(new Uint8Array(5000));
@@ -119,7 +119,7 @@ test("who does not acknowledge gets no more than the window", async () => {
   subscription.unsubscribe();
 });
 
-test("a backup waits for who subscribes once it is answered, whatever else hears of the subject", async () => {
+test("a backup waits for the requester's subscription, even if a wildcard already matches the subject", async () => {
   const { connection } = running;
   const prefix = createInbox();
   let overheard = 0;
@@ -141,7 +141,7 @@ test("a backup waits for who subscribes once it is answered, whatever else hears
   all.unsubscribe();
 });
 
-test("a request that cannot be served is refused as it should be", async () => {
+test("an invalid request is rejected with the right error", async () => {
   const { connection } = running;
   expect(await codeOf(ask(connection, "STREAM.SNAPSHOT.SMALL", ""))).toBe("10003 bad request");
   expect(await codeOf(ask(connection, "STREAM.SNAPSHOT.NONE", { deliver_subject: "x" }))).toBe(
@@ -155,7 +155,7 @@ test("a request that cannot be served is refused as it should be", async () => {
   );
 });
 
-test("what is no backup leaves nothing behind, and the name is free", async () => {
+test("an invalid backup leaves nothing behind and frees the stream name", async () => {
   const { connection } = running;
   const config = { name: "BROKEN", subjects: ["broken"], storage: "file" };
   const bytes = new TextEncoder().encode("this is not a backup");

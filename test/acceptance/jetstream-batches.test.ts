@@ -30,7 +30,7 @@ async function messagesIn(name: string): Promise<number> {
   return (await manager.streams.info(name)).state.messages;
 }
 
-test("a batch is stored whole when it is committed", async () => {
+test("a batch is stored completely when it is committed", async () => {
   await manager.streams.add({ name: "atomic", subjects: ["atomic.>"], allow_atomic: true });
   const batch = await client.startBatch("atomic.a", "1");
   batch.add("atomic.b", "2");
@@ -41,7 +41,7 @@ test("a batch is stored whole when it is committed", async () => {
   expect(await messagesIn("atomic")).toBe(4);
 });
 
-test("a batch of which one message is refused leaves nothing", async () => {
+test("a batch with one rejected message stores nothing", async () => {
   await manager.streams.add({ name: "refused", subjects: ["refused"], allow_atomic: true });
   const batch = await client.startBatch("refused", "1");
   const given = headers();
@@ -52,7 +52,7 @@ test("a batch of which one message is refused leaves nothing", async () => {
   expect(await messagesIn("refused")).toBe(0);
 });
 
-test("a batch that nobody goes on with is given up, and that is told", async () => {
+test("an idle batch is abandoned and reported", async () => {
   await manager.streams.add({ name: "left", subjects: ["left"], allow_atomic: true });
   const told: unknown[] = [];
   const advisories = running.connection.subscribe(
@@ -75,7 +75,7 @@ test("a batch that nobody goes on with is given up, and that is told", async () 
   advisories.unsubscribe();
 });
 
-test("a fast batch is stored as it comes, and acknowledged as a whole", async () => {
+test("a fast batch is stored as it arrives, and acknowledged as a whole", async () => {
   await manager.streams.add({ name: "fast", subjects: ["fast"], allow_batched: true });
   const ingest = await startFastIngest(running.connection, "fast", "0", {
     allowGaps: false,
@@ -92,7 +92,7 @@ test("a fast batch is stored as it comes, and acknowledged as a whole", async ()
   expect(last?.string()).toBe("last");
 });
 
-test("a counter counts, across clients and beyond what numbers hold", async () => {
+test("a counter adds up across clients and beyond the safe integer range", async () => {
   await manager.streams.add({ name: "counter", subjects: ["counter.>"], allow_msg_counter: true });
   const add = async (increment: string): Promise<string | undefined> => {
     const given = headers();
@@ -110,7 +110,7 @@ test("a counter counts, across clients and beyond what numbers hold", async () =
   expect(stored?.json<unknown>()).toEqual({ val: "99999999999999999999998" });
 });
 
-test("a message comes when it was asked for, and again and again when it was", async () => {
+test("a scheduled message is published on time, and repeatedly if it has an interval", async () => {
   await manager.streams.add({
     name: "scheduled",
     subjects: ["scheduled.>"],

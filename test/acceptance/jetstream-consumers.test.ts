@@ -80,7 +80,7 @@ test("messages are fetched in order and acknowledged", async () => {
   });
 });
 
-test("a message says where it stands", async () => {
+test("a delivered message carries its position", async () => {
   const stream = await filled(3);
   await manager.consumers.add(stream, durable("d"));
   const consumer = await client.consumers.get(stream, "d");
@@ -95,7 +95,7 @@ test("a message says where it stands", async () => {
   });
 });
 
-test("messages are consumed as they come", async () => {
+test("messages are consumed as they arrive", async () => {
   const stream = await filled(3);
   await manager.consumers.add(stream, durable("d"));
   const consumer = await client.consumers.get(stream, "d");
@@ -116,7 +116,7 @@ test("messages are consumed as they come", async () => {
   expect(texts).toEqual(["0", "1", "2", "late", "later"]);
 });
 
-test("a filter chooses, several filters too", async () => {
+test("a consumer selects messages with one or several filters", async () => {
   const stream = await filled(6);
   await manager.consumers.add(stream, durable("a", { filter_subject: `${stream}.a` }));
   await manager.consumers.add(
@@ -139,7 +139,7 @@ const policies: readonly (readonly [Partial<ConsumerConfig>, readonly string[]])
   ],
 ];
 for (const [policy, expected] of policies) {
-  test(`a consumer starts where it is told: ${policy.deliver_policy}`, async () => {
+  test(`a consumer starts according to its deliver policy: ${policy.deliver_policy}`, async () => {
     const stream = await filled(4);
     const filter = { filter_subject: `${stream}.*` };
     await manager.consumers.add(stream, durable("d", { ...filter, ...policy }));
@@ -148,7 +148,7 @@ for (const [policy, expected] of policies) {
   });
 }
 
-test("what is not acknowledged comes again", async () => {
+test("unacknowledged messages are redelivered", async () => {
   const stream = await filled(2);
   await manager.consumers.add(stream, durable("d", { ack_wait: nanos(300), max_deliver: 2 }));
   expect(await fetched(stream, "d", 2, () => undefined)).toEqual(["0", "1"]);
@@ -161,7 +161,7 @@ test("what is not acknowledged comes again", async () => {
   expect(counts).toEqual([2, 2]);
 });
 
-test("what is refused comes again at once, or later", async () => {
+test("a NAKed message is redelivered immediately or after a delay", async () => {
   const stream = await filled(1);
   await manager.consumers.add(stream, durable("d"));
   expect(await fetched(stream, "d", 1, (message) => message.nak())).toEqual(["0"]);
@@ -177,7 +177,7 @@ test("without acknowledgements nothing is pending", async () => {
   expect((await manager.consumers.info(stream, "d")).num_ack_pending).toBe(0);
 });
 
-test("one acknowledgement stands for all before it", async () => {
+test("with ack policy all, one acknowledgement covers all earlier messages", async () => {
   const stream = await filled(3);
   await manager.consumers.add(stream, { durable_name: "d", ack_policy: AckPolicy.All });
   await fetched(stream, "d", 3, (message) => {
@@ -192,7 +192,7 @@ test("one acknowledgement stands for all before it", async () => {
   expect(info.ack_floor.stream_seq).toBe(3);
 });
 
-test("an ordered consumer sees all in order", async () => {
+test("an ordered consumer receives all messages in order", async () => {
   const stream = await filled(50);
   const consumer = await client.consumers.get(stream);
   const texts: string[] = [];
@@ -233,7 +233,7 @@ test("a push consumer delivers, with heartbeats and flow control", async () => {
   subscription.unsubscribe();
 });
 
-test("a consumer pauses and goes on", async () => {
+test("a consumer pauses and resumes", async () => {
   const stream = await filled(1);
   await manager.consumers.add(stream, durable("d"));
   const until = new Date(Date.now() + 3_600_000);
@@ -259,7 +259,7 @@ test("consumers are listed, changed and deleted", async () => {
   expect((await manager.streams.info(stream)).state.consumer_count).toBe(1);
 });
 
-test("durable consumers and what they know survive a restart", async () => {
+test("durable consumers and their state survive a restart", async () => {
   const own = await startJetStream();
   const before = await jetstreamManager(own.connection);
   await before.streams.add({ name: "R", subjects: ["r"] });
@@ -289,7 +289,7 @@ test("durable consumers and what they know survive a restart", async () => {
   }
 });
 
-test("all of it works under the name of a domain", async () => {
+test("consumers work under a domain prefix", async () => {
   await using own = await startJetStream('domain: "hub"');
   const there = await jetstreamManager(own.connection, { domain: "hub" });
   await there.streams.add({ name: "D", subjects: ["d"], allow_direct: true });

@@ -66,14 +66,14 @@ function readable(): readonly string[] {
     });
 }
 
-test.each(["chachapoly", "aes"])("with %s nothing lies readable on disk", async (cipher) => {
+test.each(["chachapoly", "aes"])("with %s no plaintext is stored on disk", async (cipher) => {
   const block = `cipher: ${cipher}, key: one`;
   await withServer(block, fill);
   expect(readable()).toEqual([]);
   expect(await withServer(block, read)).toBe("SECRET-BODY 1");
 });
 
-test("the key and the cipher may change, and encryption may be given up", async () => {
+test("the key and the cipher can be changed, and encryption can be turned off", async () => {
   await withServer("key: one", fill);
   expect(await withServer("key: two, prev_key: one, cipher: aes", read)).toBe("SECRET-BODY 1");
   expect(await withServer("key: two", read)).toBe("SECRET-BODY 1");
@@ -81,7 +81,7 @@ test("the key and the cipher may change, and encryption may be given up", async 
   expect(await withServer("prev_key: two", read)).toBe("SECRET-BODY 1");
 });
 
-test("with a wrong key the stream is offline, and there again with the right one", async () => {
+test("with a wrong key the stream is offline, and the right key brings it back", async () => {
   await withServer("key: one", fill);
   const failure = await withServer("key: other", (client) => read(client).catch(String));
   expect(failure).toContain("stream is offline");

@@ -30,7 +30,7 @@ async function all(entries: AsyncIterable<KvEntry>): Promise<readonly string[]> 
   return found;
 }
 
-test("what is put is got, with its revision", async () => {
+test("get returns the value that was put, with its revision", async () => {
   const bucket = await buckets.create("plain");
   expect(await bucket.put("a", "1")).toBe(1);
   expect(await bucket.put("a", "2")).toBe(2);
@@ -39,7 +39,7 @@ test("what is put is got, with its revision", async () => {
   expect(await bucket.get("none")).toBeNull();
 });
 
-test("a key is created once, and updated by who saw it last", async () => {
+test("a key can be created once, and updated only with its latest revision", async () => {
   const bucket = await buckets.create("exact");
   const revision = await bucket.create("a", "1");
   await expect(bucket.create("a", "2")).rejects.toThrow();
@@ -51,7 +51,7 @@ test("a key is created once, and updated by who saw it last", async () => {
   expect(await textOf(bucket, "a")).toBe("5");
 });
 
-test("history is as long as it was asked for", async () => {
+test("history has the configured length", async () => {
   const bucket = await buckets.create("history", { history: 3 });
   for (let i = 0; i < 5; i++) {
     await bucket.put("a", `${i}`);
@@ -78,7 +78,7 @@ test("keys are listed, deleted and purged", async () => {
   expect(values).toBe(6);
 });
 
-test("a watch begins with what is there, and goes on", async () => {
+test("a watch delivers the existing values and then updates", async () => {
   const bucket = await buckets.create("watched");
   await bucket.put("a", "1");
   await bucket.put("b", "1");
@@ -99,13 +99,13 @@ test("a watch begins with what is there, and goes on", async () => {
   expect(seen).toEqual(["a=1:PUT", "b=1:PUT", "a=2:PUT", "b=:DEL"]);
 });
 
-test("values of a bucket with a time to live go away", async () => {
+test("values in a bucket with a TTL expire", async () => {
   const bucket = await buckets.create("fading", { ttl: 400 });
   await bucket.put("a", "1");
   await waitUntil("the value to be gone", async () => (await bucket.get("a")) === null);
 });
 
-test("a full bucket refuses", async () => {
+test("a full bucket rejects writes", async () => {
   const bucket = await buckets.create("small", { max_bytes: 200 });
   await expect(bucket.put("a", "x".repeat(300))).rejects.toThrow();
   expect(await bucket.get("a")).toBeNull();

@@ -30,7 +30,7 @@ async function names(store: ObjectStore): Promise<readonly string[]> {
   return (await store.list()).filter(({ deleted }) => !deleted).map(({ name }) => name);
 }
 
-test("an object is cut into chunks and put together again", async () => {
+test("an object is split into chunks and reassembled", async () => {
   const store = await stores.create("large");
   const bytes = bytesOf(1_000_003);
   const info = await store.putBlob({ name: "big", description: "x" }, bytes);
@@ -52,14 +52,14 @@ test("objects are listed, replaced and deleted", async () => {
   expect(await store.get("a")).toBeNull();
 });
 
-test("an object is linked to", async () => {
+test("a link to an object can be created", async () => {
   const store = await stores.create("linked");
   const info = await store.putBlob({ name: "a" }, bytesOf(5));
   await store.link("b", info);
   expect((await store.getBlob("b"))?.length).toBe(5);
 });
 
-test("a sealed store takes nothing more", async () => {
+test("a sealed store rejects writes", async () => {
   const store = await stores.create("sealed");
   await store.putBlob({ name: "a" }, bytesOf(5));
   expect((await store.seal()).sealed).toBe(true);
@@ -67,7 +67,7 @@ test("a sealed store takes nothing more", async () => {
   expect((await store.getBlob("a"))?.length).toBe(5);
 });
 
-test("a watch tells of objects", async () => {
+test("a watch reports changes to objects", async () => {
   const store = await stores.create("watched");
   await store.putBlob({ name: "a" }, bytesOf(5));
   const seen: string[] = [];

@@ -51,7 +51,7 @@ async function untilHas(manager: JetStreamManager, name: string, messages: numbe
   );
 }
 
-test("a mirror has what its origin has, and lives on when it is promoted", async () => {
+test("a mirror has its origin's messages, and keeps working after it is promoted", async () => {
   await using running = await startJetStream();
   const manager = await jetstreamManager(running.connection);
   await manager.streams.add({ name: "O", subjects: ["o.>"], allow_direct: true });
@@ -80,7 +80,7 @@ test("a mirror has what its origin has, and lives on when it is promoted", async
   });
 }, 20_000);
 
-test("work moves from one stream to another, each message once", async () => {
+test("messages move from one stream to another exactly once", async () => {
   await using running = await startJetStream();
   const manager = await jetstreamManager(running.connection);
   await manager.streams.add({ name: "W", subjects: ["w"], retention: "workqueue" });
@@ -93,7 +93,7 @@ test("work moves from one stream to another, each message once", async () => {
   await untilHas(manager, "W", 0);
 }, 20_000);
 
-test("a stream that is deleted and made again gets from its source what is there", async () => {
+test("a re-created stream sources the origin's existing messages again", async () => {
   await using running = await startJetStream();
   const manager = await jetstreamManager(running.connection);
   await manager.streams.add({ name: "I", subjects: ["i"], retention: "interest" });
@@ -109,7 +109,7 @@ test("a stream that is deleted and made again gets from its source what is there
   expect(consumers.map(({ name }) => name)).toEqual(["D"]);
 }, 20_000);
 
-test("streams of another account are followed through imports, and further after a restart", async () => {
+test("streams of another account are sourced through imports, and resume after a restart", async () => {
   const directory = mkdtempSync(join(tmpdir(), "midge-origins-"));
   const config = `${accounts}jetstream { store_dir: "${directory}" }\n`;
   try {
@@ -149,7 +149,7 @@ test("streams of another account are followed through imports, and further after
   }
 }, 30_000);
 
-test("a store of before goes on, and sees when its origin is another stream", async () => {
+test("a store from an earlier release keeps sourcing, and detects a re-created origin", async () => {
   const directory = mkdtempSync(join(tmpdir(), "midge-old-store-"));
   const config = `jetstream { store_dir: "${directory}" }\n`;
   const bodies = async (manager: JetStreamManager, name: string): Promise<string[]> => {

@@ -35,7 +35,7 @@ async function make(server: ServerProcess, user: string, name: string): Promise<
   await client.close();
 }
 
-test("accounts gain and lose their streams by a reload, and JetStream goes and comes back", async () => {
+test("a reload enables and disables JetStream per account and for the whole server", async () => {
   const first = `${on}\n${accounts("jetstream: enabled,", "")}`;
   await using server = await ServerProcess.start({ config: first, monitoring: true });
   let reloads = 0;

@@ -20,7 +20,7 @@ async function inDirectory(use: (directory: string) => Promise<void>): Promise<v
   }
 }
 
-test("INFO and the log say what runs", async () => {
+test("INFO and the log report that JetStream is running", async () => {
   const config = 'jetstream { store_dir: "js", domain: hub, max_mem: 1MB, max_file: 2GB }\n';
   await using server = await ServerProcess.start({ config });
   const client = await connect({ servers: server.url });
@@ -38,7 +38,7 @@ test("INFO and the log say what runs", async () => {
   }
 });
 
-test("without it INFO is silent, and nobody responds to requests", async () => {
+test("without JetStream, INFO omits it and API requests have no responders", async () => {
   await using server = await ServerProcess.start();
   const client = await connect({ servers: server.url });
   expect(client.info?.jetstream).toBeUndefined();
@@ -46,7 +46,7 @@ test("without it INFO is silent, and nobody responds to requests", async () => {
   await client.close();
 });
 
-test("the system account sees the requests of others, who asked, and the answers", async () => {
+test("the system account sees other accounts' requests, their senders and the responses", async () => {
   const config = `jetstream { store_dir: "js" }
     accounts {
       SYS { users: [ { user: sys, password: sys } ] }
@@ -80,7 +80,7 @@ test("the system account sees the requests of others, who asked, and the answers
   await Promise.all([system.close(), app.close()]);
 });
 
-test("a folder belongs to one server at a time", async () => {
+test("a store directory is used by one server at a time", async () => {
   await inDirectory(async (directory) => {
     const flags = ["-js", "-sd", directory];
     await using server = await ServerProcess.start({ flags });
@@ -90,7 +90,7 @@ test("a folder belongs to one server at a time", async () => {
   });
 });
 
-test("a second server that nobody gave a folder takes one of its own, which goes with it", async () => {
+test("a second server without store_dir uses its own temporary directory, which is removed on exit", async () => {
   const temporary = mkdtempSync(join(tmpdir(), "midge-default-"));
   const command = ["env", `TMPDIR=${temporary}`, ...serverCommand()];
   try {
@@ -112,7 +112,7 @@ test("a second server that nobody gave a folder takes one of its own, which goes
   }
 }, 30_000);
 
-test("a folder that cannot be had ends the start", async () => {
+test("startup fails if the store directory is unusable", async () => {
   await inDirectory(async (directory) => {
     writeFileSync(join(directory, "jetstream"), "not a folder");
     const start = ServerProcess.start({ flags: ["-js", "-sd", directory] });
@@ -122,7 +122,7 @@ test("a folder that cannot be had ends the start", async () => {
   });
 });
 
-test("accounts that want more than there is end the start, and so does the system account", async () => {
+test("startup fails if accounts reserve more than is available, or the system account has JetStream", async () => {
   const greedy = `jetstream { store_dir: "js", max_mem: 1MB }
     accounts { A { jetstream { max_mem: 2MB } } }\n`;
   await expect(ServerProcess.start({ config: greedy })).rejects.toThrow(
@@ -135,7 +135,7 @@ test("accounts that want more than there is end the start, and so does the syste
   );
 });
 
-test("a stop tells waiting pulls, and what was acknowledged is there after a kill", async () => {
+test("a stop notifies waiting pulls, and acknowledged messages survive a kill", async () => {
   await inDirectory(async (directory) => {
     const flags = ["-js", "-sd", directory];
     const first = await ServerProcess.start({ flags });
@@ -180,7 +180,7 @@ test("streams of an account that is not configured stay on disk, and are counted
   });
 });
 
-test("what is damaged is offline, does not hide others, and healthz says so", async () => {
+test("a damaged stream is offline without affecting others, and healthz reports it", async () => {
   await inDirectory(async (directory) => {
     const flags = ["-js", "-sd", directory];
     const first = await ServerProcess.start({ flags });

@@ -39,7 +39,7 @@ async function errorCodeOf(action: Promise<unknown>): Promise<number> {
 }
 
 for (const storage of [StorageType.File, StorageType.Memory]) {
-  test(`what is published into a stream of ${storage} is kept and read back`, async () => {
+  test(`messages published to a ${storage} stream are stored and read back`, async () => {
     const name = `kept-${storage}`;
     await manager.streams.add({ name, subjects: [`${name}.>`], storage });
     for (const [index, subject] of ["a", "b", "a"].entries()) {
@@ -71,7 +71,7 @@ test("headers are kept", async () => {
   expect(message?.header.values("Key")).toEqual(["one", "two"]);
 });
 
-test("the same stream may be made again, another one under its name may not", async () => {
+test("creating a stream again succeeds only with the same configuration", async () => {
   await manager.streams.add({ name: "twice", subjects: ["twice"] });
   await manager.streams.add({ name: "twice", subjects: ["twice"] });
   expect(await errorCodeOf(manager.streams.add({ name: "twice", subjects: ["else"] }))).toBe(10058);
@@ -99,14 +99,14 @@ test("a stream is changed, listed and deleted", async () => {
   expect(await errorCodeOf(manager.streams.info("changing"))).toBe(10059);
 });
 
-test("messages with an id that is known are not stored twice", async () => {
+test("messages with a known id are not stored twice", async () => {
   await manager.streams.add({ name: "ids", subjects: ["ids"] });
   await client.publish("ids", "x", { msgID: "1" });
   const again = await client.publish("ids", "x", { msgID: "1" });
   expect(again).toMatchObject({ seq: 1, duplicate: true });
 });
 
-test("what a publisher expects is checked", async () => {
+test("a publisher's Nats-Expected headers are checked", async () => {
   await manager.streams.add({ name: "expecting", subjects: ["expecting.*"] });
   await client.publish("expecting.a", "1");
   const wrong = client.publish("expecting.a", "2", { expect: { lastSequence: 7 } });
@@ -136,7 +136,7 @@ test("limits discard the oldest, or refuse the newest", async () => {
   expect(await errorCodeOf(client.publish("new", "2"))).toBe(10077);
 });
 
-test("messages grow old", async () => {
+test("messages expire by age", async () => {
   await manager.streams.add({ name: "aging", subjects: ["aging"], max_age: nanos(300) });
   await client.publish("aging", "x");
   await waitUntil("the message to be gone", async () => {
@@ -163,7 +163,7 @@ test("a stream is purged, by subject and up to a sequence", async () => {
   });
 });
 
-test("messages are read directly, one or many", async () => {
+test("messages are read by direct get, singly or in batches", async () => {
   await manager.streams.add({ name: "direct", subjects: ["direct.*"], allow_direct: true });
   for (let i = 0; i < 5; i++) {
     await client.publish(`direct.${i}`, `${i}`);
@@ -183,7 +183,7 @@ test("messages are read directly, one or many", async () => {
   expect(lasts).toEqual(["0", "1", "2", "3", "4"]);
 });
 
-test("a mirror follows its stream, a source gathers", async () => {
+test("a mirror follows its origin, and sources are merged", async () => {
   await manager.streams.add({ name: "origin", subjects: ["origin.*"] });
   for (let i = 0; i < 3; i++) {
     await client.publish(`origin.${i}`, `${i}`);
@@ -202,7 +202,7 @@ test("a mirror follows its stream, a source gathers", async () => {
   expect(message?.header.get("Nats-Stream-Source")).toStartWith("origin 4");
 });
 
-test("a stream of work is emptied by acknowledgements", async () => {
+test("a work queue is emptied by acknowledgements", async () => {
   await manager.streams.add({
     name: "work",
     subjects: ["work"],
@@ -216,7 +216,7 @@ test("a stream of work is emptied by acknowledgements", async () => {
   expect((await manager.streams.info("work")).state.messages).toBe(0);
 });
 
-test("a subject is transformed, and published again", async () => {
+test("a subject is transformed and the message is republished", async () => {
   await manager.streams.add({
     name: "shaped",
     subjects: ["shaped.*"],
@@ -233,7 +233,7 @@ test("a subject is transformed, and published again", async () => {
   expect((await manager.streams.getMessage("shaped", { seq: 1 }))?.subject).toBe("round.x");
 });
 
-test("an account tells what it uses", async () => {
+test("account info reports the account's usage", async () => {
   const info = await manager.getAccountInfo();
   expect(info.streams).toBeGreaterThan(0);
   expect(info.limits.max_streams).toBe(-1);

@@ -23,7 +23,7 @@ async function traced(
   return [];
 }
 
-test("a trace tells which stream keeps the message, and under which subject", async () => {
+test("a trace reports which stream stores the message, and under which subject", async () => {
   await using server = await ServerProcess.start({ config: 'jetstream { store_dir: "js" }\n' });
   const client = await connect({ servers: server.url });
   const manager = await jetstreamManager(client);

@@ -61,7 +61,7 @@ test("a hub is reached by a websocket through a proxy", async () => {
   );
 });
 
-test("pages show the links, and a reload adds and takes them", async () => {
+test("monitoring endpoints list the links, and a reload adds and removes them", async () => {
   await using hub = await ServerProcess.start({
     config: 'server_name: hub\nleafnodes { listen: "127.0.0.1:-1" }',
     monitoring: true,
@@ -93,7 +93,7 @@ test("pages show the links, and a reload adds and takes them", async () => {
   await atEdge.close();
 });
 
-test("who may only answer as a leaf node does, so often as its user may", async () => {
+test("a leaf node with allow_responses can respond as many times as its user permits", async () => {
   await using pair = await startLeafnodePair({
     hubConfig: `accounts { A { users: [{ user: a, password: a }, { user: l, password: p, permissions {
       publish: ["linked.*", "_INBOX.>"], subscribe: ">", allow_responses: { max: 2, expires: "1m" }
@@ -124,7 +124,7 @@ test("who may only answer as a leaf node does, so often as its user may", async 
 });
 
 test.each(["hub", "leaf"] as const)(
-  "clients of the side without streams use those of the %s, if both are of one domain",
+  "clients on the side without JetStream use the streams of the %s if both share a domain",
   async (side) => {
     await using shared = await startSharedDomain({}, side);
     const { far, fromFar, fromNear } = shared;
@@ -143,7 +143,7 @@ test.each(["hub", "leaf"] as const)(
   },
 );
 
-test("a leaf node outside any cluster is one by itself, and tells its clients", async () => {
+test("an unclustered leaf node reports its own name as the cluster name to clients", async () => {
   await using server = await ServerProcess.start({
     config: 'server_name: edge\nleafnodes { remotes: [{ url: "nats://127.0.0.1:9" }] }',
     monitoring: true,
@@ -155,7 +155,7 @@ test("a leaf node outside any cluster is one by itself, and tells its clients", 
   expect(server.log()).not.toContain("Cluster:");
 });
 
-test("a leaf node that is refused is announced, and is among the closed connections", async () => {
+test("a rejected leaf node produces an event and is listed among the closed connections", async () => {
   await using hub = await ServerProcess.start({
     monitoring: true,
     config: `accounts { SYS { users: [{ user: admin, password: secret }] } }

@@ -20,7 +20,7 @@ function watch(connection: NatsConnection): Status[] {
 const kindsOf = (seen: readonly Status[]): readonly string[] => seen.map((status) => status.type);
 
 describe("limits", () => {
-  test("the client is told max_payload and refuses above it; so does the server", async () => {
+  test("the client learns max_payload, and both client and server reject larger messages", async () => {
     await using server = await ServerProcess.start({ config: "max_payload: 1000" });
     const connection = await connect({ servers: server.url });
     expect(connection.info?.max_payload).toBe(1000);
@@ -30,7 +30,7 @@ describe("limits", () => {
     await connection.close();
   });
 
-  test("max_connections turns the next one away", async () => {
+  test("max_connections rejects the next connection", async () => {
     await using server = await ServerProcess.start({ config: "max_connections: 2" });
     const first = await connect({ servers: server.url });
     const second = await connect({ servers: server.url });
@@ -51,7 +51,7 @@ describe("limits", () => {
 });
 
 describe("INFO", () => {
-  test("says what a client needs", async () => {
+  test("contains the fields that a client needs", async () => {
     await using server = await ServerProcess.start({ config: "server_name: named" });
     const connection = await connect({ servers: server.url });
     const { info } = connection;
@@ -68,7 +68,7 @@ describe("INFO", () => {
 });
 
 describe("drain", () => {
-  test("a drained connection handles what is under way and closes", async () => {
+  test("a drained connection processes in-flight messages and closes", async () => {
     await using server = await ServerProcess.start();
     const sender = await connect({ servers: server.url });
     const receiver = await connect({ servers: server.url });
@@ -91,8 +91,8 @@ describe("drain", () => {
   });
 });
 
-describe("the end of a server", () => {
-  test("lame duck: clients are told, new ones are kept out, and it ends with 0", async () => {
+describe("server shutdown", () => {
+  test("lame duck: clients are notified, new ones are rejected, and the exit code is 0", async () => {
     await using server = await ServerProcess.start({
       config: 'lame_duck_grace_period: "200ms"\nlame_duck_duration: "30s"',
     });
@@ -109,7 +109,7 @@ describe("the end of a server", () => {
     expect(await server.exited(10_000)).toBe(0);
   }, 20_000);
 
-  test("a client goes on at the other server when its own ends", async () => {
+  test("a client fails over to the other server when its own stops", async () => {
     await using first = await ServerProcess.start();
     await using second = await ServerProcess.start();
     const connection = await connect({
@@ -153,7 +153,7 @@ describe("the end of a server", () => {
     await connection.close();
   }, 20_000);
 
-  test("a server that goes for good closes a client that does not reconnect", async () => {
+  test("a client that does not reconnect is closed when the server stops", async () => {
     await using server = await ServerProcess.start();
     const connection = await connect({ servers: server.url, reconnect: false });
     server.signal("SIGINT");

@@ -24,7 +24,7 @@ async function push(system: NatsConnection, token: string): Promise<void> {
   expect(reply.json()).toMatchObject({ data: { code: 200 } });
 }
 
-test("permissions, imports and signing keys change under open connections", async () => {
+test("changes to permissions, imports and signing keys apply to open connections", async () => {
   const operator = new TestOperator();
   const [shop, web] = [operator.account("SHOP"), operator.account("WEB")];
   const resolver = `{ type: full, dir: "${join(home, "changing")}" }`;
@@ -61,7 +61,7 @@ test("permissions, imports and signing keys change under open connections", asyn
   await Promise.all([system.close(), seller.close()]);
 });
 
-test("a role that changes does so for those who have it", async () => {
+test("a changed role applies to the users that have it", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
   const resolver = `{ type: full, dir: "${join(home, "roles")}" }`;
@@ -96,7 +96,7 @@ test("a role that changes does so for those who have it", async () => {
   await system.close();
 });
 
-test("an account that runs out ends its connections", async () => {
+test("an account's connections are closed when it expires", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
   const exp = Math.floor(Date.now() / 1000) + 4;
@@ -107,7 +107,7 @@ test("an account that runs out ends its connections", async () => {
   await expect(login(server, account.credentials())).rejects.toThrow(/authorization/i);
 });
 
-test("streams of an account are there after a start before anybody logs in", async () => {
+test("an account's streams are loaded at startup, before any user connects", async () => {
   const operator = new TestOperator();
   const account = operator.account("A");
   const limits = { disk_storage: -1, mem_storage: -1, streams: 2, consumer: -1 };
@@ -132,7 +132,7 @@ test("streams of an account are there after a start before anybody logs in", asy
   expect(page).toMatchObject({ streams: 2 });
 });
 
-test("limits by tier are shown as those of their tiers, and hold for streams with so many replicas", async () => {
+test("tiered limits are reported per tier, and apply to streams with that number of replicas", async () => {
   const operator = new TestOperator();
   const [account, other] = [operator.account("A"), operator.account("B")];
   const single = { disk_storage: 1_048_576, streams: 1, consumer: -1 };

@@ -26,7 +26,7 @@ async function storeAt(client: NatsConnection): Promise<number> {
   return seq;
 }
 
-test("all servers have streams of an account that only one of them has met", async () => {
+test("all servers can host streams of an account that only one of them has loaded", async () => {
   const directory = mkdtempSync(join(tmpdir(), "midge-test-"));
   const operator = new TestOperator();
   const account = operator.account("APP");

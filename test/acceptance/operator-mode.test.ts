@@ -36,7 +36,7 @@ async function attempt(server: ServerProcess, credentials: Uint8Array): Promise<
 const refused = /authorization violation/i;
 
 describe("accounts of a memory resolver", () => {
-  test("let their own users in, and hear nothing of each other", async () => {
+  test("accept their own users and are isolated from each other", async () => {
     const operator = new TestOperator();
     const [a, b] = [operator.account("A"), operator.account("B")];
     const config = operator.config({ [a.id]: a.token(), [b.id]: b.token() });
@@ -62,7 +62,7 @@ describe("accounts of a memory resolver", () => {
     expect(server.log()).not.toContain("eyJ");
   });
 
-  test("let nobody in by a chain that is broken at any link", async () => {
+  test("reject a user whose chain of trust is broken at any link", async () => {
     const operator = new TestOperator();
     const stranger = new TestOperator();
     const names = ["GOOD", "FOREIGN", "OLD", "EARLY", "NAMED"] as const;
@@ -108,7 +108,7 @@ describe("accounts of a memory resolver", () => {
     expect(server.log()).not.toContain("eyJ");
   });
 
-  test("let each user in as its token says", async () => {
+  test("accept each user according to its JWT", async () => {
     const operator = new TestOperator();
     const account = operator.account("A");
     const [signer, unknown] = [createAccount(), createAccount()];
@@ -158,7 +158,7 @@ describe("accounts of a memory resolver", () => {
     expect(seen).toEqual(cases.map(([name, , isIn]) => [name, isIn]));
   });
 
-  test("need no signature of the bearer of a token, unless the account refuses that", async () => {
+  test("need no signature for a bearer token, unless the account disallows bearer tokens", async () => {
     const operator = new TestOperator();
     const [a, b] = [operator.account("A"), operator.account("B")];
     const strict = b.token({ limits: { disallow_bearer: true } });
@@ -182,7 +182,7 @@ describe("accounts of a memory resolver", () => {
     expect(await enter(b, { bearer_token: true })).toMatch(refused);
   });
 
-  test("hold their users to permissions and limits, and end with their tokens", async () => {
+  test("enforce user permissions and limits, and disconnect users when their JWTs expire", async () => {
     const operator = new TestOperator();
     const account = operator.account("A");
     const permissions = { default_permissions: { pub: { deny: ["secret"] } } };
@@ -214,7 +214,7 @@ describe("accounts of a memory resolver", () => {
     await own.close();
   });
 
-  test("trade by activation tokens, and hold to their mappings", async () => {
+  test("import with activation tokens, and apply their mappings", async () => {
     const operator = new TestOperator();
     const [shop, web, thief] = ["SHOP", "WEB", "THIEF"].map((name) => operator.account(name));
     if (shop === undefined || web === undefined || thief === undefined) {
@@ -259,7 +259,7 @@ describe("accounts of a memory resolver", () => {
     await Promise.all([client, robber, keeper].map((connection) => connection.close()));
   });
 
-  test("change by a reload, and who may not stay must go", async () => {
+  test("are updated by a reload, which disconnects users that are no longer valid", async () => {
     const operator = new TestOperator();
     const [a, b] = [operator.account("A"), operator.account("B")];
     const config = operator.config({ [a.id]: a.token(), [b.id]: b.token() });
@@ -279,7 +279,7 @@ describe("accounts of a memory resolver", () => {
     expect(await attempt(server, b.credentials())).toMatch(refused);
   });
 
-  test("give a role by the key that signs the user, who may say nothing more", async () => {
+  test("apply the role of a scoped signing key, and reject users that set their own permissions", async () => {
     const operator = new TestOperator();
     const account = operator.account("A");
     const role = createAccount();
@@ -308,7 +308,7 @@ describe("accounts of a memory resolver", () => {
     await Promise.all([all.close(), writer.close()]);
   });
 
-  test("know the user of a websocket by the token in its cookie", async () => {
+  test("identify a websocket user by the JWT in its cookie", async () => {
     const operator = new TestOperator();
     const account = operator.account("A");
     const websocket = "websocket { port: -1, host: 127.0.0.1, no_tls: true, jwt_cookie: token }\n";

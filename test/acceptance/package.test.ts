@@ -62,7 +62,7 @@ beforeAll(() => {
 afterAll(() => rmSync(project, { recursive: true, force: true }));
 
 describe("the package", () => {
-  test("holds what users need, and not what developers do", () => {
+  test("contains the files that users need and no development files", () => {
     expect(readdirSync(join(project, "node_modules", "midge")).sort()).toEqual(
       [
         "LICENSE",
@@ -85,7 +85,7 @@ describe("the package", () => {
     expect(found.out).toMatch(/^midge: v\d/);
   });
 
-  test("gives a server to programs on Bun", () => {
+  test("provides a server to programs on Bun", () => {
     const program = `
       import { createServer } from "midge";
       await using server = await createServer({ jetStream: true });
@@ -143,7 +143,7 @@ describe.if(foundNode !== null)("midge/node", () => {
   test.each([
     ["import", "started.mjs", 'import { startServer } from "midge/node";'],
     ["require", "started.cjs", 'const { startServer } = require("midge/node");'],
-  ])("serves programs on Node.js that %s it, and ends when told", (_, name, first) => {
+  ])("serves Node.js programs that %s it, and stops on request", (_, name, first) => {
     const program = `${first}
       async function main() {
         const server = await startServer({ name: "mine", httpPort: 0, jetStream: true });
@@ -157,7 +157,7 @@ describe.if(foundNode !== null)("midge/node", () => {
     expect(found).toEqual({ code: 0, out: "mine mine true true\n", err: "" });
   });
 
-  test("says what is wrong, and reads its file again", () => {
+  test("reports errors, and reloads its configuration file", () => {
     const program = `
       import { writeFileSync } from "node:fs";
       import { ServerError, startServer } from "midge/node";
@@ -186,7 +186,7 @@ describe.if(foundNode !== null)("midge/node", () => {
     expect(run([node, write("forgot.mjs", program)])).toEqual({ code: 0, out: "", err: "" });
   });
 
-  test("ends with a program that is killed", async () => {
+  test("exits when its parent program is killed", async () => {
     const program = `
       import { startServer } from "midge/node";
       console.log((await startServer()).url);
@@ -212,7 +212,7 @@ describe.if(foundNode !== null)("midge/node", () => {
   });
 });
 
-describe("the package as it comes from git, where nothing was bundled", () => {
+describe("the package installed from git, without bundling", () => {
   beforeAll(() => rmSync(join(project, "node_modules", "midge", "dist"), { recursive: true }));
 
   test("has the command", () => {

@@ -46,7 +46,7 @@ async function exchanges(connection: NatsConnection): Promise<boolean> {
 }
 
 describe("clients over TLS", () => {
-  test("are shown with what was agreed on, and get whole what is sent", async () => {
+  test("are listed with the negotiated parameters, and receive messages intact", async () => {
     await using server = await start("timeout: 5");
     const connection = await dial(server, { ca: authority });
     expect(await exchanges(connection)).toBe(true);
@@ -62,7 +62,7 @@ describe("clients over TLS", () => {
     await connection.close();
   });
 
-  test("must have a certificate where one is wanted, of the right authority", async () => {
+  test("must present a certificate from the right CA if one is required", async () => {
     await using server = await start("verify: true");
     const connection = await dial(server, ann);
     expect(await connections(server, "auth=1")).toMatchObject([
@@ -105,14 +105,14 @@ describe("clients over TLS", () => {
     );
   });
 
-  test("may be asked for one of few keys", async () => {
+  test("can be restricted to pinned certificates", async () => {
     const block = (key: string): string => `verify: true, pinned_certs: ["${key}"]`;
     await using server = await start(block("0".repeat(64)));
     await expect(dial(server, ann)).rejects.toThrow();
     await waitUntil("the refusal", () => server.log().includes("certificate not pinned"));
   });
 
-  test("may speak in clear beside them where that is allowed", async () => {
+  test("can coexist with plaintext clients if allow_non_tls is set", async () => {
     await using server = await start("timeout: 5", "allow_non_tls: true");
     using raw = await RawClient.open(server.port);
     const secured = await dial(server, { ca: authority });
@@ -123,24 +123,27 @@ describe("clients over TLS", () => {
     await secured.close();
   });
 
-  test.each(["auto", "300ms"])("may begin with the handshake, or wait: %s", async (delay) => {
-    await using server = await start(`handshake_first: "${delay}"`);
-    // A busy machine may take longer than the server waits.
-    const early = await waitUntil("who begins at once", () =>
-      dial(server, { ca: authority, handshakeFirst: true }).catch(() => null),
-    );
-    expect(await exchanges(early)).toBe(true);
-    expect(await connections(server, "")).toMatchObject([{ tls_first: true }]);
-    await early.close();
-    const late = await dial(server, { ca: authority });
-    expect(await exchanges(late)).toBe(true);
-    expect(await connections(server, "")).toMatchObject([{ tls_version: "1.3" }]);
-    expect(await connections(server, "")).not.toMatchObject([{ tls_first: true }]);
-    await late.close();
-  });
+  test.each(["auto", "300ms"])(
+    "can start with the handshake or wait for INFO: %s",
+    async (delay) => {
+      await using server = await start(`handshake_first: "${delay}"`);
+      // A busy machine may take longer than the server waits.
+      const early = await waitUntil("who begins at once", () =>
+        dial(server, { ca: authority, handshakeFirst: true }).catch(() => null),
+      );
+      expect(await exchanges(early)).toBe(true);
+      expect(await connections(server, "")).toMatchObject([{ tls_first: true }]);
+      await early.close();
+      const late = await dial(server, { ca: authority });
+      expect(await exchanges(late)).toBe(true);
+      expect(await connections(server, "")).toMatchObject([{ tls_version: "1.3" }]);
+      expect(await connections(server, "")).not.toMatchObject([{ tls_first: true }]);
+      await late.close();
+    },
+  );
 });
 
-test("handshakes that are none, or end half way, are closed in time and keep nobody out", async () => {
+test("invalid or incomplete handshakes are closed in time and do not block other clients", async () => {
   await using server = await start("timeout: 1");
   const beginning = Buffer.from("16030100c8010000c40303", "hex");
   const words = [
@@ -179,7 +182,7 @@ async function shownTo({ port }: { readonly port: number }, servername: string):
   }
 }
 
-test("each client is shown the certificate of the server it means", async () => {
+test("each client gets the certificate for the server name it requested", async () => {
   const pairs = ["stranger", "server"].map(
     (name) => `{ cert_file: "${name}.pem", key_file: "${name}.key" }`,
   );
@@ -189,7 +192,7 @@ test("each client is shown the certificate of the server it means", async () => 
   expect(await shownTo(server, "example.com")).toBe("ann");
 });
 
-test("websockets are encrypted where they have a tls block, and the rest goes on without", async () => {
+test("websockets with a tls block are encrypted, while other listeners stay plaintext", async () => {
   const config = `websocket { listen: "127.0.0.1:-1", tls { ${serverFiles} } }`;
   await using server = await ServerProcess.start({ monitoring: true, files, config });
   const url = `wss://localhost:${server.websocketPort}`;
@@ -210,7 +213,7 @@ test("websockets are encrypted where they have a tls block, and the rest goes on
   await plain.roundTrip();
 });
 
-test("the pages of the monitor are served over TLS, with the certificate in force", async () => {
+test("monitoring endpoints are served over TLS with the current certificate", async () => {
   const config = `https: "127.0.0.1:-1"\ntls { ${serverFiles}, verify: true, min_version: "1.3" }`;
   await using server = await ServerProcess.start({ files, config });
   const page = async (ca: string): Promise<unknown> => {
@@ -234,7 +237,7 @@ test("the pages of the monitor are served over TLS, with the certificate in forc
 });
 
 describe("a reload", () => {
-  test("takes over a renewed certificate, and refuses a broken one whole", async () => {
+  test("applies a renewed certificate, and is rejected entirely if the certificate is invalid", async () => {
     await using server = await start("handshake_first: true");
     expect(await shownTo(server, "localhost")).toBe("localhost");
     const replace = (file: string, by: string): void =>

@@ -60,7 +60,7 @@ function shown(message: Msg | undefined): readonly unknown[] {
 }
 
 describe("a traced message", () => {
-  test("tells its way through a mapping and into another account", async () => {
+  test("reports its path through a mapping and into another account", async () => {
     await using server = await ServerProcess.start({ config: sharing });
     const [shop, buyer] = [await login(server, "shop"), await login(server, "buyer")];
     shop.subscribe("orders.*", {
@@ -86,7 +86,7 @@ describe("a traced message", () => {
     await Promise.all([shop.close(), buyer.close()]);
   });
 
-  test("is not delivered when only its trace is wanted", async () => {
+  test("is not delivered in trace-only mode", async () => {
     await using server = await ServerProcess.start({ config: sharing });
     const [shop, buyer] = [await login(server, "shop"), await login(server, "buyer")];
     const [orders, news] = [await heardOn(shop, "orders.*"), await heardOn(buyer, "heard.>")];
@@ -110,7 +110,7 @@ describe("a traced message", () => {
     await Promise.all([shop.close(), buyer.close()]);
   });
 
-  test("is asked for by a sampled trace parent, and may be packed", async () => {
+  test("can be triggered by a sampled traceparent, and its trace can be compressed", async () => {
     await using server = await ServerProcess.start({ config: sharing });
     const buyer = await login(server, "buyer");
     const traces = await heardOn(buyer, "sampled.traces");

@@ -34,7 +34,7 @@ async function listed(server: ServerProcess, query: string, key: string): Promis
   return (page["connections"] as Record<string, unknown>[]).map((connection) => connection[key]);
 }
 
-test("who must come through a trusted proxy comes in no other way", async () => {
+test("a user that requires a trusted proxy cannot connect any other way", async () => {
   const [proxy, stranger] = [createUser(), createUser()];
   const trusted = `proxies { trusted: [{ key: ${proxy.getPublicKey()} }] }`;
   await using server = await ServerProcess.start({
@@ -103,7 +103,7 @@ async function leafnodeHears(
   return word;
 }
 
-test("leaf nodes too", async () => {
+test("a leaf node that requires a trusted proxy cannot connect any other way", async () => {
   const [proxy, stranger] = [createUser(), createUser()];
   const trusted = `proxies { trusted: [{ key: ${proxy.getPublicKey()} }] }`;
   const [listen, refused] = ['listen: "127.0.0.1:-1"', "-ERR 'Authorization Violation'"];

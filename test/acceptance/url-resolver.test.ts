@@ -22,7 +22,7 @@ async function attempt(server: ServerProcess, account: TestAccount): Promise<str
   }
 }
 
-test("an account is fetched when its first user comes, whatever the server does for others", async () => {
+test("an account is fetched when its first user connects, regardless of the responses for other accounts", async () => {
   const operator = new TestOperator();
   const names = ["good", "moved", "failing", "hanging", "large", "other"] as const;
   const [good, moved, failing, hanging, large, other] = names.map((name) => operator.account(name));
@@ -65,7 +65,7 @@ test("an account is fetched when its first user comes, whatever the server does 
   expect(server.log()).not.toContain("secret");
 });
 
-test("an account server is asked over TLS, as resolver_tls says, also after a reload", async () => {
+test("the account server is contacted over TLS according to resolver_tls, also after a reload", async () => {
   const operator = new TestOperator();
   const accounts = ["one", "two"].map((name) => operator.account(name));
   const tokens = new Map(

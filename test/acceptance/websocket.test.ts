@@ -64,7 +64,7 @@ describe("the official client", () => {
     await Promise.all([near.close(), far.close()]);
   });
 
-  test("asks, answers, and hears that nobody does; headers come along", async () => {
+  test("sends requests and replies with headers, and gets no-responders errors", async () => {
     await using server = await start();
     const near = await dial(server);
     const far = await connect({ servers: server.url });
@@ -86,7 +86,7 @@ describe("the official client", () => {
     await Promise.all([near.close(), far.close()]);
   });
 
-  test("sends and gets the largest messages, byte for byte", async () => {
+  test("sends and receives maximum-size messages byte for byte", async () => {
     await using server = await start({ rest: "max_payload: 8MB\nmax_pending: 64MB" });
     const near = await dial(server);
     const body = new Uint8Array(8 * 1024 * 1024).map((_, at) => (at * 31) & 255);
@@ -105,7 +105,7 @@ describe("the official client", () => {
     await near.close();
   });
 
-  test("is told where websockets are listened for", async () => {
+  test("is told the websocket listener's address", async () => {
     await using server = await start();
     const near = await dial(server);
     expect(near.info).toMatchObject({
@@ -118,7 +118,7 @@ describe("the official client", () => {
     await near.close();
   });
 
-  test("shows as a websocket client on the pages", async () => {
+  test("is listed as a websocket client by the monitoring endpoints", async () => {
     await using server = await start();
     const near = await dial(server, { name: "near" });
     await near.flush();
@@ -131,7 +131,7 @@ describe("the official client", () => {
     expect(await closedReasons(server)).toEqual([["websocket", "Client Closed"]]);
   });
 
-  test("speaks compressed when both sides want that", async () => {
+  test("uses compression when both sides enable it", async () => {
     await using server = await start({ block: ", compression: true" });
     const near = await dial(server);
     const text = "compress me ".repeat(10_000);
@@ -150,7 +150,7 @@ async function echoed(connection: NatsConnection, text: string): Promise<string>
   return "";
 }
 
-describe("who a client is", () => {
+describe("a client's identity", () => {
   const users = `authorization { users: [
     {user: ann, password: secret}
     {user: web, password: web, allowed_connection_types: [WEBSOCKET]}
@@ -176,7 +176,7 @@ describe("who a client is", () => {
     return page.connections.map((one) => one.authorized_user ?? "").join();
   }
 
-  test("may stand in cookies, for what CONNECT leaves out", async () => {
+  test("can come from cookies, for fields that CONNECT omits", async () => {
     await using server = await start({ block: ", user_cookie: u, pass_cookie: p", rest: users });
     const cases: readonly (readonly [string, string, string])[] = [
       ["u=ann; p=secret", "{}", "ann"],
@@ -195,7 +195,7 @@ describe("who a client is", () => {
     }
   });
 
-  test("is known to the official client's connection by its cookies too", async () => {
+  test("can come from the cookies of the official client's connection", async () => {
     await using server = await start({ block: ", user_cookie: u, pass_cookie: p", rest: users });
     const withCookie = (cookie: string): Promise<NatsConnection> =>
       dial(server, {
@@ -213,14 +213,14 @@ describe("who a client is", () => {
     await expect(withCookie("u=ann; p=wrong")).rejects.toThrow("Authorization Violation");
   });
 
-  test("may be a token in a cookie", async () => {
+  test("can be a token in a cookie", async () => {
     const rest = "authorization { token: letmein }";
     await using server = await start({ block: ", token_cookie: t", rest });
     expect(await userOf(server, "t=letmein", "{}")).not.toBe("refused");
     expect(await userOf(server, "t=wrong", "{}")).toBe("refused");
   });
 
-  test("holds for the kinds of connections that the user may use", async () => {
+  test("is valid only for the user's allowed connection types", async () => {
     await using server = await start({ rest: users });
     const near = await dial(server, { user: "web", pass: "web", reconnect: false });
     await near.close();
@@ -231,7 +231,7 @@ describe("who a client is", () => {
     await far.close();
   });
 
-  test("is asked by the block's own secrets if it has any", async () => {
+  test("is checked against the websocket block's own credentials if it has any", async () => {
     await using server = await start({
       block: ", authorization { user: x, pass: y, timeout: 0.2 }",
     });
@@ -255,8 +255,8 @@ describe("who a client is", () => {
   });
 });
 
-describe("who may connect", () => {
-  test("is decided by origin, and a refusal is logged", async () => {
+describe("a connection request", () => {
+  test("is checked by origin, and a rejection is logged", async () => {
     await using server = await start({
       block: ', same_origin: false, allowed_origins: ["http://good.example"]',
     });
@@ -278,7 +278,7 @@ describe("who may connect", () => {
     );
   });
 
-  test("is no leaf node where none are configured", async () => {
+  test("for a leaf node is rejected if leaf nodes are not configured", async () => {
     await using server = await start();
     using peer = await RawWebsocket.request(server.websocketPort, handshake({}, "/leafnode"));
     expect(peer.head).toStartWith("http/1.1 101 switching protocols");
@@ -286,21 +286,21 @@ describe("who may connect", () => {
     expect(server.log()).toContain("Not configured to accept leaf node connections");
   });
 
-  test("does not speak MQTT, yet", async () => {
+  test("for MQTT is rejected as unsupported", async () => {
     await using server = await start();
     using peer = await RawWebsocket.request(server.websocketPort, handshake({}, "/mqtt"));
     expect(peer.head).toStartWith("http/1.1 404 not found");
     expect(server.log()).toContain("mqtt is not supported yet");
   });
 
-  test("gets the headers of the configuration", async () => {
+  test("gets the configured response headers", async () => {
     await using server = await start({ block: ", headers { X-Frame: deny, Set-Cookie: a }" });
     using peer = await RawWebsocket.request(server.websocketPort);
     expect(peer.head).toContain("x-frame: deny\r\n");
     expect(peer.head).toContain("set-cookie: a\r\n");
   });
 
-  test("may come by a proxy that tells for whom; log lines say it", async () => {
+  test("can come through a proxy that names the client, which the log then shows", async () => {
     await using server = await start({ options: { flags: ["-D"] } });
     const forwarded = handshake({ "x-forwarded-for": "10.1.2.3" });
     using peer = await RawWebsocket.request(server.websocketPort, forwarded);
@@ -312,7 +312,7 @@ describe("who may connect", () => {
 });
 
 describe("frames", () => {
-  test("of text, in pieces, and cut anywhere are all one stream", async () => {
+  test("that are text, fragmented or split anywhere form one byte stream", async () => {
     await using server = await start();
     using peer = await RawWebsocket.request(server.websocketPort);
     peer.send(frame(opcode.text, plainConnect), frame(opcode.text, "SUB a 1\r\nPUB a 5\r\nhe"));
@@ -325,7 +325,7 @@ describe("frames", () => {
     expect(peer.text).toEndWith("MSG a 1 5\r\nhello\r\nPONG\r\n");
   });
 
-  test("that break the rules end the connection with the reason", async () => {
+  test("that violate the protocol close the connection with the reason", async () => {
     await using server = await start();
     using peer = await RawWebsocket.request(server.websocketPort);
     peer.send(frame(opcode.binary, "PING\r\n", { isMasked: false }));
@@ -334,7 +334,7 @@ describe("frames", () => {
     expect(server.log()).toMatch(/wid:1 - read error: /);
   });
 
-  test("with what is no NATS end it too, behind the error", async () => {
+  test("with invalid NATS protocol close the connection after the error is sent", async () => {
     await using server = await start({ rest: "max_payload: 1000" });
     const cases: readonly (readonly [string, string, string])[] = [
       ["FOO\r\n", "-ERR 'Unknown Protocol Operation'\r\n", "1002"],
@@ -349,7 +349,7 @@ describe("frames", () => {
     }
   });
 
-  test("wait for a peer that does not read, until it is too slow", async () => {
+  test("are buffered for a peer that does not read, until it is a slow consumer", async () => {
     await using server = await start({ rest: "max_pending: 4MB\nmax_payload: 1MB" });
     using peer = await RawWebsocket.request(server.websocketPort);
     peer.say(`${plainConnect}SUB flood 1\r\nPING\r\n`);
@@ -376,8 +376,8 @@ describe("frames", () => {
   });
 });
 
-describe("keeping alive", () => {
-  test("pings in the block's own interval, and ends who never answers", async () => {
+describe("keep-alive", () => {
+  test("pings at the block's own interval, and closes clients that never answer", async () => {
     await using server = await start({ block: ', ping_interval: "100ms"', rest: "ping_max: 2" });
     using tcp = await RawClient.open(server.port);
     using peer = await RawWebsocket.request(server.websocketPort);
@@ -388,8 +388,8 @@ describe("keeping alive", () => {
   });
 });
 
-describe("the end of the server", () => {
-  test("in lame duck mode: nobody new, the others are told, then closed", async () => {
+describe("server shutdown", () => {
+  test("in lame duck mode rejects new clients, and notifies and then closes existing ones", async () => {
     await using server = await start({
       rest: 'lame_duck_duration: "30s"\nlame_duck_grace_period: "100ms"',
     });
@@ -413,7 +413,7 @@ describe("the end of the server", () => {
     expect(await server.exited()).toBe(0);
   });
 
-  test("by force is survived by a client that reconnects to the next", async () => {
+  test("by a kill is survived by a client that reconnects to another server", async () => {
     const first = await start();
     const port = first.websocketPort;
     const near = await dial(first, { reconnectTimeWait: 50, maxReconnectAttempts: -1 });
@@ -440,7 +440,7 @@ describe("the end of the server", () => {
   }, 20_000);
 });
 
-test("a client that sends all it kept as one message loses none of it, however small max_payload is", async () => {
+test("a client that flushes its whole buffer as one websocket message loses nothing, however small max_payload is", async () => {
   const count = 5000;
   await using server = await start({ rest: "max_payload: 64KB" });
   const far = await connect({ servers: server.url });

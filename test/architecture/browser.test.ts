@@ -10,15 +10,15 @@ const maxBytes = 150_000;
 const page: string = readFileSync(join(root, "web", "dashboard.txt"), "utf8");
 
 describe("the dashboard's page", () => {
-  test("is built from browser/ as it stands", async () => {
+  test("is built from the current contents of browser/", async () => {
     expect(await isPageCurrent()).toBe(true);
   });
 
-  test("is small, without being compressed", () => {
+  test("is small even without compression", () => {
     expect(Buffer.byteLength(page)).toBeLessThan(maxBytes);
   });
 
-  test("names no other host", () => {
+  test("refers to no other host", () => {
     const hosts = [...page.matchAll(/\bhttps?:\/\/[^\s"'`)]+/g)].map(([address]) => address);
     // XML namespace names are never fetched.
     expect(hosts.filter((address) => !address.startsWith("http://www.w3.org/"))).toEqual([]);

@@ -53,7 +53,7 @@ describe("a configuration in the documents", () => {
 });
 
 describe.if(foundNode !== null)("a program for Node.js in the documents", () => {
-  test.each(examplesIn("js"))("runs there, and its tests pass: $name", ({ text }) => {
+  test.each(examplesIn("js"))("runs on Node.js, and its tests pass: $name", ({ text }) => {
     const path = join(root, "build", `example-${process.pid}.mjs`);
     mkdirSync(join(root, "build"), { recursive: true });
     writeFileSync(path, text);
@@ -74,18 +74,21 @@ describe("a program in the documents", () => {
   });
   afterAll(() => server[Symbol.asyncDispose]());
 
-  test.each(examplesIn("ts"))("runs and prints what it says: $name", ({ text, printed }) => {
-    const path = join(root, "build", `example-${process.pid}.ts`);
-    mkdirSync(join(root, "build"), { recursive: true });
-    writeFileSync(path, text);
-    try {
-      const env = { ...process.env, NATS_URL: server.url };
-      const done = Bun.spawnSync([process.execPath, path], { cwd: root, env });
-      expect(done.stderr.toString()).toBe("");
-      expect(done.stdout.toString()).toBe(printed ?? "");
-      expect(done.exitCode).toBe(0);
-    } finally {
-      rmSync(path, { force: true });
-    }
-  });
+  test.each(examplesIn("ts"))(
+    "runs and prints the documented output: $name",
+    ({ text, printed }) => {
+      const path = join(root, "build", `example-${process.pid}.ts`);
+      mkdirSync(join(root, "build"), { recursive: true });
+      writeFileSync(path, text);
+      try {
+        const env = { ...process.env, NATS_URL: server.url };
+        const done = Bun.spawnSync([process.execPath, path], { cwd: root, env });
+        expect(done.stderr.toString()).toBe("");
+        expect(done.stdout.toString()).toBe(printed ?? "");
+        expect(done.exitCode).toBe(0);
+      } finally {
+        rmSync(path, { force: true });
+      }
+    },
+  );
 });

@@ -83,7 +83,7 @@ function importCycles(): readonly (readonly string[])[] {
 }
 
 describe("the modules of src", () => {
-  test("a module imports only modules that stand above it", () => {
+  test("a module imports only modules listed before it", () => {
     layers.forEach((layer, index) => {
       const above = layers.slice(0, index).map((other) => other.name);
       for (const name of layer.mayImport) {
@@ -92,7 +92,7 @@ describe("the modules of src", () => {
     });
   });
 
-  test("every folder of src is a row of the table", () => {
+  test("every directory of src is a row of the table", () => {
     const names = new Set(layers.map((layer) => layer.name));
     const strangers = new Set(
       sources.map((file) => layerOf(file.path)).filter((name) => !names.has(name)),
@@ -137,7 +137,7 @@ describe("the modules of src", () => {
     expect(importCycles().toSorted()).toEqual(knownCycles.toSorted());
   });
 
-  test("the assembly folder imports nothing outside itself", () => {
+  test("the assembly directory imports nothing outside itself", () => {
     const faults = filesBelow("assembly", ".ts").flatMap((file) =>
       importsOf(file)
         .filter((specifier) => !resolveImport(file, specifier).startsWith("assembly/"))

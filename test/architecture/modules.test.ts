@@ -29,11 +29,11 @@ function setUp(copy: string): { readonly code: number; readonly said: string } {
 }
 
 describe("the shipped WASM modules", () => {
-  test("are those of assembly/", () => {
+  test("are built from the current assembly/", () => {
     expect(areModulesCurrent()).toBe(true);
   });
 
-  test("cost set-up nothing and say nothing while they are", () => {
+  test("make set-up succeed silently while they are current", () => {
     expect(setUp(copyOfProject("same"))).toEqual({ code: 0, said: "" });
   });
 

@@ -61,7 +61,7 @@ function findLines(files: readonly SourceFile[], pattern: RegExp): readonly stri
 }
 
 describe("tidiness", () => {
-  test("only host touches the outside world", () => {
+  test("only the host module accesses the outside world", () => {
     const inside = sources.filter((file) => !file.path.startsWith("src/host/"));
     const faults = outsideWorld.flatMap((pattern) => findLines(inside, pattern));
     expect(faults).toEqual([]);
@@ -74,7 +74,7 @@ describe("tidiness", () => {
     expect(findLines(readers, /\bprocess\s*\.\s*argv\b/)).toEqual([]);
   });
 
-  test("the linter denies the globals of the outside world in every other module", () => {
+  test("the linter forbids globals that access the outside world in every other module", () => {
     const config = readFileSync(join(root, "biome.json"), "utf8");
     const missing = deniedGlobals.filter((name) => !config.includes(`"${name}":`));
     expect(missing).toEqual([]);
@@ -99,7 +99,7 @@ describe("tidiness", () => {
     expect(faults).toEqual([]);
   });
 
-  test("every file opens by saying what it is", () => {
+  test("every file starts with a comment that describes it", () => {
     // A unit test is named after the file it proves, and needs no other opening.
     const faults = everything
       .filter((file) => !file.path.startsWith("test/unit/"))
@@ -108,7 +108,7 @@ describe("tidiness", () => {
     expect(faults).toEqual([]);
   });
 
-  test("nothing is left to be done later", () => {
+  test("there are no to-do markers", () => {
     // Built from parts so that this file does not find itself.
     const words = new RegExp(`\\b(?:${["TO" + "DO", "FIX" + "ME", "X" + "XX"].join("|")})\\b`);
     const faults = everything.flatMap((file) =>

@@ -212,7 +212,7 @@ async function transcriptOf(command: readonly string[]): Promise<Transcript> {
 }
 
 test.skipIf(!hasReference)(
-  `administrators are answered as by the reference${skipNote}`,
+  `administrative requests are answered as by nats-server${skipNote}`,
   async () => {
     const ours = await transcriptOf(serverCommand());
     const { told, ...rest } = await transcriptOf(referenceCommand);

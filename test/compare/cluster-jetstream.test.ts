@@ -9,13 +9,13 @@ import { waitUntil } from "../support/wait-until.ts";
 import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
 const others = [
-  ["ours", serverCommand()],
-  ...(hasReference ? [["the reference", referenceCommand]] : []),
+  ["midge", serverCommand()],
+  ...(hasReference ? [["nats-server", referenceCommand]] : []),
 ];
 
 describe(`streams of another server${skipNote}`, () => {
   test.each(others as [string, readonly string[]][])(
-    "asked by a client of %s",
+    "requested by a client of %s",
     async (_name, command) => {
       await using mesh = await ServerMesh.start([
         { config: "jetstream { store_dir: data }" },
@@ -49,22 +49,25 @@ describe(`streams of another server${skipNote}`, () => {
     },
   );
 
-  test.skipIf(!hasReference)("a client of ours asks a cluster of the reference", async () => {
-    const storing = { command: referenceCommand, config: "jetstream { store_dir: data }" };
-    await using mesh = await ServerMesh.start([{}, storing, storing]);
-    await using client = await connect({ port: mesh.at(0).port, ignoreClusterUpdates: true });
-    const manager = await waitUntil(
-      "a leader",
-      () => jetstreamManager(client, { timeout: 1000 }).catch(() => null),
-      20_000,
-    );
-    const add = { name: "S", subjects: ["s.*"], num_replicas: 2 };
-    await waitUntil("a stream", () => manager.streams.add(add).catch(() => null), 10_000);
-    await waitUntil("an answer", () =>
-      jetstream(client)
-        .publish("s.one", "first")
-        .catch(() => null),
-    );
-    expect((await manager.streams.info("S")).state.messages).toBe(1);
-  });
+  test.skipIf(!hasReference)(
+    "a client of Midge uses the streams of a nats-server cluster",
+    async () => {
+      const storing = { command: referenceCommand, config: "jetstream { store_dir: data }" };
+      await using mesh = await ServerMesh.start([{}, storing, storing]);
+      await using client = await connect({ port: mesh.at(0).port, ignoreClusterUpdates: true });
+      const manager = await waitUntil(
+        "a leader",
+        () => jetstreamManager(client, { timeout: 1000 }).catch(() => null),
+        20_000,
+      );
+      const add = { name: "S", subjects: ["s.*"], num_replicas: 2 };
+      await waitUntil("a stream", () => manager.streams.add(add).catch(() => null), 10_000);
+      await waitUntil("an answer", () =>
+        jetstream(client)
+          .publish("s.one", "first")
+          .catch(() => null),
+      );
+      expect((await manager.streams.info("S")).state.messages).toBe(1);
+    },
+  );
 });

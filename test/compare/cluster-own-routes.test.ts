@@ -52,7 +52,7 @@ async function routesOf(server: ServerProcess, account: string): Promise<readonl
   return routes.filter((route) => route.account === account);
 }
 
-describe(`accounts of tokens with their own routes${skipNote}`, () => {
+describe(`JWT accounts with dedicated routes${skipNote}`, () => {
   test.each(mixes)("known from the start: %s", async (mix) => {
     const operator = new TestOperator();
     const account = operator.account("A");

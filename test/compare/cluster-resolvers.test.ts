@@ -79,7 +79,7 @@ const update = "$SYS.REQ.CLAIMS.UPDATE";
 const codes = (answers: readonly Answer[]): unknown[] => answers.map(({ data }) => data?.code);
 
 describe(`resolvers in a cluster${skipNote}`, () => {
-  test.each(mixes)("what is pushed and deleted counts at all servers: %s", async (mix) => {
+  test.each(mixes)("pushes and deletions take effect on all servers: %s", async (mix) => {
     const pair = new Pair(mix);
     const { operator } = pair;
     const resolver = "{ type: full, allow_delete: true }";
@@ -111,7 +111,7 @@ describe(`resolvers in a cluster${skipNote}`, () => {
     await system.close();
   });
 
-  test.each(mixes)("who was away catches up: %s", async (mix) => {
+  test.each(mixes)("a server that was down catches up: %s", async (mix) => {
     const pair = new Pair(mix);
     const { operator } = pair;
     // Ours asks when the link stands again, long before this interval is over.
@@ -145,7 +145,7 @@ describe(`resolvers in a cluster${skipNote}`, () => {
   });
 
   test.each(mixes)(
-    "a cache asks the others, and quickly knows that nobody knows: %s",
+    "a cache resolver asks other servers, and quickly detects an unknown account: %s",
     async (mix) => {
       const pair = new Pair(mix);
       const { operator } = pair;
@@ -171,7 +171,7 @@ describe(`resolvers in a cluster${skipNote}`, () => {
     },
   );
 
-  test.each(mixes)("tokens of the configuration change by events: %s", async (mix) => {
+  test.each(mixes)("JWTs from the configuration are updated by events: %s", async (mix) => {
     const pair = new Pair(mix);
     const { operator } = pair;
     const account = operator.account("A");

@@ -93,7 +93,7 @@ async function transcriptOf(command: readonly string[], operator: TestOperator):
 }
 
 test.skipIf(!hasReference)(
-  `limits by tier hold in a cluster as in the reference${skipNote}`,
+  `tiered limits apply in a cluster as in nats-server${skipNote}`,
   async () => {
     const operator = new TestOperator();
     const ours = await transcriptOf(serverCommand(), operator);

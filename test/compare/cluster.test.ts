@@ -61,7 +61,7 @@ class ReplicaMessage implements AsyncDisposable {
   }
 }
 
-describe(`a cluster is like one server${skipNote}`, () => {
+describe(`a cluster behaves like one server${skipNote}`, () => {
   test.each(mixes)("%s", async (mix) => {
     await using talk = await ReplicaMessage.start(mix);
     await passesPublishes(talk);

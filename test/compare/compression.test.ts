@@ -52,8 +52,8 @@ interface Routes {
 }
 
 const pairs = [
-  ["midge, dialled by the reference", midge, referenceCommand],
-  ["the reference, dialled by midge", referenceCommand, midge],
+  ["midge, dialled by nats-server", midge, referenceCommand],
+  ["nats-server, dialled by midge", referenceCommand, midge],
   ["midge, dialled by midge", midge, midge],
 ] as const;
 

@@ -54,8 +54,8 @@ const offers = (exports: string, imports: string): string => `accounts {
 const askExport = "{ service: ask }";
 const askImport = "{ service: { account: A, subject: ask } }";
 
-describe(`accounts between regions${skipNote}`, () => {
-  test.each(mixes)("a token that only one region has is found: %s", async (mix) => {
+describe(`accounts across gateways${skipNote}`, () => {
+  test.each(mixes)("a JWT that only one cluster has is found: %s", async (mix) => {
     const operator = new TestOperator();
     const account = operator.account("A");
     const resolver = '{ type: full, dir: "tokens" }';
@@ -74,53 +74,58 @@ describe(`accounts between regions${skipNote}`, () => {
     await Promise.all(clients.map((client) => client.close()));
   });
 
-  test.each(mixes)("services and streams cross, also those that a reload adds: %s", async (mix) => {
-    await using all = await startClusters(mix, offers(askExport, askImport));
-    const [east, west] = [all.at("east"), all.at("west")];
-    const clients = await Promise.all([
-      byName(east, "a"),
-      byName(west, "a"),
-      byName(east, "b"),
-      byName(west, "b"),
-    ]);
-    const [eastA, westA, eastB, westB] = clients;
-    await untilAnswered(eastB, westA, "ask");
-    await untilAnswered(westB, eastA, "ask");
-    for (const server of [east, west]) {
-      const file = join(server.directory, "server.conf");
-      const before = await Bun.file(file).text();
-      const more = offers(
-        `${askExport}, { service: more }, { stream: "feed.>" }`,
-        `${askImport}, { service: { account: A, subject: more } }, { stream: { account: A, subject: "feed.>" } }`,
+  test.each(mixes)(
+    "service and stream imports work across gateways, including those that a reload adds: %s",
+    async (mix) => {
+      await using all = await startClusters(mix, offers(askExport, askImport));
+      const [east, west] = [all.at("east"), all.at("west")];
+      const clients = await Promise.all([
+        byName(east, "a"),
+        byName(west, "a"),
+        byName(east, "b"),
+        byName(west, "b"),
+      ]);
+      const [eastA, westA, eastB, westB] = clients;
+      await untilAnswered(eastB, westA, "ask");
+      await untilAnswered(westB, eastA, "ask");
+      for (const server of [east, west]) {
+        const file = join(server.directory, "server.conf");
+        const before = await Bun.file(file).text();
+        const more = offers(
+          `${askExport}, { service: more }, { stream: "feed.>" }`,
+          `${askImport}, { service: { account: A, subject: more } }, { stream: { account: A, subject: "feed.>" } }`,
+        );
+        writeFileSync(file, before.replace(offers(askExport, askImport), more));
+        server.signal("SIGHUP");
+        await waitUntil("the reload", () => /Reloaded server configuration/.test(server.log()));
+      }
+      await untilAnswered(eastB, westA, "more");
+      await untilAnswered(westB, eastA, "more");
+      const heard: string[] = [];
+      westB.subscribe("feed.*", {
+        callback: (_error, message) => void heard.push(message.string()),
+      });
+      await waitUntil("the feed", async () => {
+        eastA.publish("feed.x", "news");
+        await eastA.flush();
+        return heard.length > 0;
+      });
+      expect(heard[0]).toBe("news");
+      const file = join(west.directory, "server.conf");
+      const other = (await Bun.file(file).text()).replace(
+        "gateway {",
+        "gateway { connect_retries: 9,",
       );
-      writeFileSync(file, before.replace(offers(askExport, askImport), more));
-      server.signal("SIGHUP");
-      await waitUntil("the reload", () => /Reloaded server configuration/.test(server.log()));
-    }
-    await untilAnswered(eastB, westA, "more");
-    await untilAnswered(westB, eastA, "more");
-    const heard: string[] = [];
-    westB.subscribe("feed.*", { callback: (_error, message) => void heard.push(message.string()) });
-    await waitUntil("the feed", async () => {
-      eastA.publish("feed.x", "news");
-      await eastA.flush();
-      return heard.length > 0;
-    });
-    expect(heard[0]).toBe("news");
-    const file = join(west.directory, "server.conf");
-    const other = (await Bun.file(file).text()).replace(
-      "gateway {",
-      "gateway { connect_retries: 9,",
-    );
-    writeFileSync(file, other);
-    west.signal("SIGHUP");
-    await waitUntil("the refusal", () =>
-      west.log().includes("config reload not supported for Gateway"),
-    );
-    await untilAnswered(eastB, westA, "more");
-    for (const server of [east, west]) {
-      expect(server.log()).not.toMatch(/Gateway connection closed/);
-    }
-    await Promise.all(clients.map((client) => client.close()));
-  });
+      writeFileSync(file, other);
+      west.signal("SIGHUP");
+      await waitUntil("the refusal", () =>
+        west.log().includes("config reload not supported for Gateway"),
+      );
+      await untilAnswered(eastB, westA, "more");
+      for (const server of [east, west]) {
+        expect(server.log()).not.toMatch(/Gateway connection closed/);
+      }
+      await Promise.all(clients.map((client) => client.close()));
+    },
+  );
 });

@@ -32,12 +32,12 @@ async function ask(client: NatsConnection | undefined, subject: string): Promise
   return answer?.string() ?? "";
 }
 
-describe.skipIf(!hasReference)(`around gateways${skipNote}`, () => {
+describe.skipIf(!hasReference)(`gateways combined with other features${skipNote}`, () => {
   test.each([
-    ["two of ours and one of the reference", [midge, midge, referenceCommand]],
-    ["two of the reference and one of ours", [referenceCommand, referenceCommand, midge]],
+    ["two midge servers and one nats-server", [midge, midge, referenceCommand]],
+    ["two nats-servers and one midge", [referenceCommand, referenceCommand, midge]],
   ])(
-    "encrypted, with a password, and learned of: %s",
+    "gateways work with TLS, a password and discovery: %s",
     async (_name, commands) => {
       const gateway = `tls { ${memberTls} }, authorization { user: g, password: secret }`;
       await using all = await Supercluster.start(
@@ -63,11 +63,11 @@ describe.skipIf(!hasReference)(`around gateways${skipNote}`, () => {
   );
 
   test.each([
-    ["ours, the hub of ours", midge, midge, referenceCommand],
-    ["ours, the hub of the reference", midge, referenceCommand, referenceCommand],
-    ["the reference, the hub of ours", referenceCommand, midge, midge],
+    ["midge, with midge as the hub", midge, midge, referenceCommand],
+    ["midge, with nats-server as the hub", midge, referenceCommand, referenceCommand],
+    ["nats-server, with midge as the hub", referenceCommand, midge, midge],
   ])(
-    "leaf nodes hear and answer other regions: %s",
+    "leaf nodes receive from and respond to other clusters: %s",
     async (_name, hub, leaf, far) => {
       const config = `${users}, leafnodes { listen: "127.0.0.1:-1" }`;
       await using all = await Supercluster.start([
@@ -94,10 +94,10 @@ describe.skipIf(!hasReference)(`around gateways${skipNote}`, () => {
   );
 
   test.each([
-    ["ours", midge, referenceCommand],
-    ["the reference", referenceCommand, midge],
+    ["midge", midge, referenceCommand],
+    ["nats-server", referenceCommand, midge],
   ])(
-    "a queue group goes on elsewhere at once when nobody is left nearby: %s",
+    "a queue group fails over to another cluster immediately when no local member is left: %s",
     async (_name, near, far) => {
       await using all = await Supercluster.start([
         { name: "east", commands: [near] },

@@ -69,7 +69,7 @@ function listen(client: NatsConnection, subject: string, queue?: string): string
   return heard;
 }
 
-describe(`a supercluster is like one server${skipNote}`, () => {
+describe(`a supercluster behaves like one server${skipNote}`, () => {
   test.each(mixes)(
     "%s",
     async (mix) => {
@@ -130,14 +130,17 @@ async function staysNear(
   }
 }
 
-test.skipIf(!hasReference)(`a second region with streams is warned of${skipNote}`, async () => {
-  const config = 'jetstream { store_dir: "js" }';
-  // nats-server starts clustered JetStream only if it has routes. Nothing listens at this address.
-  const routed = 'cluster { name: west, listen: "127.0.0.1:-1", routes: ["nats://127.0.0.1:9"] }';
-  await using all = await Supercluster.start([
-    { name: "east", commands: [serverCommand()], config },
-    { name: "west", commands: [referenceCommand], config: `${config}\n${routed}` },
-  ]);
-  const warning = 'JetStream is enabled on this server and on "west0" in cluster "west"';
-  await waitUntil("the warning", () => all.at("east").log().includes(warning), 20_000);
-});
+test.skipIf(!hasReference)(
+  `a second cluster with its own streams causes a warning${skipNote}`,
+  async () => {
+    const config = 'jetstream { store_dir: "js" }';
+    // nats-server starts clustered JetStream only if it has routes. Nothing listens at this address.
+    const routed = 'cluster { name: west, listen: "127.0.0.1:-1", routes: ["nats://127.0.0.1:9"] }';
+    await using all = await Supercluster.start([
+      { name: "east", commands: [serverCommand()], config },
+      { name: "west", commands: [referenceCommand], config: `${config}\n${routed}` },
+    ]);
+    const warning = 'JetStream is enabled on this server and on "west0" in cluster "west"';
+    await waitUntil("the warning", () => all.at("east").log().includes(warning), 20_000);
+  },
+);

@@ -137,11 +137,11 @@ describe.skipIf(!hasReference)(`backups${skipNote}`, () => {
   }
 
   for (const kind of Object.keys(kinds)) {
-    test(`of the reference are restored by Midge: ${kind}`, async () => {
+    test(`from nats-server are restored by Midge: ${kind}`, async () => {
       await move(reference, midge, kind, `R-${kind}`);
     });
 
-    test(`of Midge are restored by the reference: ${kind}`, async () => {
+    test(`from Midge are restored by nats-server: ${kind}`, async () => {
       await move(midge, reference, kind, `M-${kind}`);
     });
   }

@@ -155,7 +155,7 @@ async function transcript(server: ServerProcess, talk: ReplicaMessage): Promise<
   return `${plain(leaf.received)}${end}\n--- client\n${client.received}`;
 }
 
-describe.skipIf(!hasReference)(`a played leaf node${skipNote}`, () => {
+describe.skipIf(!hasReference)(`a scripted leaf node${skipNote}`, () => {
   let both: Both;
   beforeAll(async () => {
     both = await startBoth(config);

@@ -68,14 +68,14 @@ const ways: readonly (readonly [string, PairOptions])[] = [
   ],
 ];
 
-describe.skipIf(!hasReference)(`a leaf node comes in${skipNote}`, () => {
+describe.skipIf(!hasReference)(`a leaf node authenticates${skipNote}`, () => {
   describe.each(mixes)("%s", (_name, mix) => {
     test.each(ways)("by %s", async (_way, options) => {
       await using pair = await startLeafnodePair({ ...mix, ...options });
       expect(pair.atHub.isClosed()).toBeFalse();
     });
 
-    test("by credentials, where operators define the accounts", async () => {
+    test("with a credentials file in operator mode", async () => {
       const operator = new TestOperator();
       const account = operator.account("A");
       const config = operator.config({ [account.id]: account.token() });
@@ -90,7 +90,7 @@ describe.skipIf(!hasReference)(`a leaf node comes in${skipNote}`, () => {
       expect(pair.atLeaf.isClosed()).toBeFalse();
     });
 
-    test("whose clients mean the hub's streams when they name no domain", async () => {
+    test("and its clients use the hub's streams when they name no domain", async () => {
       const streams = 'jetstream { store_dir: "js", domain: hub }';
       await using pair = await startLeafnodePair({
         ...mix,
@@ -105,7 +105,7 @@ describe.skipIf(!hasReference)(`a leaf node comes in${skipNote}`, () => {
       expect((await there.streams.info("S")).config.subjects).toEqual(["s"]);
     });
 
-    test("the same where an operator defines the accounts", async () => {
+    test("and its clients use the hub's streams in operator mode too", async () => {
       const operator = new TestOperator();
       const account = operator.account("A");
       await using pair = await startLeafnodePair({

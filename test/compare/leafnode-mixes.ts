@@ -7,6 +7,6 @@ import { referenceCommand } from "./both-servers.ts";
 const midge = serverCommand();
 export const mixes: readonly (readonly [string, PairOptions])[] = [
   ["midge below midge", { hubCommand: midge, leafCommand: midge }],
-  ["midge below the reference", { hubCommand: referenceCommand, leafCommand: midge }],
-  ["the reference below midge", { hubCommand: midge, leafCommand: referenceCommand }],
+  ["midge below nats-server", { hubCommand: referenceCommand, leafCommand: midge }],
+  ["nats-server below midge", { hubCommand: midge, leafCommand: referenceCommand }],
 ];

@@ -93,7 +93,7 @@ async function heardBy(
 }
 
 describe.each(hasReference ? mixes : mixes.slice(0, 1))(`%s${skipNote}`, (_name, mix) => {
-  test("a service is told the account as it is called there, and never what the other side claims", async () => {
+  test("a service sees the local name of the requester's account, never the one that the remote claims", async () => {
     await using pair = await startPair(mix);
     const [service, asker] = [await pair.open("hub", "a"), await pair.open("leaf", "b")];
     if (mix.hubCommand === mix.leafCommand) {

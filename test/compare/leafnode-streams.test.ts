@@ -29,7 +29,7 @@ function startPair(mix: object): Promise<LeafnodePair> {
 
 describe.skipIf(!hasReference)(`streams across a leaf node's link${skipNote}`, () => {
   describe.each(mixes)("%s", (_name, mix) => {
-    test("are reached by their domain, and mirrored whole though the link was down", async () => {
+    test("are reached by their domain, and mirrored completely despite a link outage", async () => {
       await using pair = await startPair(mix);
       const { atHub, atLeaf, line } = pair;
       const hub = await jetstreamManager(atHub);
@@ -60,7 +60,7 @@ describe.skipIf(!hasReference)(`streams across a leaf node's link${skipNote}`, (
     }, 60_000);
 
     test.each(["hub", "leaf"] as const)(
-      "of one domain are used where only the %s has them",
+      "in a shared domain are usable when only the %s has JetStream",
       async (side) => {
         await using shared = await startSharedDomain(mix, side);
         const { fromFar, fromNear } = shared;

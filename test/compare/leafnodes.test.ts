@@ -87,7 +87,7 @@ describe.skipIf(!hasReference)(`leaf nodes${skipNote}`, () => {
       ["", ""],
       ["without masks", "ws_no_masking: true"],
       ["compressed", "ws_compression: true"],
-    ])("exchange them by websockets %s", async (_how, remote) => {
+    ])("exchange messages over websockets %s", async (_how, remote) => {
       await using pair = await startLeafnodePair({
         ...mix,
         hubConfig: 'websocket { listen: "127.0.0.1:-1", no_tls: true, compression: true }',
@@ -98,7 +98,7 @@ describe.skipIf(!hasReference)(`leaf nodes${skipNote}`, () => {
       await exchange(pair.atLeaf, pair.atHub);
     });
 
-    test("exchange them between accounts of other names", async () => {
+    test("exchange messages between accounts with different names", async () => {
       await using pair = await startLeafnodePair({
         ...mix,
         hubConfig: accounts,
@@ -112,7 +112,7 @@ describe.skipIf(!hasReference)(`leaf nodes${skipNote}`, () => {
       await exchange(pair.atLeaf, pair.atHub);
     });
 
-    test("get what the hub's account imports as a stream", async () => {
+    test("receive the streams that the hub's account imports", async () => {
       const trading = `accounts {
         A {
           users: [{ user: a, password: a }]
@@ -142,7 +142,7 @@ describe.skipIf(!hasReference)(`leaf nodes${skipNote}`, () => {
       await source.close();
     });
 
-    test("ask services that the hub's account imports, and the other way round", async () => {
+    test("call services that the hub's account imports, and vice versa", async () => {
       const trading = `accounts {
         A {
           users: [{ user: a, password: a }]

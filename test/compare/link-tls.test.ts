@@ -11,8 +11,8 @@ import { hasReference, referenceCommand, skipNote } from "./both-servers.ts";
 
 const midge = serverCommand();
 const pairs = [
-  ["midge, dialled by the reference", midge, referenceCommand],
-  ["the reference, dialled by midge", referenceCommand, midge],
+  ["midge, dialled by nats-server", midge, referenceCommand],
+  ["nats-server, dialled by midge", referenceCommand, midge],
   ["midge, dialled by midge", midge, midge],
 ] as const;
 
@@ -37,7 +37,7 @@ describe.skipIf(!hasReference)(`encrypted routes${skipNote}`, () => {
       await Promise.all([a?.close(), b?.close()]);
     });
 
-    test(`${name}: any certificate will do where that is asked for`, async () => {
+    test(`${name}: any certificate is accepted if verification is turned off`, async () => {
       await using mesh = await ServerMesh.start([
         member(first, otherTls),
         member(second, `${memberTls}, insecure: true`),
@@ -64,9 +64,9 @@ describe.skipIf(!hasReference)(`encrypted routes${skipNote}`, () => {
 
 /** What the hub is configured with, and what the leaf node that dials it. */
 const leafnodeTls = [
-  ["behind INFO", memberTls, `${memberTls}`],
+  ["after INFO", memberTls, `${memberTls}`],
   ["before INFO", `${memberTls}, handshake_first: true`, `${memberTls}, handshake_first: true`],
-  ["before INFO, or behind it", `${memberTls}, handshake_first: auto`, memberTls],
+  ["before INFO, or after it", `${memberTls}, handshake_first: auto`, memberTls],
   ["with certificates on both sides", `${memberTls}, verify: true`, memberTls],
   ["with the authority alone", memberTls, 'ca_file: "mesh-ca.pem"'],
   ["with anybody", otherTls, "insecure: true"],
@@ -110,7 +110,7 @@ function gatewayConfig(name: string, tls: string, hub?: number): string {
 }
 
 describe.skipIf(!hasReference)(`encrypted gateways${skipNote}`, () => {
-  test.each(pairs)("%s: what is asked of certificates can be reloaded", async (_, east, west) => {
+  test.each(pairs)("%s: certificate requirements can be reloaded", async (_, east, west) => {
     const files = meshFiles;
     await using first = await ServerProcess.start({
       command: east,

@@ -126,7 +126,7 @@ describe.skipIf(!hasReference)(`monitoring${skipNote}`, () => {
   }
 
   for (const path of texts) {
-    test(`${path} answers alike`, async () => {
+    test(`${path} matches nats-server`, async () => {
       const answers = [both.midge, both.reference].map(async (server) => {
         const answer = await fetch(`http://127.0.0.1:${server.monitoringPort}${path}`);
         const kind = answer.headers.get("content-type");

@@ -98,7 +98,7 @@ const misuses: readonly (readonly [string, readonly string[]])[] = [
 
 describe.skipIf(!hasReference)(`a misused flag${skipNote}`, () => {
   test.each(misuses)(
-    "is told as by the reference, but ends in failure: %s",
+    "is reported as by nats-server, but exits with a failure: %s",
     async (said, flags) => {
       const [mine, theirs] = await Promise.all([
         run(serverCommand(), flags),

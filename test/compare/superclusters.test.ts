@@ -139,7 +139,7 @@ async function transcriptOf(command: readonly string[], route: string): Promise<
 }
 
 test.skipIf(!hasReference)(
-  `streams of two regions are as in the reference${skipNote}`,
+  `streams in two clusters behave as in nats-server${skipNote}`,
   async () => {
     const theirs = await transcriptOf(referenceCommand, "nats://127.0.0.1:9");
     const ours = await transcriptOf(serverCommand(), "");

@@ -185,7 +185,7 @@ async function overLeafnode(mix: string, isFromHub: boolean): Promise<readonly o
   return isFromHub ? await conversation(atHub, atLeaf) : await conversation(atLeaf, atHub);
 }
 
-describe.skipIf(!hasReference)(`traces over several servers are alike${skipNote}`, () => {
+describe.skipIf(!hasReference)(`traces across several servers match nats-server${skipNote}`, () => {
   test("over a route", async () => {
     const expected = await overRoute("rr");
     for (const mix of mixes) {

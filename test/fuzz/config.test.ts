@@ -129,8 +129,8 @@ const { block }: { readonly block: fc.Arbitrary<string> } = fc.letrec<{
     .map((entries) => entries.map(([key, text]) => `${key}: ${text}`).join("\n")),
 }));
 
-describe("whatever the text", () => {
-  test("random characters are taken or refused", () => {
+describe("for any input text", () => {
+  test("random characters are accepted or rejected", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 200 }), (text) => {
         outcome(text);
@@ -139,7 +139,7 @@ describe("whatever the text", () => {
     );
   });
 
-  test("pieces of configurations in any order are taken or refused", () => {
+  test("configuration fragments in any order are accepted or rejected", () => {
     fc.assert(
       fc.property(soup, (text) => {
         outcome(text);
@@ -148,7 +148,7 @@ describe("whatever the text", () => {
     );
   });
 
-  test("well-formed blocks with any values are taken or refused", () => {
+  test("well-formed blocks with any values are accepted or rejected", () => {
     fc.assert(
       fc.property(block, (text) => {
         outcome(text);
@@ -157,7 +157,7 @@ describe("whatever the text", () => {
     );
   });
 
-  test("check finds errors in what is refused, and show shows the rest", () => {
+  test("config check finds errors in rejected input, and config show prints accepted input", () => {
     fc.assert(
       fc.property(fc.oneof(soup, block), (text) => {
         const isTaken = outcome(text) === null;

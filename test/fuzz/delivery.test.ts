@@ -50,15 +50,15 @@ const events: readonly RegExp[] = [
   ],
 ];
 
-describe("the sequences", () => {
-  test("have both builds of the WASM fabric to be played on", () => {
+describe("the random operation sequences", () => {
+  test("run on both builds of the WASM fabric", () => {
     expect(wasmImplementationsFound.map(({ name }) => name)).toEqual([
       "fabric.debug.wasm",
       "fabric.wasm",
     ]);
   });
 
-  test("meet everything that can happen", () => {
+  test("cover every kind of event", () => {
     const fabric = plainImplementation.create(1);
     const missing = new Set(events);
     for (let number = 0; number < 3_000 && missing.size > 0; number += 1) {
@@ -74,7 +74,7 @@ describe("the sequences", () => {
 });
 
 describe("the twin against itself", () => {
-  test("every sequence can be played, and ends with nothing left", () => {
+  test("every sequence runs, and leaks nothing", () => {
     const makePair: MakePair = () => ({
       plain: plainImplementation.create(7),
       other: plainImplementation.create(7),
@@ -83,7 +83,7 @@ describe("the twin against itself", () => {
     expect(compareMany({ makePair, makeSequence, seed, isEnough }).failure).toBeNull();
   });
 
-  test("a difference is found and shortened", () => {
+  test("a difference is detected and shrunk", () => {
     const makePair: MakePair = () => ({
       plain: plainImplementation.create(7),
       other: plainImplementation.create(8),
@@ -101,14 +101,14 @@ for (const { name, create } of wasmImplementationsFound) {
   const makePair: MakePair = () => ({ plain: plainImplementation.create(7), other: create(7) });
 
   describe(`${name} against the twin`, () => {
-    test(`${enough} random sequences go the same way and leave nothing behind`, () => {
+    test(`${enough} random sequences give the same results and leak nothing`, () => {
       const isEnough = (sequences: number): boolean => sequences >= enough;
       const { failure, cutShort } = compareMany({ makePair, makeSequence, seed, isEnough });
       expect(failure ?? "the same").toBe("the same");
       expect(cutShort).toBeLessThan(enough / 200);
     }, 120_000);
 
-    test("the same sequences again and again need no more memory", () => {
+    test("repeating the same sequences needs no more memory", () => {
       const fabric = create(7);
       const needs = Array.from({ length: 12 }, () => {
         for (let number = 0; number < 150; number += 1) {
@@ -120,7 +120,7 @@ for (const { name, create } of wasmImplementationsFound) {
       expect(needs.at(-1) ?? 0).toBeLessThanOrEqual((needs[2] ?? 0) * 1.05);
     }, 60_000);
 
-    test("sequences that once went different ways go the same way", () => {
+    test("sequences that diverged in the past give the same results", () => {
       for (const steps of foundByFuzz) {
         expect(difference(makePair(), steps) ?? "the same").toBe("the same");
       }

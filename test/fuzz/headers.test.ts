@@ -47,7 +47,7 @@ test("no bytes break the reader or the editor", () => {
   );
 });
 
-test("what is written is read back in order", () => {
+test("written headers are read back in order", () => {
   fc.assert(
     fc.property(entries, (given) => {
       expect(headerEntries(headerBlock(given))).toEqual(given);
@@ -56,7 +56,7 @@ test("what is written is read back in order", () => {
   );
 });
 
-test("a line appended to any block is found, behind the others of its key", () => {
+test("a line appended to any block is found after the others with its key", () => {
   fc.assert(
     fc.property(anyBytes, key, value, (block, name, given) => {
       const made = withHeader(block, name, given);

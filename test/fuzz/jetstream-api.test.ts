@@ -116,7 +116,7 @@ test("every request is answered once, whatever its body", () => {
   );
 });
 
-test("what no route knows stays unanswered, whatever its body", () => {
+test("an unknown API subject gets no response, whatever the body", () => {
   const stage = new Stage();
   fc.assert(
     fc.property(bytes, (sent) => {
@@ -127,7 +127,7 @@ test("what no route knows stays unanswered, whatever its body", () => {
   );
 });
 
-test("header blocks of any bytes are survived", () => {
+test("arbitrary header blocks cause no crash", () => {
   const stage = new Stage();
   fc.assert(
     fc.property(fc.string({ maxLength: 40 }), (line) => {

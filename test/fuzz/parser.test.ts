@@ -19,7 +19,7 @@ for (const { name, create } of wasmImplementationsFound) {
   const makePair: MakePair = () => ({ plain: plainImplementation.create(9), other: create(9) });
 
   describe(`reading (${name} against the twin)`, () => {
-    test(`${enough} bytes near the grammar's edges are read the same way`, () => {
+    test(`${enough} bytes near the grammar's edges are parsed the same way`, () => {
       const isEnough = (_sequences: number, bytesTaken: number): boolean => bytesTaken >= enough;
       const { failure } = compareMany({ makePair, makeSequence: parserSequence, seed, isEnough });
       expect(failure ?? "the same").toBe("the same");
@@ -29,7 +29,7 @@ for (const { name, create } of wasmImplementationsFound) {
 
 for (const { name, create } of [plainImplementation, ...wasmImplementationsFound]) {
   describe(`conversations (${name})`, () => {
-    test("say the same in one chunk and cut at any byte", () => {
+    test("give the same result in one chunk and split at any byte", () => {
       const dice = new Dice(seed);
       const fabric = create(3);
       for (let round = 0; round < 60; round += 1) {

@@ -98,7 +98,7 @@ class AnyMessage {
   }
 }
 
-test("every message is the same behind its bytes", () => {
+test("every message round-trips through its encoding", () => {
   const random = new SimulatedRandom(seed);
   const messages = new AnyMessage(random);
   for (let round = 0; round < rounds; round++) {
@@ -127,7 +127,7 @@ function annoy(node: RaftNode, messages: AnyMessage, random: SimulatedRandom): v
   }
 }
 
-test("no bytes break a member", () => {
+test("arbitrary bytes do not crash a member", () => {
   const random = new SimulatedRandom(seed);
   const messages = new AnyMessage(random);
   const members: Members = { voters: ["1", "2", "3"] as MemberId[], leaving: [], learners: [] };

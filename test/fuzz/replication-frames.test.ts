@@ -51,7 +51,7 @@ function anyItem(random: SimulatedRandom, to: MemberId): FrameItem {
   ]);
 }
 
-test("a frame gives back what was put into it", () => {
+test("a frame round-trips", () => {
   const random = new SimulatedRandom(seed);
   for (let round = 0; round < rounds; round++) {
     const items = Array.from({ length: random.below(6) }, () =>
@@ -65,7 +65,7 @@ test("a frame gives back what was put into it", () => {
   }
 });
 
-test("no frame breaks a server", () => {
+test("no frame crashes a server", () => {
   const random = new SimulatedRandom(seed);
   const simulation = new Simulation(seed);
   const host = simulation.machine("10.0.0.1").begin();

@@ -176,7 +176,7 @@ function* exchange(rig: Rig, clients: readonly FakeClient[]): Generator<Heard> {
 }
 
 test.each(fabrics)(
-  "what accounts trade by chance reaches nobody else: %s",
+  "random imports and exports never leak messages to other accounts: %s",
   (_, makeFabric) => {
     let crossed = 0;
     const isSound = (given: World): boolean => {

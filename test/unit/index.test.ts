@@ -17,7 +17,7 @@ async function refusal(starting: Promise<EmbeddedServer>): Promise<string> {
   }
 }
 
-describe("a server inside a program", () => {
+describe("an embedded server", () => {
   test("listens on a free port of this machine unless told otherwise", async () => {
     await using first = await createServer();
     await using second = await createServer({ config: "max_payload: 64KB" });
@@ -58,7 +58,7 @@ describe("a server inside a program", () => {
     expect(other.host).toBe("localhost");
   });
 
-  test("has what stands beside the configuration before what stands in it", async () => {
+  test("lets direct options override the configuration text", async () => {
     const config = 'server_name: one, http: "127.0.0.1:-1"';
     await using server = await createServer({ config, name: "two" });
     expect(server.name).toBe("two");
@@ -66,7 +66,7 @@ describe("a server inside a program", () => {
     expect(await answer.json()).toMatchObject({ server_name: "two" });
   });
 
-  test("says what is wrong", async () => {
+  test("reports errors", async () => {
     await using server = await createServer();
     expect(await refusal(createServer({ port: server.port }))).toContain("address already in use");
     expect(await refusal(createServer({ config: "porta: 1" }))).toContain('unknown field "porta"');
@@ -79,7 +79,7 @@ describe("a server inside a program", () => {
     );
   });
 
-  test("reads its file again, or stays as it was", async () => {
+  test("reloads its file, or stays unchanged if the reload fails", async () => {
     const directory = mkdtempSync(join(tmpdir(), "midge-embedded-"));
     try {
       const configFile = join(directory, "my.conf");
@@ -104,7 +104,7 @@ describe("a server inside a program", () => {
     }
   });
 
-  test("can be talked to without a socket", async () => {
+  test("accepts in-process connections without a socket", async () => {
     await using server = await createServer({ user: "u", password: "p" });
     await using connection = server.connect();
     const writer = connection.writable.getWriter();

@@ -13,7 +13,7 @@ import { type Client, Stage } from "./fabric-stage.ts";
 
 const { route, gateway, leaf, hub } = linkKind;
 
-describeFabrics("links are told", ({ create }) => {
+describeFabrics("links are sent", ({ create }) => {
   let here: Stage;
 
   beforeEach(() => {
@@ -44,7 +44,7 @@ describeFabrics("links are told", ({ create }) => {
     return to.received().split("\r\n").slice(0, -1).sort();
   }
 
-  test("what changes, with the weight of queue groups", () => {
+  test("interest changes, with the weight of queue groups", () => {
     const other = link(route);
     const client = here.client();
     client.send(
@@ -57,7 +57,7 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(other)).toEqual(["RS- A a", "RS- A b.* q"]);
   });
 
-  test("who asks beyond a link is known there before the question comes", () => {
+  test("a requester's reply interest before the request itself", () => {
     const other = link(route);
     here.fabric.watchInterest(here.account, true);
     const asked = { account: here.account, subject: "ask", queue: "", cluster: "", weight: 1 };
@@ -75,7 +75,7 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(other)).toEqual(["RS- A _INBOX.1.*"]);
   });
 
-  test("gateways hear of an account once, before its interest", () => {
+  test("an account's announcement once, before its interest, on gateways", () => {
     here.fabric.links.nameGateway("clustr", "server", 'C "1"');
     const start = 'INFO {"gateway_cmd":2,"gateway":"C \\"1\\"","gateway_cmd_payload":"';
     const introduced = [`${start}QQ=="}`, `${start}QQ=="}`.replace(":2", ":3")];
@@ -98,7 +98,7 @@ describeFabrics("links are told", ({ create }) => {
     ]);
   });
 
-  test("what stood there before them, once", () => {
+  test("the interest that existed before the link, once", () => {
     const client = here.client();
     client.send(
       "SUB a 1\r\nSUB a 2\r\nSUB a q 3\r\nSUB a q 4\r\nSUB *.x 5\r\nSUB y.> 6\r\nSUB y.*.z r 7\r\nSUB > 8\r\n",
@@ -111,7 +111,7 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(link(gateway))).toEqual(all.map((line) => line.replace("q 2", "q 1")));
   });
 
-  test("more than fits one step", () => {
+  test("all interest, even if it takes more than one step", () => {
     const ops = Array.from(
       { length: 3000 },
       (_, number) => `SUB s.${number} a${number}\r\nSUB p.${number}.* b${number}\r\n`,
@@ -120,7 +120,7 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(link(route)).length).toBe(6000);
   });
 
-  test("whose interest it is decides who hears of it", () => {
+  test("interest depending on its source and the kind of link", () => {
     const links = {
       route: link(route),
       gateway: link(gateway),
@@ -143,7 +143,7 @@ describeFabrics("links are told", ({ create }) => {
     });
   });
 
-  test("a hub tells what several want until nobody does", () => {
+  test("interest shared by several subscribers until the last one leaves, from a hub", () => {
     const [other, near] = [link(route), link(leaf, { cluster: "l" })];
     const client = here.client();
     client.send("SUB a 1\r\nSUB a q 2\r\n");
@@ -156,7 +156,7 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(near)).toEqual(["LS- a", "LS- a q"]);
   });
 
-  test("leaf nodes of one cluster hear nothing of each other, isolated ones of none", () => {
+  test("no interest of leaf nodes in their own cluster, and none of any leaf node if they are isolated", () => {
     const [first, second] = [link(leaf, { cluster: "l" }), link(leaf, { cluster: "l" })];
     const [third, alone] = [
       link(leaf, { cluster: "m" }),
@@ -168,7 +168,7 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(late)).toEqual([]);
   });
 
-  test("interest that a link told is found with its cluster", () => {
+  test("interest from another link, recorded with its cluster", () => {
     const other = link(route);
     other.send("LS+ lc A a q 3\r\nRS+ A b\r\n");
     const { links } = here.fabric;
@@ -180,7 +180,7 @@ describeFabrics("links are told", ({ create }) => {
     ]);
   });
 
-  test("a share of the accounts, and nothing of those with links of their own", () => {
+  test("only their share of the accounts, and no account that has a dedicated route", () => {
     const others = [0, 1, 2].map((index) => link(route, {}, { index, of: 3 }));
     const names = ["$G", "B", "apart"];
     const accounts = names.map((name) => {
@@ -207,14 +207,14 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(own)).toEqual(["RS+ x"]);
   });
 
-  test("only what may come from the other side", () => {
+  test("only subjects that the remote may publish to", () => {
     const near = link(leaf);
     near.set({ permissions: here.permissions({ publishAllow: ["a.>"], publishDeny: ["a.b"] }) });
     here.client().send("SUB a.b 1\r\nSUB a.c 2\r\nSUB b 3\r\nSUB $LDS.x 4\r\nSUB _R_.x 5\r\n");
     expect(told(near)).toEqual(["LS+ $LDS.x", "LS+ _R_.x", "LS+ a.c"]);
   });
 
-  test("wildcards of which a part may come, where leaf nodes are asked", () => {
+  test("wildcards that the remote may partly publish to, on leaf node links", () => {
     const rules = { publishAllow: ["a.b", "*.x.>", "q.*.r"], publishDeny: ["a.*"] };
     const [near, up, other] = [link(leaf), link(hub), link(route)];
     for (const one of [near, up, other]) {
@@ -242,7 +242,7 @@ describeFabrics("links are told", ({ create }) => {
     ]);
   });
 
-  test("never that what is mapped is wanted no more, where leaf nodes are told", () => {
+  test("no unsubscribe for a mapped subject, on leaf node links", () => {
     const [near, other] = [link(leaf), link(route)];
     here.fabric.setMappedSubjects(here.account, ["old.*"]);
     const client = here.client();
@@ -254,7 +254,7 @@ describeFabrics("links are told", ({ create }) => {
     expect(told(other)).toEqual(["RS- A old.*", "RS- A old.* q", "RS- A old.a"]);
   });
 
-  test("nothing any more when they are closed", () => {
+  test("nothing after they are closed", () => {
     const [first, second, third] = [link(route), link(route), link(leaf)];
     second.close();
     here.client().send("SUB a 1\r\n");

@@ -42,8 +42,8 @@ function scene(implementation: FabricImplementation): Scene {
   };
 }
 
-describeFabrics("answers", (implementation) => {
-  test("leave when their ticket is reached, in order", () => {
+describeFabrics("deferred replies", (implementation) => {
+  test("are sent in order when their ticket is reached", () => {
     const { answers, client, number, leaving } = scene(implementation);
     number(1, 7, "in.a");
     answers.add(2, answerFate.refusal, bytes("in.b"), bytes("NATS/1.0\r\n\r\n"), bytes("no"));
@@ -62,7 +62,7 @@ describeFabrics("answers", (implementation) => {
     expect(client.received()).toBe('MSG in.d 1 9\r\n{"seq":8}\r\n');
   });
 
-  test("say numbers of every length", () => {
+  test("format numbers of every length", () => {
     const { answers, client, number } = scene(implementation);
     const values = [0, 9, 10, 99, 100, 4_294_967_295, 4_294_967_296, 42_949_672_960, 2 ** 53 - 1];
     for (const value of values) {
@@ -85,7 +85,7 @@ describeFabrics("answers", (implementation) => {
     expect(client.received()).toBe('MSG in.reply 1 9\r\n{"seq":3}\r\n');
   });
 
-  test("of what failed say so, or nothing", () => {
+  test("become errors or are dropped after a failure", () => {
     const { answers, client, number } = scene(implementation);
     number(1, 7, "in.a");
     answers.add(1, answerFate.promise, bytes("in.b"), none, bytes("stored"));
@@ -98,7 +98,7 @@ describeFabrics("answers", (implementation) => {
     expect(answers.count).toBe(0);
   });
 
-  test("reach receivers inside, who may look at them until rows are cleared", () => {
+  test("reach internal subscribers, and stay valid until the rows are cleared", () => {
     const { here, answers, number } = scene(implementation);
     here.fabric.subscribeInternal(here.account, "own.*", "", 5);
     for (let at = 0; at < 300; at++) {
@@ -110,7 +110,7 @@ describeFabrics("answers", (implementation) => {
     expect(seen).toEqual(Array.from({ length: 300 }, (_, at) => `own.${at} {"seq":${at}}`));
   });
 
-  test("that are closed take nothing more", () => {
+  test("that are closed accept nothing more", () => {
     const { answers, client, number } = scene(implementation);
     number(1, 1, "in.a");
     answers[Symbol.dispose]();
@@ -123,7 +123,7 @@ describeFabrics("answers", (implementation) => {
     expect(client.received()).toBe("");
   });
 
-  test("end with their account, whoever still has them", () => {
+  test("end with their account, even if still referenced", () => {
     const { here } = scene(implementation);
     const { fabric } = here;
     const gone = fabric.openAccount();
@@ -141,7 +141,7 @@ describeFabrics("answers", (implementation) => {
     expect(client.received()).toBe("");
   });
 
-  test("give all their memory back", () => {
+  test("release all their memory", () => {
     const { here, answers, client, number } = scene(implementation);
     const { fabric } = here;
     const inUse = (): number => (fabric instanceof WasmFabric ? fabric.bytesInUse() : 0);
@@ -165,7 +165,7 @@ describeFabrics("answers", (implementation) => {
     expect(inUse()).toBeLessThanOrEqual(before);
   });
 
-  test("are the twin's, whatever comes in whichever order", () => {
+  test("match the twin for any order of operations", () => {
     const step = fc.oneof(
       { weight: 6, arbitrary: fc.record({ number: fc.nat(), length: fc.nat(40) }) },
       {

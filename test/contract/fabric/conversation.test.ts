@@ -9,7 +9,7 @@ import { bytes, Stage } from "./fabric-stage.ts";
 describeFabrics("connecting", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("CONNECT is handed up with its JSON, and the rest waits for the answer", () => {
+  test("CONNECT is passed to TypeScript with its JSON, and later input waits for the decision", () => {
     const here = stage();
     const client = here.client({ connected: false });
     const ops = client.send('CONNECT {"verbose":false}\r\nSUB a 1\r\nPUB a 1\r\nx\r\n', () => {
@@ -19,13 +19,13 @@ describeFabrics("connecting", (implementation) => {
     expect(client.received()).toBe("MSG a 1 1\r\nx\r\n");
   });
 
-  test("a second CONNECT is handed up as well", () => {
+  test("a second CONNECT is passed to TypeScript as well", () => {
     const client = stage().client();
     expect(client.send("CONNECT {}\r\nPING\r\n")).toEqual(["connect body={}"]);
     expect(client.received()).toBe("PONG\r\n");
   });
 
-  test("the text of CONNECT is what stands on its line", () => {
+  test("the text of CONNECT is the rest of its line", () => {
     for (const [line, body] of [
       ["CONNECT\t  {} \t", "{} \t"],
       ["CONNECT{}", "{}"],
@@ -36,7 +36,7 @@ describeFabrics("connecting", (implementation) => {
     expect(stage().client().send("CONNECT\r\nCONNECT \n")).toEqual(["connect", "connect"]);
   });
 
-  test("options given with the answer hold for what follows in the same chunk", () => {
+  test("options set with the decision apply to the rest of the same chunk", () => {
     const here = stage();
     const client = here.client({ connected: false });
     client.send("CONNECT {}\r\nSUB a 1\r\nPUB a..b 1\r\nx\r\n", () => {
@@ -58,7 +58,7 @@ describeFabrics("connecting", (implementation) => {
     ["JUNK\r\n", ["error unknownOperation"], ""],
   ];
   for (const [op, then, answer] of early) {
-    test(`${JSON.stringify(op)} before CONNECT is early, and parsed again when resumed`, () => {
+    test(`${JSON.stringify(op)} before CONNECT is reported as early, and parsed again on resume`, () => {
       const here = stage();
       const client = here.client({ connected: false, verbose: true });
       const ops = client.send(op, ({ kind }) => {
@@ -70,7 +70,7 @@ describeFabrics("connecting", (implementation) => {
     });
   }
 
-  test("an early op is early again while nothing has changed", () => {
+  test("an early op is reported again if nothing has changed", () => {
     const here = stage();
     const client = here.client({ connected: false });
     let seen = 0;
@@ -83,7 +83,7 @@ describeFabrics("connecting", (implementation) => {
     expect(here.fabric.slotCounters(client.slot).subscriptions).toBe(1);
   });
 
-  test("whatever does not begin like CONNECT is early by its first byte", () => {
+  test("input that does not start like CONNECT is reported as early at its first byte", () => {
     for (const first of ["P", "s", "+", "\r", "\n", " ", "\0", "X"]) {
       const here = stage();
       const client = here.client({ connected: false });
@@ -92,7 +92,7 @@ describeFabrics("connecting", (implementation) => {
     }
   });
 
-  test("a slot may be closed in answer to an op, and others go on", () => {
+  test("a slot can be closed in response to an op, and other slots continue", () => {
     const here = stage();
     const [client, other] = [here.client({ connected: false }), here.client()];
     const result = here.fabric.ingest(client.slot, bytes("CONNECT {}\r\nPING\r\n"), here.now);
@@ -102,7 +102,7 @@ describeFabrics("connecting", (implementation) => {
     expect(other.received()).toBe("PONG\r\n");
   });
 
-  test("a slot held at an op goes on later, from where it stood", () => {
+  test("a slot held at an op resumes later from the same position", () => {
     const here = stage();
     const [client, other] = [here.client({ connected: false }), here.client()];
     const { fabric } = here;
@@ -119,7 +119,7 @@ describeFabrics("connecting", (implementation) => {
     expect(client.received()).toBe("MSG a 1 2\r\nhi\r\nPONG\r\n");
   });
 
-  test("several slots may be held at once and go on in any order", () => {
+  test("several slots can be held at once and resumed in any order", () => {
     const here = stage();
     const clients = [1, 2, 3].map(() => here.client({ connected: false }));
     const { fabric } = here;
@@ -146,7 +146,7 @@ describeFabrics("connecting", (implementation) => {
     expect(here.client().send("PING\r\n")).toEqual([]);
   });
 
-  test("another account may be given with the options", () => {
+  test("the options can move a slot to another account", () => {
     const here = stage();
     const account = here.fabric.openAccount();
     const client = here.client({ connected: false });
@@ -161,7 +161,7 @@ describeFabrics("connecting", (implementation) => {
 describeFabrics("PING and PONG", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("the first PING is reported where that was asked for, and its PONG comes on resume", () => {
+  test("the first PING is reported on request, and its PONG is sent on resume", () => {
     const here = stage();
     const client = here.client({ reportsFirstPing: true });
     const ops = client.send("PING\r\nPING\r\n", () => {
@@ -181,7 +181,7 @@ describeFabrics("PING and PONG", (implementation) => {
     expect(client.received()).toBe("PONG\r\n");
   });
 
-  test("options that ask for the first PING again are told of the next one", () => {
+  test("options that request the first PING again get the next one reported", () => {
     const here = stage();
     const client = here.client({ reportsFirstPing: true });
     client.send("PING\r\n");
@@ -205,7 +205,7 @@ describeFabrics("PING and PONG", (implementation) => {
     expect(client.send("PONG\r\n")).toEqual([]);
   });
 
-  test("a PONG answers everything that was sent before it", () => {
+  test("a PONG follows the deliveries of everything that was sent before the PING", () => {
     const here = stage();
     const [client, other] = [here.client(), here.client()];
     other.send("SUB a 1\r\n");

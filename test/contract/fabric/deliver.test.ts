@@ -44,7 +44,7 @@ function message({
 describeFabrics("deliver", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("a receiver is shown the other subject, and its reply, headers and body", () => {
+  test("a subscriber sees the display subject, with the reply, headers and body", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB _INBOX.a 1\r\n");
@@ -60,7 +60,7 @@ describeFabrics("deliver", (implementation) => {
     expect(client.received()).toBe(`HMSG orders.new 1 $JS.ACK.x 18 23\r\n${headers}hello\r\n`);
   });
 
-  test("without a subject to show, the matched one is shown", () => {
+  test("without a display subject, the subscriber sees the matched subject", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a.* 1\r\n");
@@ -68,7 +68,7 @@ describeFabrics("deliver", (implementation) => {
     expect(client.received()).toBe("MSG a.b 1 1\r\nx\r\n");
   });
 
-  test("a client without headers gets the body alone, under the shown subject", () => {
+  test("a client without header support gets only the body, under the display subject", () => {
     const here = stage();
     const client = here.client({ headers: false });
     client.send("SUB a 1\r\n");
@@ -79,7 +79,7 @@ describeFabrics("deliver", (implementation) => {
     expect(client.received()).toBe("MSG shown.to.all 1 1\r\nx\r\n");
   });
 
-  test("nobody there is 0, and the next publish shows its own subject", () => {
+  test("a delivery without subscribers returns 0, and the next publish shows its own subject", () => {
     const here = stage();
     expect(here.fabric.deliver(here.account, message({ to: "b", subject: "shown" }))).toBe(0);
     const client = here.client();
@@ -96,7 +96,7 @@ describeFabrics("deliver", (implementation) => {
     expect(client.received()).toBe("MSG b 1 0\r\n\r\nMSG b 1 0\r\n\r\n");
   });
 
-  test("a row names the matched subject and the shown one, and shows it again when it is forwarded", () => {
+  test("a row holds the matched and the display subject, and keeps the latter when it is forwarded", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "_R_.>", "", 7);
     const client = here.client();
@@ -111,7 +111,7 @@ describeFabrics("deliver", (implementation) => {
     expect(client.received()).toBe("MSG orders 1 2\r\nhi\r\n");
   });
 
-  test("subject, headers and body may lie one behind the other, as they are stored", () => {
+  test("subject, headers and body can be adjacent in memory, as they are stored", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a 1\r\n");
@@ -137,7 +137,7 @@ describeFabrics("deliver", (implementation) => {
     expect(client.received()).toBe("MSG orders.nEW 1 r 3\r\nNAT\r\n");
   });
 
-  test("a large body and a long shown subject come whole", () => {
+  test("a large body and a long display subject arrive intact", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a 1\r\n");

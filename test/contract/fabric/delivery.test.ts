@@ -87,7 +87,7 @@ describeFabrics("delivery", (implementation) => {
     expect(client.received()).toBe("MSG a 1 _INBOX.1 0002\r\nhi\r\nMSG a 1 0\r\n\r\n");
   });
 
-  test("headers go to who understands them and are cut off for others", () => {
+  test("headers are delivered to clients that support them and stripped for others", () => {
     const here = stage();
     const [publisher, modern, old] = [
       here.client(),
@@ -107,7 +107,7 @@ describeFabrics("delivery", (implementation) => {
     expect(client.received()).toBe("MSG a 1 2\r\nhi\r\n");
   });
 
-  test("a client without echo does not hear itself, others do", () => {
+  test("a client without echo does not receive its own messages, but others do", () => {
     const here = stage();
     const [quiet, other] = [here.client({ echo: false }), here.client()];
     quiet.send("SUB a 1\r\nPUB a 1\r\nx\r\n");
@@ -118,7 +118,7 @@ describeFabrics("delivery", (implementation) => {
     expect(other.received()).toBe("MSG a 1 1\r\ny\r\nMSG a 1 1\r\nz\r\n");
   });
 
-  test("accounts do not hear each other", () => {
+  test("accounts are isolated from each other", () => {
     const here = stage();
     const account = here.fabric.openAccount();
     const [here1, there] = [here.client(), here.client({ account })];
@@ -134,7 +134,7 @@ describeFabrics("delivery", (implementation) => {
     expect(client.received()).toBe("+OK\r\n+OK\r\nMSG a 1 1\r\nx\r\n+OK\r\n+OK\r\nPONG\r\n");
   });
 
-  test("pedantic complains about a publish subject that is no literal, and delivers all the same", () => {
+  test("pedantic mode reports a non-literal publish subject, and still delivers the message", () => {
     const client = stage().client({ pedantic: true });
     client.send(
       "SUB a.* 1\r\nPUB a.* 1\r\nx\r\nPUB a..b 0\r\n\r\nPUB a.> 0\r\n\r\nPUB a.b* 0\r\n\r\n",
@@ -145,7 +145,7 @@ describeFabrics("delivery", (implementation) => {
     );
   });
 
-  test("pedantic complains once, when the control line is there", () => {
+  test("pedantic mode reports the error once, when the control line is complete", () => {
     const client = stage().client({ pedantic: true });
     client.send("PUB a..b 2\r\n");
     expect(client.received()).toBe("-ERR 'Invalid Publish Subject'\r\n");
@@ -171,7 +171,7 @@ describeFabrics("delivery", (implementation) => {
 describeFabrics("subscribing", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("a sid that is taken is accepted and changes nothing", () => {
+  test("a SUB with a sid that is in use is accepted and changes nothing", () => {
     const client = stage().client({ verbose: true });
     client.send("SUB a 1\r\nSUB b 1\r\nSUB b..c 1\r\n");
     expect(client.received()).toBe("+OK\r\n+OK\r\n+OK\r\n");
@@ -182,7 +182,7 @@ describeFabrics("subscribing", (implementation) => {
 
   const invalid = ["a..b", ".a", "a.", ".", "a.>.b", ">.a", "a.b..", "*..*"];
   for (const subject of invalid) {
-    test(`${subject} is no subject to subscribe to`, () => {
+    test(`${subject} is not a valid subscription subject`, () => {
       const client = stage().client({ verbose: true });
       expect(client.send(`SUB ${subject} 1\r\n`)).toEqual([
         `invalidSubject subject=${subject} sid=1`,
@@ -199,13 +199,13 @@ describeFabrics("subscribing", (implementation) => {
     });
   }
 
-  test("UNSUB without a number removes at once, and what is not there is no fault", () => {
+  test("UNSUB without a count removes immediately, and an unknown sid is not an error", () => {
     const client = stage().client();
     client.send("SUB a 1\r\nUNSUB 1\r\nUNSUB 1\r\nUNSUB 2 5\r\nPUB a 1\r\nx\r\n");
     expect(client.received()).toBe("");
   });
 
-  test("UNSUB with a number counts from the subscription's start", () => {
+  test("UNSUB with a count counts from the start of the subscription", () => {
     const client = stage().client();
     const publish = "PUB a 1\r\nx\r\n";
     const message = "MSG a 1 1\r\nx\r\n";
@@ -215,7 +215,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(client.received()).toBe(message.repeat(2));
   });
 
-  test("UNSUB with zero or something unreadable removes at once", () => {
+  test("UNSUB with a zero or invalid count removes immediately", () => {
     for (const number of ["0", "000", "x", "-1", "1234567890"]) {
       const client = stage().client();
       expect(client.send(`SUB a 1\r\nUNSUB 1 ${number}\r\nPUB a 1\r\nx\r\n`)).toEqual([]);
@@ -223,14 +223,14 @@ describeFabrics("subscribing", (implementation) => {
     }
   });
 
-  test("a later UNSUB replaces the number of an earlier one", () => {
+  test("a later UNSUB replaces the count of an earlier one", () => {
     const client = stage().client();
     const publish = "PUB a 1\r\nx\r\n";
     client.send(`SUB a 1\r\nUNSUB 1 1\r\nUNSUB 1 3\r\n${publish.repeat(5)}`);
     expect(client.received()).toBe("MSG a 1 1\r\nx\r\n".repeat(3));
   });
 
-  test("a sid is free again when its subscription has had its number", () => {
+  test("a sid can be reused once its subscription has reached its maximum", () => {
     const client = stage().client();
     client.send(
       "SUB a 1\r\nUNSUB 1 1\r\nPUB a 1\r\nx\r\nSUB b 1\r\nPUB a 1\r\ny\r\nPUB b 1\r\nz\r\n",
@@ -238,7 +238,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(client.received()).toBe("MSG a 1 1\r\nx\r\nMSG b 1 1\r\nz\r\n");
   });
 
-  test("a message its subscriber does not take is not counted", () => {
+  test("a message that its subscriber does not accept is not counted", () => {
     const here = stage();
     const [quiet, other] = [here.client({ echo: false }), here.client()];
     quiet.send("SUB a 1\r\nUNSUB 1 1\r\nPUB a 1\r\nx\r\n");
@@ -256,7 +256,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(here.publish("a", "x")).toBe(0);
   });
 
-  test("a slot that decides subscriptions is asked about each, and nothing is done", () => {
+  test("a slot whose subscriptions need approval reports each SUB without applying it", () => {
     const here = stage();
     const client = here.client({ decidesSubscriptions: true, verbose: true, maxSubscriptions: 1 });
     const ops = client.send("SUB a 1\r\nSUB b q 2\r\nSUB a..b 3\r\nPUB a 1\r\nx\r\n");
@@ -268,7 +268,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(client.received()).toBe("+OK\r\n");
   });
 
-  test("a SUB in the server's own queue group is asked about in any slot", () => {
+  test("a SUB in the server's own queue group needs approval in any slot", () => {
     const client = stage().client({ maxSubscriptions: 1 });
     expect(client.send("SUB b 1\r\nSUB a _sys_ 2\r\nSUB a _SYS_ 3\r\n")).toEqual([
       "subscribe subject=a queue=_sys_ sid=2",
@@ -276,7 +276,7 @@ describeFabrics("subscribing", (implementation) => {
     ]);
   });
 
-  test("what the server subscribes for a slot is like what the slot subscribed", () => {
+  test("a subscription that the server adds for a slot behaves like the slot's own", () => {
     const here = stage();
     const client = here.client({ decidesSubscriptions: true });
     client.send(
@@ -289,7 +289,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(client.received()).toBe("MSG a 9 1\r\nx\r\nMSG a 9 1\r\ny\r\n");
   });
 
-  test("subscribing a sid again gives the present subscription", () => {
+  test("subscribing with the same sid returns the existing subscription", () => {
     const here = stage();
     const client = here.client();
     const first = client.subscribe("a", "1");
@@ -300,7 +300,7 @@ describeFabrics("subscribing", (implementation) => {
     expect<number>(here.fabric.findSubscription(client.slot, "1")).toBe(0);
   });
 
-  test("texts cross the interface as bytes, one character each", () => {
+  test("strings cross the interface as one byte per character", () => {
     const here = stage();
     const client = here.client();
     const ref = client.subscribe("\xe9\0.*", "\xff\x80");
@@ -310,7 +310,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(client.received()).toBe("MSG \xe9\0.\xfc \xff\x80 \xdf 1\r\nx\r\n");
   });
 
-  test("subscriptions are described as they are", () => {
+  test("subscriptions are described accurately", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a.* q 77\r\nSUB b 2\r\nUNSUB 77 5\r\nPUB a.x 1\r\nx\r\n");
@@ -331,7 +331,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(here.fabric.match(here.account, "a.q")).toEqual([expected]);
   });
 
-  test("an account lists what is inside and outside, up to a limit", () => {
+  test("an account lists internal and client subscriptions, up to a limit", () => {
     const here = stage();
     here.client().send("SUB a 1\r\nSUB b 2\r\n");
     here.fabric.subscribeInternal(here.account, "c", "", 5);
@@ -341,7 +341,7 @@ describeFabrics("subscribing", (implementation) => {
     expect([...here.fabric.subscriptionsIn(here.account, 2)].length).toBe(2);
   });
 
-  test("an account may be listed little by little while subscriptions go", () => {
+  test("an account can be listed incrementally while subscriptions are removed", () => {
     const here = stage();
     const client = here.client();
     const sids = Array.from({ length: 100 }, (_, index) => index);
@@ -367,7 +367,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(sids.sort()).toEqual(["1", "2", "3", "4"]);
   });
 
-  test("interest statistics count what there is, came and went", () => {
+  test("interest statistics count current, added and removed subscriptions", () => {
     const here = stage();
     here.client().send("SUB a 1\r\nSUB a q 2\r\nSUB b 3\r\nUNSUB 1\r\n");
     expect(here.fabric.interestStatistics()).toMatchObject({
@@ -377,7 +377,7 @@ describeFabrics("subscribing", (implementation) => {
     });
   });
 
-  test("publishing from inside counts receivers and needs no client", () => {
+  test("an internal publish counts receivers and needs no client", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a 1\r\nSUB * 2\r\nSUB a q 3\r\nSUB a q 4\r\n");
@@ -386,7 +386,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(here.publish("nobody.there", "x")).toBe(0);
   });
 
-  test("publishing from inside copies what it is given", () => {
+  test("an internal publish copies its arguments", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a 1\r\n");
@@ -398,7 +398,7 @@ describeFabrics("subscribing", (implementation) => {
     expect(client.received()).toBe("MSG a 1 6\r\nbefore\r\n");
   });
 
-  test("publishing in a slot's name obeys its echo", () => {
+  test("publishing on behalf of a slot obeys its echo setting", () => {
     const here = stage();
     const client = here.client({ echo: false });
     client.send("SUB a 1\r\n");

@@ -8,7 +8,7 @@ import { bytes, type Client, Stage } from "./fabric-stage.ts";
 
 const { route, gateway, leaf } = linkKind;
 
-describeFabrics("answers across gateways", ({ create }) => {
+describeFabrics("responses across gateways", ({ create }) => {
   let here: Stage;
   let far: Client;
   let near: Client;
@@ -28,7 +28,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     return client;
   }
 
-  test("the reply says where to go when somebody has only begun to listen on it", () => {
+  test("a reply subject is wrapped for routing if its subscription is recent", () => {
     far.send("RS+ A q\r\n");
     near.send("RS+ A q\r\n");
     const client = here.client();
@@ -44,7 +44,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect(far.received()).toEndWith("RMSG A q in.1 1\r\nx\r\n");
   });
 
-  test("who answers sees a bare reply, and the answer goes back by the gateway alone", () => {
+  test("the responder sees the unwrapped reply subject, and the response goes only to the gateway", () => {
     const client = here.client();
     client.send("SUB q 1\r\nSUB in.1 2\r\n");
     near.send("RMSG A q _GR_.farclu.farsrv.in.1 2\r\nhi\r\n");
@@ -59,7 +59,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect([client.received(), far.received()]).toEqual(["MSG in.1 2 3\r\nyes\r\n", ""]);
   });
 
-  test("a traced answer has a number as on any link", () => {
+  test("a traced response gets a hop number as on any link", () => {
     here.client().send("SUB q 1\r\n");
     near.send("RMSG A q _GR_.farclu.farsrv.in.1 2\r\nhi\r\n");
     const trace = { headers: bytes("NATS/1.0\r\nHop: "), hops: 1, isOnly: false };
@@ -72,7 +72,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect(here.fabric.links.follow(trace, plain).passedTo).toBe(noSlot);
   });
 
-  test("links further on get the reply as it came", () => {
+  test("further links get the reply subject unchanged", () => {
     const leafnode = link(leaf);
     leafnode.send("LS+ q\r\n");
     far.send("RMSG A q _GR_.farclu.farsrv.in.1 1\r\nx\r\n");
@@ -81,7 +81,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect(far.received()).toBe("RMSG A _GR_.farclu.farsrv.in.1 1\r\ny\r\n");
   });
 
-  test("an answer that comes back is published where it was asked for", () => {
+  test("a returning response is published on the original reply subject", () => {
     const client = here.client();
     client.send("SUB in.1 1\r\n");
     near.send("RS+ A in.1\r\n");
@@ -100,7 +100,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect(client.received()).toBe("MSG in.1 1 1\r\nc\r\n");
   });
 
-  test("a stream's acknowledgement finds back, and its subject is shown", () => {
+  test("a JetStream delivery shows its stream subject, and its acknowledgement is routed back", () => {
     const client = here.client();
     client.send("SUB in.x 7\r\n");
     const ack = "$JS.ACK.S.C.1.2.2.1797775364974893699.0";
@@ -110,7 +110,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect(far.received()).toBe(`RMSG A _GR_.farclu.farsrv.${ack} 0\r\n\r\n`);
   });
 
-  test("an answer that is one of a stream's messages shows its subject", () => {
+  test("a response that is a JetStream delivery shows its stream subject", () => {
     const client = here.client();
     client.send("SUB in.1 1\r\n");
     const ack = "$JS.ACK.S.C.1.2.2.1797775364974893699.0";
@@ -120,7 +120,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect(far.received()).toBe(`RMSG A _GR_.farclu.farsrv.${ack} 0\r\n\r\n`);
   });
 
-  test("so it is with who asks behind a leaf node", () => {
+  test("the reply subject is also wrapped for a requester behind a leaf node", () => {
     far.send("RS+ A q\r\n");
     const leafnode = link(leaf);
     leafnode.send("LS+ in.*\r\nLMSG q in.1 1\r\nx\r\nLMSG q other 1\r\ny\r\n");
@@ -129,7 +129,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     );
   });
 
-  test("of several clusters the nearest gets what is for one member of a group", () => {
+  test("a queue message goes to the nearest of several clusters", () => {
     const nearer = link(gateway, "nearer");
     far.send("RS+ A w crew 1\r\n");
     nearer.send("RS+ A w crew 1\r\nRS+ A w other 1\r\n");
@@ -145,7 +145,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     ]);
   });
 
-  test("a leaf node shows the bare reply, and sends the response to its hub wrapped", () => {
+  test("a leaf node shows the unwrapped reply subject, and sends the response to its hub wrapped", () => {
     const edge = new Stage(create(1));
     const hub = edge.client({ echo: false, noResponders: false });
     const options = { kind: linkKind.hub, cluster: "h", namesAccount: false, takesOrigin: false };
@@ -158,7 +158,7 @@ describeFabrics("answers across gateways", ({ create }) => {
     expect(hub.received()).toBe("LMSG _GR_.farclu.farsrv.in.1 3\r\nyes\r\n");
   });
 
-  test("without gateways such subjects are like others", () => {
+  test("without gateways, _GR_ subjects are ordinary subjects", () => {
     const alone = new Stage(create(1));
     const client = alone.client();
     client.send("SUB > 1\r\n");

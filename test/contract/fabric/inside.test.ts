@@ -8,7 +8,7 @@ import { bytes, Stage } from "./fabric-stage.ts";
 describeFabrics("rows", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("a message for a receiver inside becomes a row that names everything", () => {
+  test("a message for an internal subscriber becomes a row with all its fields", () => {
     const here = stage();
     const subscription = here.fabric.subscribeInternal(here.account, "a.*", "", 2_000_000_000);
     const client = here.client();
@@ -48,7 +48,7 @@ describeFabrics("rows", (implementation) => {
     expect(client.received()).toBe("PONG\r\nPONG\r\n");
   });
 
-  test("rows without a PING behind them come with the end of the chunk", () => {
+  test("rows that no PING follows are reported at the end of the chunk", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "a", "", 1);
     expect(here.client().send("PUB a 0\r\n\r\nPUB a 0\r\n\r\n")).toEqual([]);
@@ -68,7 +68,7 @@ describeFabrics("rows", (implementation) => {
     );
   });
 
-  test("a row whose message came in pieces is whole, whatever stands behind it in the chunk", () => {
+  test("the row of a message that arrived in pieces is complete, whatever follows it in the chunk", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "b.>", "", 2);
     const client = here.client();
@@ -81,7 +81,7 @@ describeFabrics("rows", (implementation) => {
     ]);
   });
 
-  test("a row of a message that came in pieces may be forwarded to another receiver", () => {
+  test("the row of a message that arrived in pieces can be forwarded to another receiver", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "a", "", 1);
     here.fabric.subscribeInternal(here.account, "b", "", 2);
@@ -98,7 +98,7 @@ describeFabrics("rows", (implementation) => {
     expect(here.rows.map(({ body }) => body)).toEqual(["x".repeat(300), "x".repeat(300)]);
   });
 
-  test("publishing from inside to inside makes rows that come from no slot", () => {
+  test("an internal publish to an internal subscriber produces rows without an origin slot", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "a", "", 1);
     expect(here.publish("a", "x", { reply: "re", headers: "NATS/1.0\r\n\r\n" })).toBe(1);
@@ -116,7 +116,7 @@ describeFabrics("rows", (implementation) => {
     expect(here.publish("a", "x")).toBe(0);
   });
 
-  test("what is delivered inside does not count as sent", () => {
+  test("internal deliveries do not count as sent", () => {
     const here = stage();
     here.fabric.subscribeInternal(here.account, "a", "", 1);
     here.client().send("PUB a 3\r\nabc\r\n");
@@ -164,7 +164,7 @@ describeFabrics("forwarding a row", (implementation) => {
     );
   });
 
-  test("may meet another receiver inside, whose row is routed in the same round", () => {
+  test("can reach another internal subscriber, whose row is routed in the same round", () => {
     const { here, there } = twoAccounts();
     here.fabric.subscribeInternal(there, "x.*", "", 2);
     here.onRow = (row, index) => {
@@ -185,7 +185,7 @@ describeFabrics("forwarding a row", (implementation) => {
     });
   });
 
-  test("gives 0 when nobody is there", () => {
+  test("returns 0 when there are no subscribers", () => {
     const { here, there } = twoAccounts();
     here.onRow = (_row, index) => {
       expect(here.fabric.forward(index, there, noSlot, "x", "")).toBe(0);
@@ -194,7 +194,7 @@ describeFabrics("forwarding a row", (implementation) => {
     expect(here.rows.length).toBe(1);
   });
 
-  test("in the publisher's name obeys its echo", () => {
+  test("on behalf of the publisher obeys its echo setting", () => {
     const { here } = twoAccounts();
     const [quiet, loud] = [here.client({ echo: false }), here.client()];
     quiet.send("SUB x 1\r\n");
@@ -207,7 +207,7 @@ describeFabrics("forwarding a row", (implementation) => {
     expect(loud.received()).toBe("MSG x 1 2\r\nhi\r\n");
   });
 
-  test("big bodies are forwarded whole", () => {
+  test("keeps large bodies intact", () => {
     const { here, there } = twoAccounts();
     const responder = here.client({ account: there });
     responder.send("SUB x 1\r\n");
@@ -231,7 +231,7 @@ describeFabrics("shadows", (implementation) => {
     return { here, there, publisher: here.client({ account: there }) };
   };
 
-  test("bring what is published in the other account, with the subscription's own sid", () => {
+  test("deliver messages published in the other account, with the subscription's own sid", () => {
     const { here, there, publisher } = stage();
     const client = here.client();
     const primary = client.subscribe("imported.a", "7");
@@ -275,7 +275,7 @@ describeFabrics("shadows", (implementation) => {
     });
   }
 
-  test("share delivered and max with their primary, and go with it", () => {
+  test("share the delivered count and maximum with their primary, and are removed with it", () => {
     const { here, there, publisher } = stage();
     const client = here.client();
     const primary = client.subscribe("a", "7");
@@ -298,7 +298,7 @@ describeFabrics("shadows", (implementation) => {
     expect(here.fabric.hasInterest(there, "b")).toBe(false);
   });
 
-  test("of one subscription stop within a message when its number is reached", () => {
+  test("of one subscription stop within a message once its maximum is reached", () => {
     const { here, there, publisher } = stage();
     const client = here.client();
     const primary = client.subscribe("x", "7");
@@ -311,7 +311,7 @@ describeFabrics("shadows", (implementation) => {
     expect(client.received()).toBe("MSG first 7 0\r\n\r\n");
   });
 
-  test("are removed by UNSUB, by unsubscribe, by themselves and with their slot", () => {
+  test("are removed by UNSUB, by unsubscribe, individually and with their slot", () => {
     const { here, there } = stage();
     const client = here.client();
     for (const [sid, remove] of [
@@ -334,7 +334,7 @@ describeFabrics("shadows", (implementation) => {
     expect(here.fabric.interestStatistics().subscriptions).toBe(0);
   });
 
-  test("are listed with their slot but are not its own", () => {
+  test("are listed with their slot but are not its own subscriptions", () => {
     const { here, there } = stage();
     const client = here.client();
     const primary = client.subscribe("x", "1");
@@ -346,7 +346,7 @@ describeFabrics("shadows", (implementation) => {
     expect(here.fabric.accountCounters(there).subscriptions).toBe(1);
   });
 
-  test("are left out where a slot's subscriptions are listed page by page", () => {
+  test("are omitted from the paged listing of a slot's subscriptions", () => {
     const { here, there } = stage();
     const client = here.client();
     const sids = Array.from({ length: 10 }, (_, at) => `${at}`);
@@ -384,7 +384,7 @@ describeFabrics("shadows", (implementation) => {
     expect(Math.min(...got)).toBeGreaterThan(10);
   });
 
-  test("leave out what their slot is denied, by the subject it would see", () => {
+  test("skip messages that their slot is denied, judged by the subject that it would see", () => {
     const { here, there, publisher } = stage();
     const permissions = here.permissions({ subscribeDeny: ["in.secret"] });
     const client = here.client({ permissions });
@@ -394,7 +394,7 @@ describeFabrics("shadows", (implementation) => {
     expect(client.received()).toBe("MSG in.open 1 0\r\n\r\n");
   });
 
-  test("count what they send for the account of the slot", () => {
+  test("count sent messages towards the slot's account", () => {
     const { here, there, publisher } = stage();
     const client = here.client();
     here.fabric.addShadow(client.subscribe("x", "1"), there, "a", null);

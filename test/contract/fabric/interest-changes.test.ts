@@ -30,7 +30,7 @@ describeFabrics("interest changes", ({ create }) => {
       .map(({ subject, queue, weight }) => `${subject}${queue && ` ${queue}`} ${weight}`)
       .sort();
 
-  test("the first subscription to a subject and the loss of the last are told", () => {
+  test("the first subscription to a subject and the removal of the last are reported", () => {
     const client = here.client();
     client.send("SUB a 1\r\nSUB a 2\r\nSUB b.* 3\r\nSUB c.> 4\r\nSUB > 5\r\n");
     expect(changes()).toEqual(["> 1", "a 1", "b.* 1", "c.> 1"]);
@@ -42,7 +42,7 @@ describeFabrics("interest changes", ({ create }) => {
     expect(changes()).toEqual(["a 0"]);
   });
 
-  test("a queue group is told with each new number of members", () => {
+  test("a queue group is reported whenever its number of members changes", () => {
     const client = here.client();
     client.send("SUB a q 1\r\n");
     expect(changes()).toEqual(["a q 1"]);
@@ -54,7 +54,7 @@ describeFabrics("interest changes", ({ create }) => {
     expect(changes()).toEqual(["a 0", "a q 0", "a r 0"]);
   });
 
-  test("what came and went between two questions is not told", () => {
+  test("interest that is added and removed between two polls is not reported", () => {
     const client = here.client();
     client.send("SUB a 1\r\nSUB a q 2\r\nSUB b.* 3\r\nUNSUB 1\r\nUNSUB 2\r\nUNSUB 3\r\n");
     expect(changes()).toEqual([]);
@@ -64,7 +64,7 @@ describeFabrics("interest changes", ({ create }) => {
     expect(changes()).toEqual([]);
   });
 
-  test("a subscription that ends by its maximum is told", () => {
+  test("a subscription that reaches its maximum is reported as removed", () => {
     const client = here.client();
     client.send("SUB a 1\r\nUNSUB 1 1\r\n");
     changes();
@@ -72,7 +72,7 @@ describeFabrics("interest changes", ({ create }) => {
     expect(changes()).toEqual(["a 0"]);
   });
 
-  test("only watched accounts are told of, from then on", () => {
+  test("only watched accounts are reported, from the time the watch starts", () => {
     const other = here.fabric.openAccount();
     here.client({ account: other }).send("SUB a 1\r\n");
     expect(changes()).toEqual([]);
@@ -93,7 +93,7 @@ describeFabrics("interest changes", ({ create }) => {
     expect(changes()).toEqual([]);
   });
 
-  test("a shadow is told in the account it stands in, as its primary would be", () => {
+  test("a shadow is reported in the exporting account, like its primary", () => {
     const importer = here.fabric.openAccount();
     here.fabric.watchInterest(importer, true);
     const client = here.client({ account: importer });
@@ -108,7 +108,7 @@ describeFabrics("interest changes", ({ create }) => {
     expect(changes()).toEqual(["a q 0", "x.a q 0"]);
   });
 
-  test("a service import is told apart from who listens to the same subject", () => {
+  test("a service import is reported separately from subscribers to the same subject", () => {
     const own = here.fabric.subscribeInternal(
       here.account,
       "a",
@@ -128,7 +128,7 @@ describeFabrics("interest changes", ({ create }) => {
     ]);
   });
 
-  test("an account that is closed is told of no more", () => {
+  test("a closed account is no longer reported", () => {
     const other = here.fabric.openAccount();
     here.fabric.watchInterest(other, true);
     const client = here.client({ account: other });
@@ -141,12 +141,12 @@ describeFabrics("interest changes", ({ create }) => {
   });
 });
 
-describe("interest changes of a fabric that nobody asks", () => {
+describe("interest changes that are never polled", () => {
   describeFabrics("are bounded", ({ name, create }) => {
     // The twin looks at everything for everything.
     const isSlow = name === "plain twin";
 
-    test.skipIf(isSlow)("beyond the limit it is told once that something is missing", () => {
+    test.skipIf(isSlow)("report an overflow once when they exceed the limit", () => {
       const here = new Stage(create(1));
       here.fabric.watchInterest(here.account, true);
       const client = here.client();

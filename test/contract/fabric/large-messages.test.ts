@@ -89,7 +89,7 @@ function run(here: Stage, dice: Dice): void {
 }
 
 describeFabrics("large messages", (implementation) => {
-  test("are whole for each of several receivers, and leave nothing behind", () => {
+  test("arrive intact at each of several receivers, and leak no memory", () => {
     const here = new Stage(implementation.create(1));
     const inUse: number[] = [];
     for (let seed = 1; seed <= 20; seed++) {
@@ -99,7 +99,7 @@ describeFabrics("large messages", (implementation) => {
     expect(new Set(inUse).size).toBe(1);
   });
 
-  test("are copied for nobody, however large they are", () => {
+  test("are not copied per receiver, however large they are", () => {
     const here = new Stage(implementation.create(1));
     const receivers = [1, 2, 3, 4].map((number) => new Receiver(here, number));
     const body = "x".repeat(40_000_000);
@@ -117,7 +117,7 @@ describeFabrics("large messages", (implementation) => {
     }
   });
 
-  test("are read by receivers inside while others still have to send them", () => {
+  test("can be read by internal subscribers while outboxes still hold them", () => {
     const here = new Stage(implementation.create(1));
     here.fabric.subscribeInternal(here.account, "a", "", 9);
     const [one, other] = [new Receiver(here, 1), new Receiver(here, 3)];

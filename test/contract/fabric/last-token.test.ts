@@ -5,12 +5,12 @@ import { expect, test } from "bun:test";
 import { describeFabrics } from "./fabric-implementations.ts";
 import { Stage } from "./fabric-stage.ts";
 
-describeFabrics("the last token", (implementation) => {
+describeFabrics("subjects that differ only in their last token", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
   const shown = (sids: readonly (readonly [string, number])[]): string =>
     sids.map(([subject, sid]) => `MSG ${subject} ${sid} 0\r\n\r\n`).join("");
 
-  test("a pattern over it gets all, one after the other", () => {
+  test("a wildcard in that position matches each such subject", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB _INBOX.one.* 1\r\nSUB _INBOX.two.* 2\r\n");
@@ -26,7 +26,7 @@ describeFabrics("the last token", (implementation) => {
     }
   });
 
-  test("a pattern that names it gets its own, whichever was found before", () => {
+  test("a literal pattern matches only its own subject, whichever was cached before", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a.* 1\r\n");
@@ -47,7 +47,7 @@ describeFabrics("the last token", (implementation) => {
     );
   });
 
-  test("it is not empty", () => {
+  test("an empty last token does not match", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a.* 1\r\nSUB a.> 2\r\n");
@@ -57,7 +57,7 @@ describeFabrics("the last token", (implementation) => {
     client.received();
   });
 
-  test("a pattern that comes or goes is heard at once", () => {
+  test("an added or removed pattern takes effect immediately", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a.b.* 1\r\n");
@@ -74,7 +74,7 @@ describeFabrics("the last token", (implementation) => {
     expect(here.publish("a.b.z", "")).toBe(0);
   });
 
-  test("one that ends with a message gets that one, and the next nobody", () => {
+  test("a subscription that reaches its maximum gets that message but not the next", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB in.* 1\r\nUNSUB 1 2\r\n");
@@ -85,7 +85,7 @@ describeFabrics("the last token", (implementation) => {
     expect(here.publish("in.d", "")).toBe(1);
   });
 
-  test("of an acknowledgement the last five go by the name of its consumer, unless a pattern asks more", () => {
+  test("ack subjects are cached by consumer, ignoring the last five tokens, unless a pattern depends on them", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB $JS.ACK.S.C.> 1\r\nSUB $JS.ACK.S.D.> 2\r\n");
@@ -113,7 +113,7 @@ describeFabrics("the last token", (implementation) => {
     );
   });
 
-  test("a pattern that only counts the tokens of an acknowledgement hears all with as many", () => {
+  test("a pattern that only fixes the token count matches all ack subjects with that count", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB $JS.ACK.S.C.*.*.*.*.* 1\r\n");
@@ -125,7 +125,7 @@ describeFabrics("the last token", (implementation) => {
     expect(reached()).toEqual([1, 2, 0, 0, 0, 1, 2, 0, 0, 0]);
   });
 
-  test("more prefixes than are remembered, and longer ones", () => {
+  test("matching is correct with more or longer prefixes than the cache holds", () => {
     const here = stage();
     const client = here.client();
     const names = Array.from({ length: 300 }, (_, index) => `p${index}.${"x".repeat(index + 1)}`);

@@ -11,7 +11,7 @@ const responses = { max: 2, millis: 1000 };
 const answer = "LMSG in.1 1\r\nx\r\n";
 const denied = ["publishDenied subject=in.1"];
 
-describeFabrics("answers over links", ({ create }) => {
+describeFabrics("responses over links", ({ create }) => {
   let here: Stage;
   let client: Client;
 
@@ -31,7 +31,7 @@ describeFabrics("answers over links", ({ create }) => {
 
   const received = (): number => client.received().split("MSG in.1").length - 1;
 
-  test("a leaf node that was asked may answer so many times", () => {
+  test("a leaf node that received a request may respond a limited number of times", () => {
     const below = link(leaf, { publishAllow: ["open"] });
     expect(below.send(`LS+ service\r\n${answer}`)).toEqual(denied);
     client.send("PUB service in.1 0\r\n\r\n");
@@ -40,7 +40,7 @@ describeFabrics("answers over links", ({ create }) => {
     expect(received()).toBe(2);
   });
 
-  test("and for so long", () => {
+  test("a leaf node may respond only for a limited time", () => {
     const below = link(leaf, { publishDeny: ["in.*"] });
     below.send("LS+ service\r\n");
     client.send("PUB service in.1 0\r\n\r\n");
@@ -50,7 +50,7 @@ describeFabrics("answers over links", ({ create }) => {
     expect(below.send(answer)).toEqual(denied);
   });
 
-  test("a subject wrapped for gateways is judged as what it is", () => {
+  test("a subject wrapped for gateways is checked in its unwrapped form", () => {
     const below = link(leaf, { publishAllow: ["open"] });
     const wrapped = (subject: string): string => `LMSG _GR_.cluste.server.${subject} 1\r\nx\r\n`;
     expect(below.send(wrapped("no") + wrapped("_GR_.cluste.server.no") + wrapped("open"))).toEqual([
@@ -62,7 +62,7 @@ describeFabrics("answers over links", ({ create }) => {
     expect(below.send(wrapped("in.1"))).toEqual([]);
   });
 
-  test("it acknowledges what it was sent, and nothing else", () => {
+  test("a leaf node may acknowledge only the messages that it was sent", () => {
     const below = link(leaf, { publishAllow: ["open"] });
     const ack = "$JS.ACK.S.C.1.1.1.1.0";
     const line = `LMSG ${ack} 0\r\n\r\n`;
@@ -71,7 +71,7 @@ describeFabrics("answers over links", ({ create }) => {
     expect(below.send(line)).toEqual([]);
   });
 
-  test("it is told who listens for answers", () => {
+  test("a leaf node is sent the interest in reply subjects", () => {
     const below = link(leaf, { publishAllow: ["open"] });
     here.fabric.links.tell(below.slot);
     while (here.fabric.takeInterestChange() !== null || here.fabric.links.tellMore(below.slot)) {
@@ -80,7 +80,7 @@ describeFabrics("answers over links", ({ create }) => {
     expect(below.received()).toBe("LS+ in.*\r\n");
   });
 
-  test("a hub is sent what it asked for", () => {
+  test("a hub is sent the responses to its own requests", () => {
     const above = link(hub, { subscribeAllow: ["open"] });
     above.send("LS+ open\r\n");
     here.fabric.links.subscribe({

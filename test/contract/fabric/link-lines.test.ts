@@ -7,7 +7,7 @@ import { type Client, Stage } from "./fabric-stage.ts";
 
 const { route, gateway, leaf } = linkKind;
 
-describeFabrics("lines of links", ({ create }) => {
+describeFabrics("protocol lines on links", ({ create }) => {
   let here: Stage;
   let client: Client;
 
@@ -36,7 +36,7 @@ describeFabrics("lines of links", ({ create }) => {
     ["rmsg A a 2", "MSG a 1 2"],
     ["RMSG unknown a 2", ""],
     ["RMSG A nobody 2", ""],
-  ])("a route says %s", (line, expected) => {
+  ])("a route sends %s", (line, expected) => {
     const from = link(route);
     expect(from.send(`${line}\r\nhi\r\n`)).toEqual([]);
     const lines = client.received().split("\r\nhi\r\n").slice(0, -1);
@@ -67,7 +67,7 @@ describeFabrics("lines of links", ({ create }) => {
     expect(client.received().includes(body)).toBe(isDelivered);
   });
 
-  test("a link of one account leaves its name out", () => {
+  test("a single-account link omits the account name", () => {
     link(leaf).send("LMSG a 2\r\nhi\r\nLMSG a | q 1\r\nx\r\n");
     link(route, false).send("RMSG a r 1\r\ny\r\n");
     expect(client.received()).toBe(
@@ -75,13 +75,13 @@ describeFabrics("lines of links", ({ create }) => {
     );
   });
 
-  test("headers are told from the body", () => {
+  test("headers are separated from the body", () => {
     const block = "NATS/1.0\r\nK: v\r\n\r\n";
     link(route).send(`HMSG A a back 18 20\r\n${block}hi\r\n`);
     expect(client.received()).toBe(`HMSG a 1 back 18 20\r\n${block}hi\r\n`);
   });
 
-  test("other lines are handed up whole, in order with the messages", () => {
+  test("other lines are passed to TypeScript intact, in order with the messages", () => {
     const from = link(route);
     const said = from.send("A+ A\r\nRMSG A a 1\r\nx\r\nPING\r\nRS+ B b\nINFO {}\r\n");
     expect(said).toEqual([
@@ -93,7 +93,7 @@ describeFabrics("lines of links", ({ create }) => {
     expect(client.received()).toBe("MSG a 1 1\r\nx\r\n");
   });
 
-  test("cut anywhere, it is the same", () => {
+  test("the result is the same wherever the input is split", () => {
     const from = link(route);
     for (const byte of "RS+ A b\r\nRMSG A a + r q 4\r\nx\r\ny\r\nRMSG A a 0\r\n\r\n") {
       from.send(byte);
@@ -103,7 +103,7 @@ describeFabrics("lines of links", ({ create }) => {
     );
   });
 
-  test("interest is taken in place, and taken back", () => {
+  test("interest is added and removed inside the fabric", () => {
     const from = link(route);
     const wanted = (): string[] =>
       here.fabric
@@ -122,7 +122,7 @@ describeFabrics("lines of links", ({ create }) => {
     expect(wanted()).toEqual([]);
   });
 
-  test("what the session must decide is handed up", () => {
+  test("lines that the session must decide on are passed to TypeScript", () => {
     const from = link(leaf);
     const permissions = here.permissions({ publishDeny: ["no.>"], subscribeDeny: ["not.*"] });
     from.set({ permissions });
@@ -139,14 +139,14 @@ describeFabrics("lines of links", ({ create }) => {
     expect(from.send("LS+ b\r\nLS- yes\r\n")).toEqual(["linkLine body=LS+ b"]);
   });
 
-  test("interest beyond the subscription limit of a link is handed up", () => {
+  test("interest beyond a link's subscription limit is passed to TypeScript", () => {
     const from = link(leaf);
     from.set({ maxSubscriptions: 2 });
     expect(from.send("LS+ b\r\nLS+ c\r\nLS+ d\r\n")).toEqual(["linkLine body=LS+ d"]);
     expect(from.send("LS- b\r\nLS+ d\r\n")).toEqual([]);
   });
 
-  test("nothing is sent but what may go there", () => {
+  test("a link is sent only the subjects that its permissions allow", () => {
     const to = link(leaf);
     const permissions = here.permissions({ subscribeAllow: ["a.*"], subscribeDeny: ["a.no"] });
     to.set({ permissions });
@@ -202,7 +202,7 @@ describeFabrics("lines of links", ({ create }) => {
     [route, "LS+ lc A\r\n", "badArguments"],
     [leaf, "RS+ a\r\n", "unknownOperation"],
     [gateway, "LS+ lc A a\r\n", "unknownOperation"],
-  ] as const)("link %i breaks the protocol by %j", (kind, line, error) => {
+  ] as const)("link %i reports a protocol error for %j", (kind, line, error) => {
     expect(link(kind).send(line)).toEqual([`error ${error}`]);
     expect(client.received()).toBe("");
   });

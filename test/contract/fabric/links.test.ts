@@ -44,7 +44,7 @@ describeFabrics("links", ({ create }) => {
     return fabric.links.publish({ ...told, ...parts });
   }
 
-  test("a route is sent what it wants once, with its account", () => {
+  test("a route is sent each matching message once, with its account", () => {
     const other = link(route);
     want(other, "a");
     want(other, "*");
@@ -53,14 +53,14 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("RMSG A a 2\r\nhi\r\nRMSG A a back 2\r\nhi\r\n");
   });
 
-  test("a size is told as a plain number, however the client wrote it", () => {
+  test("a size is sent as a plain number, however the client wrote it", () => {
     const other = link(route);
     want(other, "a");
     here.client().send("PUB a 002\r\nhi\r\nPUB a 00\r\n\r\nPUB a 0\r\n\r\n");
     expect(other.received()).toBe("RMSG A a 2\r\nhi\r\nRMSG A a 0\r\n\r\nRMSG A a 0\r\n\r\n");
   });
 
-  test("the line names the queue groups it was chosen for", () => {
+  test("the line names the queue groups for which the link was chosen", () => {
     const other = link(route);
     want(other, "a", "q1");
     want(other, "a", "q2");
@@ -81,7 +81,7 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("RMSG A a | _sys_ 2\r\nhi\r\n");
   });
 
-  test("headers go along, and are cut off for who knows none", () => {
+  test("headers are forwarded, and stripped for links without header support", () => {
     const [other, old] = [link(route), link(route)];
     old.set({ headers: false });
     want(other, "a");
@@ -100,7 +100,7 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("LMSG a + r q 2\r\nhi\r\n");
   });
 
-  test("a route hears from which cluster's leaf node a message came, if it understands that", () => {
+  test("a route that supports it is sent the origin cluster of a leaf node's message", () => {
     const from = link(leaf, { cluster: "lc" });
     const [other, old] = [link(route), link(route, { takesOrigin: false })];
     want(other, "a");
@@ -110,7 +110,7 @@ describeFabrics("links", ({ create }) => {
     expect(old.received()).toBe("RMSG A a r 1\r\nx\r\n");
   });
 
-  test("who may get what came from whom", () => {
+  test("forwarding depends on the kinds of the source and destination links", () => {
     const kinds = { route, gateway, leaf, hub };
     const found = Object.entries(kinds).map(([name, kind]) => {
       const stage = here;
@@ -165,7 +165,7 @@ describeFabrics("links", ({ create }) => {
     expect(client.received()).toBe("MSG a 3 1\r\nx\r\nMSG a 2 1\r\nx\r\n");
   });
 
-  test("of a group, who is here goes before a leaf node, and that before a gateway", () => {
+  test("a local queue member is preferred to a leaf node, and a leaf node to a gateway", () => {
     const [far, near] = [link(gateway), link(leaf)];
     want(far, "a", "q", 50);
     want(near, "a", "q", 50);
@@ -183,7 +183,7 @@ describeFabrics("links", ({ create }) => {
     expect(far.received()).toBe("RMSG A a | q 1\r\nx\r\n");
   });
 
-  test("members on other servers of the cluster share a group's messages by their number", () => {
+  test("queue members on other servers of the cluster share messages by weight", () => {
     const other = link(route);
     want(other, "a", "q", 3);
     const client = here.client();
@@ -197,7 +197,7 @@ describeFabrics("links", ({ create }) => {
     expect(other.received().split("RMSG").length - 1).toBe(400 - share);
   });
 
-  test("a message that is republished in the name of a route may go back over it", () => {
+  test("a message that is republished on behalf of a route may go back over that route", () => {
     const from = link(route);
     want(from, "a");
     const parts = { subject: "a", reply: "", headers: bytes(""), body: bytes("x") };
@@ -205,7 +205,7 @@ describeFabrics("links", ({ create }) => {
     expect(from.received()).toBe("RMSG A a 1\r\nx\r\n");
   });
 
-  test("the server's own queue groups prefer the receiver inside this server", () => {
+  test("the server's own queue groups prefer this server's internal subscriber", () => {
     const other = link(route);
     want(other, "a", "_midge_q", 100);
     here.fabric.subscribeInternal(here.account, "a", "_midge_q", 7);
@@ -213,7 +213,7 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("");
   });
 
-  test("what comes from a route for a group goes to a member here, else back to a route", () => {
+  test("a queue message from a route goes to a local member, or otherwise back to a route", () => {
     const [from, other] = [link(route), link(route)];
     want(other, "a", "q", 100);
     const client = here.client();
@@ -227,14 +227,14 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe("");
   });
 
-  test("a nats-server gets a rerouted queue message without the mark", () => {
+  test("a nats-server is sent a rerouted queue message without the reroute marker", () => {
     const [from, other] = [link(route), link(route, { isNatsServer: true })];
     want(other, "a", "q");
     arrive(from, "a", "x", { queues: ["q"] });
     expect(other.received()).toBe("RMSG A a | q 1\r\nx\r\n");
   });
 
-  test("a delivery of a stream shows clients the subject behind the reply, and keeps its form on further links", () => {
+  test("a JetStream delivery shows clients the subject appended to its reply, and is unchanged on further links", () => {
     const [from, other] = [link(gateway), link(route)];
     want(other, "in.x");
     const client = here.client();
@@ -245,7 +245,7 @@ describeFabrics("links", ({ create }) => {
     expect(other.received()).toBe(`RMSG A in.x ${ack}@s.two 2\r\nhi\r\n`);
   });
 
-  test("a receiver inside gets messages from links", () => {
+  test("an internal subscriber gets messages from links", () => {
     here.fabric.subscribeInternal(here.account, "a", "", 5);
     const from = link(route);
     arrive(from, "a", "x", { reply: "r" });
@@ -253,7 +253,7 @@ describeFabrics("links", ({ create }) => {
     expect(here.rows).toMatchObject([{ receiver: 5, origin: from.slot, reply: "r", body: "x" }]);
   });
 
-  test("what links want is told apart, a group by its weight", () => {
+  test("link interest is reported separately from local interest, with queue weights", () => {
     here.fabric.watchInterest(here.account, true);
     const other = link(route);
     want(other, "a", "q", 3);
@@ -325,7 +325,7 @@ describeFabrics("links", ({ create }) => {
     },
   );
 
-  test("a request that tells who asks is left to the session of a leaf node, but for the system's", () => {
+  test("a leaf node's request with Nats-Request-Info is passed to its session, except in the system account", () => {
     const line = (reply: string, before: string): string => {
       const block = `NATS/1.0\r\n${before}Nats-Request-Info: {}\r\n\r\n`;
       return `HMSG a ${reply} ${block.length} ${block.length}\r\n${block}\r\n`;
@@ -341,14 +341,14 @@ describeFabrics("links", ({ create }) => {
     expect(joined(route).send(line("r", ""))).toEqual([]);
   });
 
-  test("groups that claim to be huge count as the most there may be", () => {
+  test("excessive queue weights are capped at the maximum", () => {
     here.fabric.watchInterest(here.account, true);
     want(link(route), "a", "q", 0x7fffffff);
     want(link(route), "a", "q", 0xffffffff);
     expect(here.fabric.takeInterestChange()?.weight).toBe(2 * maxWeight);
   });
 
-  test("a requester is told that nobody is there when no link wants it either", () => {
+  test("a requester gets no-responders when no link has interest either", () => {
     const client = here.client();
     client.send("SUB back 1\r\nPUB a back 0\r\n\r\n");
     expect(client.received()).toContain("503");

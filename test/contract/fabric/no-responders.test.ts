@@ -11,13 +11,13 @@ describeFabrics("no responders", (implementation) => {
   const frame = (sid: string): string =>
     `HMSG inbox.1 ${sid} 36 36\r\nNATS/1.0 503\r\nNats-Subject: help\r\n\r\n\r\n`;
 
-  test("a request that nobody hears is answered with a 503 on the reply", () => {
+  test("a request without subscribers is answered with a 503 on the reply subject", () => {
     const client = stage().client();
     client.send(`SUB inbox.* 7\r\n${request}`);
     expect(client.received()).toBe(frame("7"));
   });
 
-  test("somebody outside or inside who hears it is enough", () => {
+  test("one client or internal subscriber prevents the 503", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB inbox.* 1\r\n");
@@ -31,7 +31,7 @@ describeFabrics("no responders", (implementation) => {
     expect(client.received()).toBe("");
   });
 
-  test("it is for who asked for it and understands headers", () => {
+  test("the 503 is sent only to clients that enabled it and support headers", () => {
     const here = stage();
     for (const options of [{ noResponders: false }, { headers: false }]) {
       const client = here.client(options);
@@ -40,13 +40,13 @@ describeFabrics("no responders", (implementation) => {
     }
   });
 
-  test("without a reply there is none", () => {
+  test("there is no 503 without a reply subject", () => {
     const client = stage().client();
     client.send("SUB > 1\r\nUNSUB 1\r\nSUB inbox.1 2\r\nPUB help 0\r\n\r\n");
     expect(client.received()).toBe("");
   });
 
-  test("it needs a plain subscription of the same client on the reply", () => {
+  test("the 503 needs a plain subscription of the same client on the reply subject", () => {
     const here = stage();
     const [client, other] = [here.client(), here.client()];
     client.send("SUB inbox.* q 1\r\nSUB elsewhere 2\r\n");
@@ -56,13 +56,13 @@ describeFabrics("no responders", (implementation) => {
     expect(other.received()).toBe("");
   });
 
-  test("it takes the oldest of several", () => {
+  test("the 503 goes to the oldest of several matching subscriptions", () => {
     const client = stage().client();
     client.send(`SUB inbox.* q 1\r\nSUB inbox.> 2\r\nSUB inbox.1 3\r\n${request}`);
     expect(client.received()).toBe(frame("2"));
   });
 
-  test("it is no delivered message", () => {
+  test("the 503 does not count as a delivered message", () => {
     const here = stage();
     const client = here.client();
     client.send(
@@ -73,7 +73,7 @@ describeFabrics("no responders", (implementation) => {
     expect(here.fabric.totals()).toMatchObject({ outMessages: 1, outBytes: 1 });
   });
 
-  test("a publisher that hears only itself, without echo, has no responders", () => {
+  test("a publisher without echo that is the only subscriber has no responders", () => {
     const client = stage().client({ echo: false });
     client.send(`SUB inbox.* 1\r\nSUB help 2\r\n${request}`);
     expect(client.received()).toBe(frame("1"));
@@ -87,7 +87,7 @@ describeFabrics("no responders", (implementation) => {
     );
   });
 
-  test("publishing in a slot's name has it too, publishing in nobody's has not", () => {
+  test("a publish on behalf of a slot gets the 503, and one without a slot does not", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB inbox.* 1\r\n");
@@ -105,7 +105,7 @@ describeFabrics("no responders", (implementation) => {
     expect(client.received()).toBe(frame("1"));
   });
 
-  test("the server may send it by itself, under the same conditions", () => {
+  test("the server can send the 503 itself, under the same conditions", () => {
     const here = stage();
     const [client, deaf, old] = [here.client(), here.client(), here.client({ headers: false })];
     client.send("SUB inbox.* 1\r\n");

@@ -16,7 +16,7 @@ function all(take: () => SlotIndex): SlotIndex[] {
 describeFabrics("outboxes", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("an empty one has nothing", () => {
+  test("an empty outbox has no bytes", () => {
     const here = stage();
     const { slot } = here.client();
     expect(here.fabric.outboxLength(slot)).toBe(0);
@@ -24,7 +24,7 @@ describeFabrics("outboxes", (implementation) => {
     expect(here.fabric.takeTouched()).toBe(noSlot);
   });
 
-  test("control bytes stand behind all that waits", () => {
+  test("control bytes are queued after all pending data", () => {
     const here = stage();
     const client = here.client();
     expect(here.fabric.write(client.slot, bytes("INFO {}\r\n"))).toBe(true);
@@ -72,7 +72,7 @@ describeFabrics("outboxes", (implementation) => {
     expect(clients.every((client) => client.received() === expected)).toBe(true);
   });
 
-  test("limits beyond 32 bits are no small limits", () => {
+  test("limits beyond 32 bits do not wrap around", () => {
     const here = stage();
     here.fabric.setMaxPending(2 ** 33);
     here.fabric.setStallBytes(2 ** 33);
@@ -81,7 +81,7 @@ describeFabrics("outboxes", (implementation) => {
     expect(client.received()).toBe(`MSG a 1 5000\r\n${"x".repeat(5_000)}\r\n`);
   });
 
-  test("one may write while another part is being taken", () => {
+  test("an outbox can be written to while part of it is being sent", () => {
     const here = stage();
     const client = here.client();
     let [written, seen] = ["", ""];
@@ -118,7 +118,7 @@ describeFabrics("outboxes", (implementation) => {
     expect(all(() => here.fabric.takeOverflowed())).toEqual([b.slot]);
   });
 
-  test("bytes of closed slots are given back", () => {
+  test("the memory of closed slots is released", () => {
     const here = stage();
     const before = here.fabric.memoryStatistics().outboxBytes;
     const body = "x".repeat(100_000);
@@ -143,7 +143,7 @@ describeFabrics("stalls", (implementation) => {
   };
   const message = `PUB a 100\r\n${"x".repeat(100)}\r\n`;
 
-  test("a receiver above the limit stops its publisher behind the message, not before", () => {
+  test("a receiver above the limit stalls its publisher after the message, not before", () => {
     const here = stage(150);
     const [slow, fast, publisher] = [here.client(), here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -159,7 +159,7 @@ describeFabrics("stalls", (implementation) => {
     expect(publisher.send(message)).toEqual([]);
   });
 
-  test("exactly the limit is not above it", () => {
+  test("a receiver exactly at the limit causes no stall", () => {
     const frame = "MSG a 1 100\r\n".length + 102;
     const here = stage(frame);
     const [slow, publisher] = [here.client(), here.client()];
@@ -168,7 +168,7 @@ describeFabrics("stalls", (implementation) => {
     expect(publisher.send(message)).toEqual([`stalled by ${slow.slot}`]);
   });
 
-  test("messages from inside stall nobody; whoever caused them asks for the full receiver", () => {
+  test("internal publishes do not stall, and their caller can query the full receiver", () => {
     const here = stage(50);
     const [slow, other] = [here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -182,7 +182,7 @@ describeFabrics("stalls", (implementation) => {
     expect(here.fabric.takeStall()).toBe(noSlot);
   });
 
-  test("what is held waits in the slot while others go on", () => {
+  test("held input waits in the slot while other slots continue", () => {
     const here = stage(50);
     const [slow, publisher, other] = [here.client(), here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -203,7 +203,7 @@ describeFabrics("stalls", (implementation) => {
     expect(slow.received()).toBe("MSG a 1 1\r\ny\r\n");
   });
 
-  test("a stuck receiver stalls nobody, until it is not stuck any more", () => {
+  test("a receiver marked as stuck stalls no publisher until the mark is cleared", () => {
     const here = stage(50);
     const [slow, publisher] = [here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -213,7 +213,7 @@ describeFabrics("stalls", (implementation) => {
     expect(publisher.send(message)).toEqual([`stalled by ${slow.slot}`]);
   });
 
-  test("the first of several full receivers is named", () => {
+  test("the first of several full receivers is reported", () => {
     const here = stage(50);
     const [first, second, publisher] = [here.client(), here.client(), here.client()];
     first.send("SUB a 1\r\n");
@@ -226,7 +226,7 @@ describeFabrics("stalls", (implementation) => {
     expect(client.send(`SUB a 1\r\n${message}`)).toEqual([`stalled by ${client.slot}`]);
   });
 
-  test("a mapped publish stalls at the resume behind it", () => {
+  test("a mapped publish stalls at the following resume", () => {
     const here = stage(50);
     here.fabric.setMappedSubjects(here.account, ["old"]);
     const [slow, publisher] = [here.client(), here.client()];
@@ -237,7 +237,7 @@ describeFabrics("stalls", (implementation) => {
     expect(events.at(-1)).toBe(`stalled by ${slow.slot}`);
   });
 
-  test("what rows are forwarded to does not stall the slot whose window is open", () => {
+  test("receivers of forwarded rows do not stall the slot that is being read", () => {
     const here = stage(50);
     here.fabric.subscribeInternal(here.account, "service", "", 1);
     const [slow, publisher] = [here.client(), here.client()];
@@ -249,7 +249,7 @@ describeFabrics("stalls", (implementation) => {
     expect(publisher.send(`${request}PING\r\n${request}`)).toEqual(["rows"]);
   });
 
-  test("who caused what is forwarded may ask whom it should wait for", () => {
+  test("the caller that forwards messages can query which receiver to wait for", () => {
     const here = stage(50);
     const [slow, slower] = [here.client(), here.client()];
     expect(here.fabric.takeStall()).toBe(noSlot);
@@ -269,7 +269,7 @@ describeFabrics("stalls", (implementation) => {
     expect(here.fabric.takeStall()).toBe(noSlot);
   });
 
-  test("publishing from inside stalls nobody", () => {
+  test("an internal publish stalls no slot", () => {
     const here = stage(50);
     const [slow, other] = [here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -298,7 +298,7 @@ describeFabrics("slow consumers", (implementation) => {
     expect(slow.received()).toBe(frame.repeat(2));
   });
 
-  test("exactly the limit is not above it", () => {
+  test("a slot exactly at the limit is not a slow consumer", () => {
     const here = stage(frame.length);
     const [slow, publisher] = [here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -308,7 +308,7 @@ describeFabrics("slow consumers", (implementation) => {
     expect(here.fabric.takeOverflowed()).toBe(slow.slot);
   });
 
-  test("what a full slot did not get is not counted, and it is no receiver", () => {
+  test("a message dropped for a full slot is not counted, nor is the slot counted as a receiver", () => {
     const here = stage(100);
     const [slow, publisher] = [here.client(), here.client()];
     slow.send("SUB a 1\r\nUNSUB 1 5\r\n");
@@ -321,7 +321,7 @@ describeFabrics("slow consumers", (implementation) => {
     expect(publisher.received()).toContain("NATS/1.0 503\r\nNats-Subject: a\r\n");
   });
 
-  test("others still get theirs", () => {
+  test("other subscribers still get their messages", () => {
     const here = stage(150);
     const [slow, fast, publisher] = [here.client(), here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -333,7 +333,7 @@ describeFabrics("slow consumers", (implementation) => {
     expect(slow.received()).toBe(frame.repeat(2));
   });
 
-  test("the server may still write its last words", () => {
+  test("the server can still write a final error", () => {
     const here = stage(50);
     const [slow, publisher] = [here.client(), here.client()];
     slow.send("SUB a 1\r\n");
@@ -346,7 +346,7 @@ describeFabrics("slow consumers", (implementation) => {
 describeFabrics("counters", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("count messages in and out by their payload with headers, as each receiver got it", () => {
+  test("count messages in and out by payload and headers, as each receiver got them", () => {
     const here = stage();
     const [publisher, modern, old] = [
       here.client(),
@@ -379,21 +379,21 @@ describeFabrics("counters", (implementation) => {
     expect(here.fabric.totals()).toEqual(expected);
   });
 
-  test("denied publishes came in all the same", () => {
+  test("count denied publishes as received", () => {
     const here = stage();
     const client = here.client({ permissions: here.permissions({ publishAllow: [] }) });
     client.send("PUB a 4\r\nabcd\r\n");
     expect(here.fabric.slotCounters(client.slot)).toMatchObject({ inMessages: 1, inBytes: 4 });
   });
 
-  test("what broke the protocol did not come in", () => {
+  test("do not count protocol violations as received", () => {
     const here = stage();
     const client = here.client();
     client.send("PUB a 4\r\nabcdx");
     expect(here.fabric.slotCounters(client.slot)).toMatchObject({ inMessages: 0, inBytes: 0 });
   });
 
-  test("what came from inside is counted out, not in", () => {
+  test("count internal publishes as sent, not as received", () => {
     const here = stage();
     here.client().send("SUB a 1\r\n");
     here.publish("a", "xyz");
@@ -405,7 +405,7 @@ describeFabrics("counters", (implementation) => {
     });
   });
 
-  test("accounts keep theirs apart, and keep them when slots close", () => {
+  test("are kept per account, and survive the closing of slots", () => {
     const here = stage();
     const account = here.fabric.openAccount();
     const other = here.client({ account });
@@ -420,7 +420,7 @@ describeFabrics("counters", (implementation) => {
     expect(here.fabric.totals()).toEqual(counted);
   });
 
-  test("an account without slots and subscriptions may be closed and its place taken", () => {
+  test("an account without slots and subscriptions can be closed and its index reused", () => {
     const here = stage();
     for (let round = 0; round < 100; round += 1) {
       const account = here.fabric.openAccount();

@@ -7,7 +7,7 @@ import { Stage } from "./fabric-stage.ts";
 describeFabrics("parsing", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("verbs are taken in any case", () => {
+  test("verbs are case-insensitive", () => {
     const client = stage().client();
     client.send(
       "sUb a 1\r\npub a 1\r\nx\r\nhPuB a 10 11\r\nNATS/1.0\r\ny\r\npInG\r\nuNSUb 1\r\nPub a 0\r\n\r\n",
@@ -15,13 +15,13 @@ describeFabrics("parsing", (implementation) => {
     expect(client.received()).toBe("MSG a 1 1\r\nx\r\nHMSG a 1 10 11\r\nNATS/1.0\r\ny\r\nPONG\r\n");
   });
 
-  test("arguments are parted by runs of spaces and tabs, also before and behind them", () => {
+  test("arguments are separated by runs of spaces and tabs, which may also lead or trail", () => {
     const client = stage().client();
     client.send("SUB \t a\t \tq   1 \t\r\nPUB\ta \t inbox\t 2\t\r\nhi\r\n");
     expect(client.received()).toBe("MSG a 1 inbox 2\r\nhi\r\n");
   });
 
-  test("a lone carriage return parts the arguments of SUB and UNSUB, and is part of those of PUB", () => {
+  test("a lone carriage return separates the arguments of SUB and UNSUB, but is part of those of PUB", () => {
     const client = stage().client();
     client.send("SUB *\r1\r\r\nPUB a\rb re\r 1\r\nx\r\nUNSUB 1\r2\nPUB a 0\r\n\r\nPUB a 0\r\n\r\n");
     expect(client.received()).toBe("MSG a\rb 1 re\r 1\r\nx\r\nMSG a 1 0\r\n\r\n");
@@ -41,7 +41,7 @@ describeFabrics("parsing", (implementation) => {
     expect(client.received()).toBe("PONG\r\nPONG\r\n");
   });
 
-  test("an op may come in pieces, cut anywhere", () => {
+  test("an op can be split at any point", () => {
     const conversation =
       "SUB a.* q 12\r\nSUB a.> 7\r\nPUB a.b 3\r\nx\r\n\r\nHPUB a.c in.box 12 15\r\nNATS/1.0\r\n\r\nabc\r\nPING\r\nUNSUB 7 3\r\nPUB a.b 0\r\n\r\nPUB a.b 0\r\n\r\n";
     const whole = stage().client();
@@ -56,7 +56,7 @@ describeFabrics("parsing", (implementation) => {
     }
   });
 
-  test("an op may come byte by byte", () => {
+  test("an op can arrive byte by byte", () => {
     const client = stage().client();
     for (const byte of "SUB a 1\r\nPUB a r 5\r\nhello\r\nPING\r\n") {
       expect(client.send(byte)).toEqual([]);
@@ -64,7 +64,7 @@ describeFabrics("parsing", (implementation) => {
     expect(client.received()).toBe("MSG a 1 r 5\r\nhello\r\nPONG\r\n");
   });
 
-  test("pieces of several clients do not mix", () => {
+  test("partial ops of several clients do not mix", () => {
     const here = stage();
     const [anna, bert] = [here.client(), here.client()];
     anna.send("SUB a 1\r\nPUB a 4\r\nfr");
@@ -89,7 +89,7 @@ describeFabrics("parsing", (implementation) => {
     expect(one.received()).toBe("MSG a 1 1\r\nx\r\n");
   });
 
-  test("payloads are bytes: nothing in them is looked at", () => {
+  test("payloads are opaque bytes", () => {
     const client = stage().client();
     const payload = `PUB a 1\r\n\0\xff${"\r\n".repeat(3)}`;
     client.send(`SUB a 1\r\nPUB a ${payload.length}\r\n${payload}\r\n`);
@@ -175,7 +175,7 @@ describeFabrics("parsing", (implementation) => {
     expect(client.received()).toBe("MSG a 1 000000005\r\nhello\r\nMSG a 1 002\r\nhi\r\n");
   });
 
-  test("a wrong byte behind a payload is found at once, however the payload came", () => {
+  test("a wrong byte after a payload is detected immediately, however the payload was split", () => {
     for (const pieces of [["PUB a 3\r\nabcd"], ["PUB a 3\r\nab", "cd"], ["PUB a 3\r\nabc", "d"]]) {
       const client = stage().client();
       expect(pieces.flatMap((piece) => client.send(piece))).toEqual(["error unknownOperation"]);
@@ -185,20 +185,20 @@ describeFabrics("parsing", (implementation) => {
     expect(client.send("\r")).toEqual(["error unknownOperation"]);
   });
 
-  test("a broken slot takes no more bytes", () => {
+  test("a slot accepts no more bytes after a protocol error", () => {
     const client = stage().client();
     expect(client.send("SUB a 1\r\nBAD\r\nPUB a 1\r\nx\r\n")).toEqual(["error unknownOperation"]);
     expect(client.send("PUB a 1\r\nx\r\nPING\r\n")).toEqual([]);
     expect(client.received()).toBe("");
   });
 
-  test("what came before the offence is done", () => {
+  test("ops before a protocol error are executed", () => {
     const client = stage().client();
     client.send("SUB a 1\r\nPUB a 1\r\nx\r\nPUB a 1\r\nxyz\r\n");
     expect(client.received()).toBe("MSG a 1 1\r\nx\r\n");
   });
 
-  test("an error carries up to 64 bytes of the offence", () => {
+  test("an error includes up to 64 bytes of the offending input", () => {
     const here = stage();
     const client = here.client();
     let length = 0;
@@ -209,7 +209,7 @@ describeFabrics("parsing", (implementation) => {
     expect(length).toBeLessThanOrEqual(64);
   });
 
-  test("INFO, +OK and -ERR are handed up and do no harm", () => {
+  test("INFO, +OK and -ERR are passed to TypeScript and are harmless", () => {
     const client = stage().client();
     expect(client.send("INFO {\"a\":1}\r\n+OK\r\n-ERR 'no'\r\nPING\r\n")).toEqual([
       'ignored body={"a":1}',
@@ -230,12 +230,12 @@ describeFabrics("limits of what a client may write", (implementation) => {
     expect(client.send(`SUB ${subject}a 1\r\n`)).toEqual(["error controlLineTooLong"]);
   });
 
-  test("blanks between verb and argument do not count", () => {
+  test("spaces between verb and argument do not count", () => {
     const client = stage().client({ maxControlLine: 64 });
     expect(client.send(`SUB ${" ".repeat(100)}${"a".repeat(62)} 1\r\n`)).toEqual([]);
   });
 
-  test("blanks between verb and argument do not count when they come in pieces either", () => {
+  test("spaces between verb and argument do not count when they arrive in pieces either", () => {
     const client = stage().client({ maxControlLine: 64 });
     const blanks = " ".repeat(50);
     expect(
@@ -245,7 +245,7 @@ describeFabrics("limits of what a client may write", (implementation) => {
     ).toEqual([]);
   });
 
-  test("blanks behind the last argument count", () => {
+  test("spaces after the last argument count", () => {
     const subject = "a".repeat(58);
     for (const line of [`SUB ${subject} 1`, `PUB ${subject} 0`, `HPUB ${subject} 0 0`]) {
       const blanks = " ".repeat(64 + line.indexOf(" ") + 1 - line.length);
@@ -291,7 +291,7 @@ describeFabrics("limits of what a client may write", (implementation) => {
     expect(client.send("PUB a 5\r\n")).toEqual(["error payloadTooLarge"]);
   });
 
-  test("subscriptions beyond the limit are reported, and removing one makes room", () => {
+  test("subscriptions beyond the limit are reported, and removing one allows another", () => {
     const client = stage().client({ maxSubscriptions: 2, verbose: true });
     expect(client.send("SUB a 1\r\nSUB b 2\r\nSUB c 3\r\nUNSUB 1\r\nSUB d 4\r\n")).toEqual([
       "tooManySubscriptions subject=c sid=3",
@@ -306,7 +306,7 @@ describeFabrics("limits of what a client may write", (implementation) => {
     ]);
   });
 
-  test("a header block is within the payload; what stands in it is not looked at", () => {
+  test("a header block must fit within the payload, and its contents are not inspected", () => {
     expect(stage().client().send("HPUB a 6 5\r\n")).toEqual(["error badHeaders"]);
     const client = stage().client();
     expect(client.send("SUB a 1\r\nHPUB a 5 7\r\nhelloxx\r\n")).toEqual([]);

@@ -30,7 +30,7 @@ describeFabrics("permission to publish", (implementation) => {
     expect(client.send("PUB a 0\r\n\r\n")).toEqual(["publishDenied subject=a"]);
   });
 
-  test("what is denied is denied, also when it is allowed", () => {
+  test("deny takes precedence over allow", () => {
     const here = stage();
     const both = here.permissions({ publishAllow: ["a.>"], publishDeny: ["a.secret.*", "a.x"] });
     const client = here.client({ permissions: both });
@@ -43,7 +43,7 @@ describeFabrics("permission to publish", (implementation) => {
     expect(denyOnly.send("PUB a 0\r\n\r\nPUB a..b 0\r\n\r\n")).toEqual(["publishDenied subject=a"]);
   });
 
-  test("a denied publish reaches nobody and gets no +OK, and the client goes on", () => {
+  test("a denied publish is not delivered and gets no +OK, and the client continues", () => {
     const here = stage();
     const permissions = here.permissions({ publishAllow: ["a"] });
     const client = here.client({ permissions, verbose: true });
@@ -53,7 +53,7 @@ describeFabrics("permission to publish", (implementation) => {
     expect(client.received()).toBe("+OK\r\n+OK\r\nMSG a 1 1\r\nx\r\n");
   });
 
-  test("a wildcard subject is judged as the plain tokens it is", () => {
+  test("wildcards in a publish subject are checked as literal tokens", () => {
     const here = stage();
     const client = here.client({ permissions: here.permissions({ publishAllow: ["a.b"] }) });
     expect(client.send("PUB a.* 0\r\n\r\nPUB > 0\r\n\r\n")).toEqual([
@@ -90,7 +90,7 @@ describeFabrics("permission to publish", (implementation) => {
     }
   });
 
-  test("deliveries of a filtered subscription leave out what is denied", () => {
+  test("deliveries to a filtered subscription skip denied subjects", () => {
     const here = stage();
     const permissions = here.permissions({ subscribeDeny: ["a.secret", "b.>"] });
     const client = here.client({ permissions });
@@ -108,7 +108,7 @@ describeFabrics("permission to publish", (implementation) => {
 describeFabrics("denials of one subscription", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("leave out what they match, of this subscription alone", () => {
+  test("skip matching messages for this subscription only", () => {
     const here = stage();
     const client = here.client();
     client.subscribe("*.*", "1", { queue: "q", alsoDenied: ["a.secret", "b.>"] });
@@ -121,7 +121,7 @@ describeFabrics("denials of one subscription", (implementation) => {
     );
   });
 
-  test("stand beside those of the slot", () => {
+  test("apply in addition to those of the slot", () => {
     const here = stage();
     const permissions = here.permissions({ subscribeDeny: ["a"] });
     const client = here.client({ permissions });
@@ -130,7 +130,7 @@ describeFabrics("denials of one subscription", (implementation) => {
     expect(["a", "b", "c"].map((subject) => here.publish(subject, "x"))).toEqual([1, 0, 2]);
   });
 
-  test("hold for its shadows, by the subject that is shown", () => {
+  test("apply to its shadows, by the subject that the subscriber sees", () => {
     const here = stage();
     const there = here.fabric.openAccount();
     const client = here.client();
@@ -140,7 +140,7 @@ describeFabrics("denials of one subscription", (implementation) => {
     expect(client.received()).toBe("MSG in.open 1 0\r\n\r\n");
   });
 
-  test("of many subscriptions need no memory when those are gone", () => {
+  test("of many subscriptions release their memory when those are removed", () => {
     const here = stage();
     const rounds = Array.from({ length: 6 }, () => {
       const client = here.client();
@@ -168,7 +168,7 @@ describeFabrics("reserved subjects", (implementation) => {
     });
   }
 
-  test("raft groups may be spoken to in the system account", () => {
+  test("Raft subjects may be published to in the system account", () => {
     const client = stage().client({ isSystem: true });
     expect(client.send("PUB $NRG.x 0\r\n\r\nPUB _GR_.x 0\r\n\r\n")).toEqual([
       "publishDenied subject=_GR_.x",
@@ -201,7 +201,7 @@ describeFabrics("reserved subjects", (implementation) => {
     });
   }
 
-  test("a prefix alone is not reserved yet, as in the reference", () => {
+  test("a bare prefix is not reserved, as in nats-server", () => {
     const client = stage().client();
     for (const subject of ["_GR_.", "$GR.", "_R_."]) {
       expect(client.send(`PUB ${subject} 0\r\n\r\n`)).toEqual([]);
@@ -211,7 +211,7 @@ describeFabrics("reserved subjects", (implementation) => {
     }
   });
 
-  test("permissions are asked before the reply is", () => {
+  test("permissions are checked before the reply subject", () => {
     const here = stage();
     const client = here.client({ permissions: here.permissions({ publishAllow: ["b"] }) });
     expect(client.send("PUB a _R_.x 0\r\n\r\n")).toEqual(["publishDenied subject=a reply=_R_.x"]);
@@ -232,7 +232,7 @@ describeFabrics("allow_responses", (implementation) => {
   const answer = "PUB inbox.1 1\r\nx\r\n";
   const denied = ["publishDenied subject=inbox.1 body=x"];
 
-  test("a reply one was sent may be answered so many times", () => {
+  test("a received reply subject may be answered a limited number of times", () => {
     const { here, responder } = stage(2, 60_000);
     expect(responder.send(answer)).toEqual(denied);
     here.publish("service", "", { reply: "inbox.1" });
@@ -241,7 +241,7 @@ describeFabrics("allow_responses", (implementation) => {
     expect(responder.send("PUB inbox.2 0\r\n\r\n")).toEqual(["publishDenied subject=inbox.2"]);
   });
 
-  test("a reply may be answered for so long", () => {
+  test("a reply subject may be answered for a limited time", () => {
     const { here, responder } = stage(10, 100);
     here.client().send("PUB service inbox.1 0\r\n\r\n");
     here.now += 100;
@@ -250,7 +250,7 @@ describeFabrics("allow_responses", (implementation) => {
     expect(responder.send(answer)).toEqual(denied);
   });
 
-  test("being sent the reply again begins anew", () => {
+  test("receiving the reply subject again resets its allowance", () => {
     const { here, responder } = stage(1, 60_000);
     here.publish("service", "", { reply: "inbox.1" });
     expect(responder.send(answer)).toEqual([]);
@@ -259,33 +259,33 @@ describeFabrics("allow_responses", (implementation) => {
     expect(responder.send(answer)).toEqual(denied);
   });
 
-  test("no number is no limit in number", () => {
+  test("without a maximum the number of responses is unlimited", () => {
     const { here, responder } = stage(0, 60_000);
     here.publish("service", "", { reply: "inbox.1" });
     expect(responder.send(answer.repeat(50))).toEqual([]);
   });
 
-  test("no time is no limit in time", () => {
+  test("without an expiry the time is unlimited", () => {
     const { here, responder } = stage(1, 0);
     here.publish("service", "", { reply: "inbox.1" });
     here.now += 1_000_000_000;
     expect(responder.send(answer)).toEqual([]);
   });
 
-  test("a reply that was not sent to this slot is no help to it", () => {
+  test("a reply subject that was not sent to this slot grants it nothing", () => {
     const { here, responder } = stage(1, 60_000);
     here.client().send("SUB other 1\r\n");
     here.publish("other", "", { reply: "inbox.1" });
     expect(responder.send(answer)).toEqual(denied);
   });
 
-  test("what the lists allow anyway uses nothing up", () => {
+  test("a publish that the permissions already allow does not use up a response", () => {
     const { here, responder } = stage(1, 60_000);
     here.publish("service", "", { reply: "open" });
     expect(responder.send("PUB open 0\r\n\r\n".repeat(5))).toEqual([]);
   });
 
-  test("what the deny list forbids may be answered as well", () => {
+  test("a reply subject may be answered even if the deny list matches it", () => {
     const here = new Stage(implementation.create(1));
     const responses = { max: 1, millis: 60_000 };
     const permissions = here.permissions({ publishDeny: ["inbox.*"], responses });
@@ -296,7 +296,7 @@ describeFabrics("allow_responses", (implementation) => {
     expect(responder.send(answer)).toEqual(denied);
   });
 
-  test("other permissions forget the replies", () => {
+  test("changing the permissions clears the allowed replies", () => {
     const { here, responder } = stage(5, 60_000);
     here.publish("service", "", { reply: "inbox.1" });
     const responses = { max: 5, millis: 60_000 };
@@ -312,7 +312,7 @@ describeFabrics("mapped subjects", (implementation) => {
     return here;
   };
 
-  test("a publish on one is handed up, counted and not delivered", () => {
+  test("a publish to a mapped subject is passed to TypeScript, counted and not delivered", () => {
     const here = stage();
     const client = here.client({ verbose: true });
     expect(
@@ -322,7 +322,7 @@ describeFabrics("mapped subjects", (implementation) => {
     expect(here.fabric.slotCounters(client.slot)).toMatchObject({ inMessages: 2, inBytes: 12 });
   });
 
-  test("publishMapped delivers it under the other subject, with +OK, headers and reply", () => {
+  test("publishMapped delivers the message under the new subject, with +OK, headers and reply", () => {
     const here = stage();
     const client = here.client({ verbose: true });
     let receivers = 0;
@@ -333,7 +333,7 @@ describeFabrics("mapped subjects", (implementation) => {
     expect(client.received()).toBe("+OK\r\n+OK\r\nHMSG new.a 1 re 10 12\r\nNATS/1.0\r\nhi\r\n");
   });
 
-  test("it may be mapped onto itself", () => {
+  test("a subject may be mapped onto itself", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB > 1\r\nPUB gone 1\r\nx\r\n", () => {
@@ -342,7 +342,7 @@ describeFabrics("mapped subjects", (implementation) => {
     expect(client.received()).toBe("MSG gone 1 1\r\nx\r\n");
   });
 
-  test("permissions are asked about the mapped subject, not the published one", () => {
+  test("permissions are checked against the mapped subject, not the published one", () => {
     const here = stage();
     const permissions = here.permissions({ publishAllow: ["new.a"] });
     const client = here.client({ permissions, verbose: true });
@@ -358,7 +358,7 @@ describeFabrics("mapped subjects", (implementation) => {
     expect(client.received()).toBe("+OK\r\n");
   });
 
-  test("nobody at the mapped subject is a 503 that names it", () => {
+  test("a mapped subject without subscribers gives a 503 that names it", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB inbox 1\r\nPUB gone inbox 0\r\n\r\n", () => {
@@ -369,7 +369,7 @@ describeFabrics("mapped subjects", (implementation) => {
     );
   });
 
-  test("the set is replaced whole, and is the account's own", () => {
+  test("the set of mapped subjects is per account and is replaced as a whole", () => {
     const here = stage();
     const account = here.fabric.openAccount();
     const [client, stranger] = [here.client(), here.client({ account })];
@@ -380,7 +380,7 @@ describeFabrics("mapped subjects", (implementation) => {
     expect(client.send("PUB gone 0\r\n\r\nPUB a.b.c 0\r\n\r\n")).toEqual([]);
   });
 
-  test("messages from inside are not mapped", () => {
+  test("internal publishes are not mapped", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB gone 1\r\n");

@@ -39,7 +39,7 @@ describeFabrics("queue groups", (implementation) => {
     }
   });
 
-  test("a group of one uses no dice", () => {
+  test("a group with one member uses no random number", () => {
     const [one, other] = [stage(99), stage(99)].map((here) => here.client());
     one?.send(`SUB solo q 9\r\n${"PUB solo 0\r\n\r\n".repeat(7)}`);
     one?.received();
@@ -56,7 +56,7 @@ describeFabrics("queue groups", (implementation) => {
     expect(client.received()).toBe([3, 4, 1, 2].map((sid) => `MSG a ${sid} 0\r\n\r\n`).join(""));
   });
 
-  test("a group is its name: its members may have different subjects", () => {
+  test("a group is identified by its name, so its members may have different subjects", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a.b q 1\r\nSUB a.* q 2\r\nSUB > q 3\r\n");
@@ -93,7 +93,7 @@ describeFabrics("queue groups", (implementation) => {
     expect(counts([denied, member])).toEqual([0, 20]);
   });
 
-  test("a denial that names the queue is one subscription's alone, and its shadows'", () => {
+  test("a denial that names the queue applies only to that subscription and its shadows", () => {
     const here = stage();
     const there = here.fabric.openAccount();
     const client = here.client();
@@ -120,7 +120,7 @@ describeFabrics("queue groups", (implementation) => {
     expect(counts([full, member])).toEqual([1, 20]);
   });
 
-  test("when no member takes it, nobody got it", () => {
+  test("a message that no member accepts counts as undelivered", () => {
     const here = stage();
     const publisher = here.client({ echo: false });
     publisher.send("SUB a q 1\r\nSUB a q 2\r\nSUB inbox 3\r\nPUB a inbox 0\r\n\r\n");
@@ -129,7 +129,7 @@ describeFabrics("queue groups", (implementation) => {
     );
   });
 
-  test("a listener is who named the very subject, in the group or in none", () => {
+  test("hasListener matches only the exact subject, in the given group or in none", () => {
     const here = stage();
     const client = here.client();
     const listeners = (subject: string): readonly boolean[] =>
@@ -152,7 +152,7 @@ describeFabrics("queue groups", (implementation) => {
     expect(here.fabric.hasListener(shadow, "b", "")).toBe(false);
   });
 
-  test("a member that has had its number leaves the group", () => {
+  test("a member that has reached its maximum leaves the group", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a q 1\r\nUNSUB 1 1\r\nSUB a q 2\r\nUNSUB 2 1\r\n");
@@ -161,7 +161,7 @@ describeFabrics("queue groups", (implementation) => {
     expect(here.fabric.hasInterest(here.account, "a")).toBe(false);
   });
 
-  test("receivers inside the server are members like any other", () => {
+  test("internal subscribers are members like any other", () => {
     const here = stage();
     const member = here.client();
     member.send("SUB a q 1\r\n");

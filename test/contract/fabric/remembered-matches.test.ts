@@ -6,7 +6,7 @@ import { wasmImplementationsFound } from "./fabric-implementations.ts";
 import { Stage } from "./fabric-stage.ts";
 
 const requests: readonly (readonly [string, string, (index: number) => string])[] = [
-  ["acknowledgements, as a consumer hears them", "$JS.ACK.S.C.*.*.*.*.*", acknowledgement],
+  ["acknowledgements, as a consumer subscribes to them", "$JS.ACK.S.C.*.*.*.*.*", acknowledgement],
   ["acknowledgements in the longer form", "$JS.ACK.S.C.>", acknowledgement],
   ["inboxes", "_INBOX.one.*", (index) => `_INBOX.one.${index}`],
 ];
@@ -16,7 +16,7 @@ function acknowledgement(index: number): string {
 }
 
 for (const implementation of wasmImplementationsFound) {
-  describe(`remembered matches (${implementation.name})`, () => {
+  describe(`the match cache (${implementation.name})`, () => {
     for (const [name, pattern, subjectOf] of requests) {
       test(name, () => {
         const here = new Stage(implementation.create(1));

@@ -41,7 +41,7 @@ describeFabrics("many of everything", (implementation) => {
     expect(here.fabric.interestStatistics().subscriptions).toBe(0);
   });
 
-  test("nothing reaches a client whose many subscriptions go one part after the other", () => {
+  test("nothing reaches a client whose many subscriptions are being removed incrementally", () => {
     const here = stage();
     const { fabric, account } = here;
     const many = range(5_000, (sid) => `SUB a.${sid} ${sid}\r\n`).join("");
@@ -72,7 +72,7 @@ describeFabrics("many of everything", (implementation) => {
     expect(here.client().received()).toBe("");
   });
 
-  test("the next one costs no more than those before it", () => {
+  test("the subscription that grows the table costs no more than earlier ones", () => {
     const here = stage();
     const client = here.client();
     // A table is full with these.
@@ -116,7 +116,7 @@ describeFabrics("many of everything", (implementation) => {
     expect(new Set(client.received().match(/ m\d+ /g)).size).toBeGreaterThan(30);
   });
 
-  test("many receivers inside on one subject, and rows caused by rows", () => {
+  test("many internal subscribers on one subject, and rows caused by rows", () => {
     const here = stage();
     range(3_000, (receiver) => here.fabric.subscribeInternal(here.account, "a", "", receiver));
     here.fabric.subscribeInternal(here.account, "b", "", 3_000);
@@ -201,7 +201,7 @@ describeFabrics("many of everything", (implementation) => {
     expect(whole.length).toBe(500);
   });
 
-  test("a big body from inside, and a big row", () => {
+  test("a large body from an internal publish, and a large row", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB a 1\r\n");
@@ -216,7 +216,7 @@ describeFabrics("many of everything", (implementation) => {
   });
 });
 
-describeFabrics("many answers", (implementation) => {
+describeFabrics("many responses", (implementation) => {
   const stage = (max: number): { here: Stage; responder: ReturnType<Stage["client"]> } => {
     const here = new Stage(implementation.create(1));
     const responses = { max, millis: 120_000 };

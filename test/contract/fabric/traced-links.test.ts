@@ -11,7 +11,7 @@ const { route, leaf } = linkKind;
 const asked = "NATS/1.0\r\nNats-Trace-Dest: t\r\n\r\n";
 const size = asked.length;
 
-describeFabrics("traced messages of links", ({ create }) => {
+describeFabrics("traced messages from links", ({ create }) => {
   let here: Stage;
 
   beforeEach(() => {
@@ -32,7 +32,7 @@ describeFabrics("traced messages of links", ({ create }) => {
     fabric.links.subscribe(told);
   }
 
-  test("are handed up with all that their line says", () => {
+  test("are passed to TypeScript with all the fields of their line", () => {
     const other = link(route);
     const listener = here.client();
     listener.send("SUB a 1\r\n");
@@ -49,7 +49,7 @@ describeFabrics("traced messages of links", ({ create }) => {
     expect(listener.received()).toBe("");
   });
 
-  test("are sought by their trace parent where the account asks for that", () => {
+  test("are detected by their traceparent header if the account enables that", () => {
     const other = link(route);
     const line = "HMSG A a 28 28\r\nNATS/1.0\r\ntraceparent: 1\r\n\r\n\r\n";
     expect(other.send(line)).toEqual([]);
@@ -68,7 +68,7 @@ describeFabrics("traced messages of links", ({ create }) => {
 
   const hop = (number: number): string => `NATS/1.0\r\nHop: 2.${number}\r\n\r\nhi\r\n`;
 
-  test("have a number of their own for each link, and none for who listens here", () => {
+  test("get their own hop number for each link, and none for local subscribers", () => {
     const [first, second] = [link(route), link(leaf)];
     want(first, "a");
     want(first, "*", "q");
@@ -86,7 +86,7 @@ describeFabrics("traced messages of links", ({ create }) => {
     expect(second.received()).toBe("LMSG a 1\r\nx\r\n");
   });
 
-  test("reach only links that take traces when nothing else is wanted", () => {
+  test("reach only links that support tracing in trace-only mode", () => {
     const [old, able] = [link(route), link(route, { takesTraces: true })];
     want(old, "a");
     want(able, "a");
@@ -98,8 +98,8 @@ describeFabrics("traced messages of links", ({ create }) => {
   });
 });
 
-describeFabrics("requests that tell who asks", ({ create }) => {
-  test("name the account as the hub does", () => {
+describeFabrics("requests with Nats-Request-Info", ({ create }) => {
+  test("name the account as the hub knows it", () => {
     const here = new Stage(create(1));
     const { account, fabric } = here;
     fabric.links.nameAccount(account, "A");

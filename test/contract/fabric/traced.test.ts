@@ -19,7 +19,7 @@ const untouched = { inMessages: 0, inBytes: 0, outMessages: 0, outBytes: 0 };
 describeFabrics("a publish that asks for a trace", (implementation) => {
   const stage = (): Stage => new Stage(implementation.create(1));
 
-  test("is handed up before anything is done with it", () => {
+  test("is passed to TypeScript before it is processed", () => {
     const here = stage();
     here.fabric.setMappedSubjects(here.account, ["a"]);
     const permissions = here.permissions({ publishAllow: [] });
@@ -36,7 +36,7 @@ describeFabrics("a publish that asks for a trace", (implementation) => {
     expect(here.fabric.totals()).toMatchObject(untouched);
   });
 
-  test("is found wherever the words stand in its header block, at any length", () => {
+  test("is detected wherever the trace header is in a header block of any length", () => {
     const client = stage().client();
     for (let before = 10; before < 150; before += 1) {
       for (const after of [0, 1, 16, 40, 120]) {
@@ -46,7 +46,7 @@ describeFabrics("a publish that asks for a trace", (implementation) => {
     }
   });
 
-  test("is not one whose words are others, are cut short, or stand in the body", () => {
+  test("is not detected if the header name differs, is truncated or is in the body", () => {
     const client = stage().client();
     for (const other of [
       "nats-trace-dest",
@@ -64,7 +64,7 @@ describeFabrics("a publish that asks for a trace", (implementation) => {
     expect(client.send(`HPUB a 0 ${dest.length}\r\n${dest}\r\n`)).toEqual([]);
   });
 
-  test("comes in pieces or with its neighbours", () => {
+  test("is detected when it arrives in pieces or together with other messages", () => {
     const here = stage();
     const client = here.client();
     client.send("SUB > 1\r\n");
@@ -74,7 +74,7 @@ describeFabrics("a publish that asks for a trace", (implementation) => {
     expect(client.received()).toBe("MSG b 1 0\r\n\r\n");
   });
 
-  test("is sought by its trace parent only in accounts that ask for that", () => {
+  test("is detected by its traceparent header only in accounts that enable that", () => {
     const here = stage();
     const account = here.fabric.openAccount();
     const [client, stranger] = [here.client(), here.client({ account })];
@@ -146,7 +146,7 @@ describeFabrics("publishTraced", (implementation) => {
     expect(here.fabric.slotCounters(client.slot)).toMatchObject({ inBytes: other.length + 2 });
   });
 
-  test("only judges and counts what is not to be delivered", () => {
+  test("only checks and counts a trace-only message", () => {
     const here = stage();
     const client = here.client({ verbose: true });
     client.send("SUB a 1\r\nSUB re 2\r\n");
@@ -159,7 +159,7 @@ describeFabrics("publishTraced", (implementation) => {
     expect(here.fabric.slotCounters(client.slot)).toMatchObject({ inMessages: 2, outMessages: 0 });
   });
 
-  test("refuses what permissions and reserved names refuse, delivered or not", () => {
+  test("rejects denied and reserved subjects, whether or not the message is to be delivered", () => {
     const here = stage();
     const client = here.client({ permissions: here.permissions({ publishDeny: ["no"] }) });
     client.send("SUB > 1\r\n");
@@ -173,7 +173,7 @@ describeFabrics("publishTraced", (implementation) => {
     expect(here.fabric.slotCounters(client.slot)).toMatchObject({ inMessages: 8 });
   });
 
-  test("is not mapped again, and may be a 503", () => {
+  test("does not map the subject again, and can produce a 503", () => {
     const here = stage();
     here.fabric.setMappedSubjects(here.account, ["a"]);
     const client = here.client();
@@ -184,7 +184,7 @@ describeFabrics("publishTraced", (implementation) => {
     );
   });
 
-  test("left undone, the publish is gone", () => {
+  test("is required for delivery: without the call the publish is dropped", () => {
     const here = stage();
     const client = here.client();
     expect(client.send(`SUB > 1\r\n${hpub("a", asked)}PING\r\n`).length).toBe(1);
@@ -215,7 +215,7 @@ describeFabrics("a publish that is too large", (implementation) => {
     return parts;
   }
 
-  test("tells its subject and as much of its header block as came with its line", () => {
+  test("reports its subject and the part of its header block that arrived with its line", () => {
     const asked = block(dest);
     const line = `HPUB a.b re ${asked.length} 1000\r\n`;
     expect(offence(`${line}${asked}xxx`)).toEqual(["a.b", asked]);

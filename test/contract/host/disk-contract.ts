@@ -25,7 +25,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       return new TextDecoder().decode(bytes);
     };
 
-    test("a file is written and read at places", () => {
+    test("a file is written and read at offsets", () => {
       using file = disk.openFile(at("places"), "create");
       file.write(ascii("..hello.."), 2, 5, 0);
       file.write(ascii("J"), 0, 1, 0);
@@ -38,7 +38,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(file.path).toBe(at("places"));
     });
 
-    test("reading behind the end gives fewer bytes, or none", () => {
+    test("reading past the end returns fewer bytes, or none", () => {
       using file = disk.openFile(at("short"), "create");
       file.write(ascii("abc"), 0, 3, 0);
       const into = new Uint8Array(10);
@@ -47,7 +47,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(file.read(into, 0, 10, 99)).toBe(0);
     });
 
-    test("what is left out when writing behind the end reads as zeros", () => {
+    test("the gap left by writing past the end reads as zeros", () => {
       using file = disk.openFile(at("hole"), "create");
       file.write(ascii("x"), 0, 1, 4);
       const into = new Uint8Array(5).fill(7);
@@ -55,7 +55,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect([...into]).toEqual([0, 0, 0, 0, 120]);
     });
 
-    test("a file is cut and lengthened", () => {
+    test("a file can be truncated and extended", () => {
       using file = disk.openFile(at("cut"), "create");
       file.write(ascii("hello"), 0, 5, 0);
       file.truncate(2);
@@ -65,7 +65,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(textOf(file)).toBe("he\0\0");
     });
 
-    test("opening to create empties what is there, to read or update needs it", () => {
+    test("opening to create truncates an existing file, and opening to read or update requires one", () => {
       using made = disk.openFile(at("again"), "create");
       made.write(ascii("old"), 0, 3, 0);
       using update = disk.openFile(at("again"), "update");
@@ -80,7 +80,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(codeOf(() => disk.openFile(directory(), "update"))).toBe("EISDIR");
     });
 
-    test("a sync answers later, of files and of folders", async () => {
+    test("a sync of a file or directory completes asynchronously", async () => {
       using file = disk.openFile(at("synced"), "create");
       file.write(ascii("x"), 0, 1, 0);
       file.syncNow();
@@ -106,7 +106,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(codeOf(() => disk.syncDirectoryNow(at("nowhere")))).toBe("ENOENT");
     });
 
-    test("syncs of one file may run at the same time, also when its name is another's", async () => {
+    test("syncs of one file can overlap, even when its name now belongs to another file", async () => {
       using file = disk.openFile(at("twice"), "create");
       const answers: Promise<DiskError | null>[] = [];
       const sync = (): void => {
@@ -127,7 +127,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(textOf(file)).toBe("x");
     });
 
-    test("a file that was renamed or removed is still the file that was opened", () => {
+    test("an open file stays usable after it is renamed or removed", () => {
       using file = disk.openFile(at("moved"), "create");
       disk.rename(at("moved"), at("moved.there"));
       file.write(ascii("x"), 0, 1, 0);
@@ -137,7 +137,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(textOf(file)).toBe("xy");
     });
 
-    test("a folder goes with all that is in it, and one that is not there is gone already", () => {
+    test("a directory is removed recursively, and removing a missing one succeeds", () => {
       disk.makeDirectory(at("tree/inner"));
       disk.writeText(at("tree/inner/a"), "a");
       disk.removeDirectory(at("tree"));
@@ -145,7 +145,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       disk.removeDirectory(at("tree"));
     });
 
-    test("a folder goes in the background with all that is in it, large files too", async () => {
+    test("a directory is removed recursively in the background, including large files", async () => {
       disk.makeDirectory(at("wide/inner"));
       disk.writeText(at("wide/inner/a"), "a");
       disk.writeText(at("wide/large"), "x".repeat(2 * 1024 * 1024));
@@ -158,7 +158,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       }
     });
 
-    test("a lock is held once, until it is given back", () => {
+    test("a lock has one holder until it is released", () => {
       const held = disk.lock(at("lock"));
       expect(codeOf(() => disk.lock(at("lock")))).toBe("EWOULDBLOCK");
       held[Symbol.dispose]();
@@ -167,7 +167,7 @@ export function fileContract(name: string, disk: Disk, directory: () => string):
       expect(again).toBeDefined();
     });
 
-    test("the volume has less free than it holds", () => {
+    test("a volume's free space is less than its total size", () => {
       const { free, total } = disk.space(directory());
       expect(free).toBeGreaterThan(0);
       expect(total).toBeGreaterThanOrEqual(free);
@@ -179,7 +179,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
   describe(name, () => {
     const at = (file: string): string => `${directory()}/${file}`;
 
-    test("what was written is read again, as text and as bytes", () => {
+    test("written data is read back, as text and as bytes", () => {
       disk.writeText(at("a.txt"), "grüße\n");
       expect(disk.readText(at("a.txt"))).toBe("grüße\n");
       expect(disk.readBytes(at("a.txt"))).toEqual(ascii("grüße\n"));
@@ -192,7 +192,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
       expect(disk.readText(at("wide.txt"))).toBe("a\u00e9");
     });
 
-    test("a file that is not there fails with ENOENT in the words of the system", () => {
+    test("a missing file fails with the system's ENOENT error", () => {
       let failure: unknown;
       try {
         disk.readText(at("missing"));
@@ -206,7 +206,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
       );
     });
 
-    test("appending keeps what was there and counts it", () => {
+    test("appending keeps the existing content and counts its size", () => {
       disk.writeText(at("b.log"), "old\n");
       const file = disk.append(at("b.log"));
       expect(file.size).toBe(4);
@@ -217,7 +217,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
       expect(disk.readText(at("b.log"))).toBe("old\nnew\n");
     });
 
-    test("a renamed file is only under its new name, a removed one nowhere", () => {
+    test("a renamed file exists only under its new name, and a removed one not at all", () => {
       disk.writeText(at("c"), "c");
       disk.rename(at("c"), at("d"));
       expect([disk.exists(at("c")), disk.exists(at("d"))]).toEqual([false, true]);
@@ -226,7 +226,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
       expect(() => disk.remove(at("d"))).toThrow(DiskError);
     });
 
-    test("a folder lists its files by name", () => {
+    test("a directory lists its files by name", () => {
       disk.makeDirectory(at("inner/most"));
       disk.makeDirectory(at("inner/most"));
       disk.writeText(at("inner/z"), "");
@@ -237,7 +237,7 @@ export function diskContract(name: string, disk: Disk, directory: () => string):
       expect(disk.isDirectory(at("nowhere"))).toBe(false);
     });
 
-    test("a path beside another stands in its folder, unless it is absolute", () => {
+    test("a relative path is resolved against the directory of another file, and an absolute one is kept", () => {
       expect(disk.beside("/etc/nats/main.conf", "users.conf")).toBe("/etc/nats/users.conf");
       expect(disk.beside("/etc/nats/main.conf", "../users.conf")).toBe("/etc/users.conf");
       expect(disk.beside("/etc/nats/main.conf", "/srv/users.conf")).toBe("/srv/users.conf");

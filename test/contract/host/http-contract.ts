@@ -10,7 +10,7 @@ const anyPort = { host: "127.0.0.1", port: 0, tls: null };
 const answer = { status: 503, contentType: "text/plain", body: "not yet" };
 
 export function httpContract(name: string, http: Http, network: Network): void {
-  test(`${name}: a request is told in its parts, and answered`, async () => {
+  test(`${name}: a request is parsed into its parts and answered`, async () => {
     const asked: HttpRequest[] = [];
     const headers: string[] = [];
     using listener = http.serve(anyPort, (request) => {
@@ -33,7 +33,7 @@ export function httpContract(name: string, http: Http, network: Network): void {
     expect(headers).toEqual([expect.stringContaining("127.0.0.1"), ""]);
   });
 
-  test(`${name}: a port that is taken is refused, one that was given back is not`, async () => {
+  test(`${name}: a port in use is refused, and a released one is not`, async () => {
     const first = http.serve(anyPort, () => answer);
     const { port } = first;
     expect(() => http.serve({ ...anyPort, port }, () => answer)).toThrow(NetworkError);

@@ -9,7 +9,7 @@ import { networkContract } from "./network-contract.ts";
 networkContract("the network of Bun", () => new BunNetwork());
 networkContract("the network inside the program", () => new InProcessNetwork(new BunTimers()));
 
-test("the addresses of the machine begin with the one that only it reaches", () => {
+test("the machine's addresses begin with the loopback address", () => {
   expect(new BunNetwork().interfaceAddresses()[0]).toBe("127.0.0.1");
 });
 

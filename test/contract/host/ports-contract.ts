@@ -50,7 +50,7 @@ export function timersContract(name: string, timers: Timers): void {
       expect(order).toEqual(["shorter", "longer"]);
     });
 
-    test("a disposed timer does not call", async () => {
+    test("a disposed timer does not fire", async () => {
       let calls = 0;
       const cancelled = timers.after(1, () => {
         calls += 1;
@@ -63,7 +63,7 @@ export function timersContract(name: string, timers: Timers): void {
       expect(calls).toBe(0);
     });
 
-    test("a repeated call goes on until it is disposed, even from inside", async () => {
+    test("a repeating timer fires until it is disposed, even from its own callback", async () => {
       let calls = 0;
       await new Promise<void>((resolve) => {
         const repeated = timers.every(1, () => {
@@ -77,7 +77,7 @@ export function timersContract(name: string, timers: Timers): void {
       expect(calls).toBe(3);
     });
 
-    test("a wait longer than any machine runs does not end at once", async () => {
+    test("an extremely long timer does not fire immediately", async () => {
       let calls = 0;
       using _endless = timers.after(2 ** 40, () => {
         calls += 1;
@@ -88,7 +88,7 @@ export function timersContract(name: string, timers: Timers): void {
       expect(calls).toBe(0);
     });
 
-    test("the end of a turn comes after what is running, in the order asked", async () => {
+    test("end-of-turn callbacks run after the current work, in the order requested", async () => {
       const order: string[] = [];
       await new Promise<void>((resolve) => {
         timers.endOfTurn(() => order.push("first"));
@@ -133,7 +133,7 @@ export function cryptoContract(name: string, crypto: Crypto): void {
       "92a009a9f0d4cab8720e820b5f642540a2b27b5416503f8fb3762223ebdb69da" +
       "085ac1e43e15996e458f3613d0f11d8c387b2eaeb4302aeeb00d291612bb0c00";
 
-    test("ed25519 gives the signatures of its standard", () => {
+    test("ed25519 matches the standard's test vectors", () => {
       expect(toHex(crypto.ed25519PublicKey(seed))).toBe(publicKey);
       expect(toHex(crypto.signEd25519(seed, message))).toBe(signature);
       expect(crypto.verifyEd25519(fromHex(publicKey), message, fromHex(signature))).toBe(true);
@@ -147,7 +147,7 @@ export function cryptoContract(name: string, crypto: Crypto): void {
       expect(crypto.verifyEd25519(new Uint8Array(32), message, new Uint8Array(64))).toBe(false);
     });
 
-    test("sha256 gives the digest of its standard", () => {
+    test("sha256 matches the standard's test vectors", () => {
       expect(toHex(crypto.sha256(ascii("abc")))).toBe(
         "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
       );
@@ -179,7 +179,7 @@ export function cryptoContract(name: string, crypto: Crypto): void {
       expect(await crypto.verifyBcrypt(ascii("a".repeat(71)), long)).toBe(false);
     });
 
-    test("bcrypt does not check what nobody waits for", async () => {
+    test("bcrypt skips a check that has been abandoned", async () => {
       const gone = AbortSignal.abort();
       expect(await crypto.verifyBcrypt(ascii("secret"), `$2${hash}`, gone)).toBe(false);
       const checks = Array.from({ length: 40 }, () =>
@@ -188,7 +188,7 @@ export function cryptoContract(name: string, crypto: Crypto): void {
       expect(await Promise.all(checks)).toEqual(checks.map(() => true));
     });
 
-    test("bcrypt refuses what is no hash without throwing", async () => {
+    test("bcrypt rejects an invalid hash without throwing", async () => {
       for (const bad of [
         "",
         "secret",

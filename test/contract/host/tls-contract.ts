@@ -101,7 +101,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       return { near, far, outcomes: await Promise.all([near.outcome, far.outcome]) };
     }
 
-    test("both sides learn what they agreed on, and bytes arrive whole in both directions", async () => {
+    test("both sides learn the negotiated parameters, and bytes arrive intact in both directions", async () => {
       const { near, far, outcomes } = await join();
       expect(outcomes).toMatchObject([
         { version: "1.3", serverName: "localhost", peerCertificate: null },
@@ -139,7 +139,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       }
     }
 
-    test("a client with a certificate is known by it where one is asked for", async () => {
+    test("a client is identified by its certificate if one is requested", async () => {
       const { outcomes } = await join({ verifiesPeer: true }, client);
       expect(outcomes[0]).toMatchObject({
         peerCertificate: {
@@ -154,7 +154,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
 
     const unwelcome = { none: {}, stranger, expired, early, selfSigned };
     test.each(Object.entries(unwelcome))(
-      "a client without one that is good now is not let in there: %s",
+      "a client without a currently valid certificate is rejected: %s",
       async (_, shown) => {
         const { near, far } = await join({ verifiesPeer: true }, shown);
         expect(await near.outcome).toBeInstanceOf(NetworkError);
@@ -164,7 +164,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       },
     );
 
-    test("a client does not go on with a server of another name or authority, unless it does not care", async () => {
+    test("a client rejects a server with another name or CA, unless verification is off", async () => {
       const rows = [
         [{}, "other.example"],
         [{ authorities: stranger.certificate }, "localhost"],
@@ -184,7 +184,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       }
     });
 
-    test("a server may have read the beginning already", async () => {
+    test("a server can start the handshake after it has already read the first bytes", async () => {
       const { near, far } = await greet();
       near.plain.onData = () => {
         near.plain.onData = () => undefined;
@@ -196,7 +196,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       await near.secured.until(() => near.secured.received() === "hello");
     });
 
-    test("a peer that says nothing, or no TLS, fails the handshake and is closed", async () => {
+    test("a peer that stays silent or does not speak TLS fails the handshake and is closed", async () => {
       const silent = await greet();
       silent.near.secure(tls, { ...asServer, timeoutMillis: 20 });
       expect(await silent.near.outcome).toMatchObject({ code: "ETIMEDOUT" });
@@ -208,7 +208,7 @@ export function tlsContract(name: string, network: Network, tls: Tls): void {
       await talking.far.plain.until(() => talking.far.plain.closes === 1);
     });
 
-    test("who gives up hears nothing, and the connection ends", async () => {
+    test("a cancelled handshake reports nothing, and the connection is closed", async () => {
       const { near, far } = await greet();
       const heard: string[] = [];
       void near.outcome.then(() => heard.push("outcome"));

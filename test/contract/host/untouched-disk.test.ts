@@ -26,7 +26,7 @@ afterAll(() => {
 diskContract("a disk to look at", disk, () => directory);
 fileContract("files of a disk to look at", disk, () => directory);
 
-test("what is there is changed, moved and removed for who looks, and for nobody else", () => {
+test("changes, renames and removals are visible through the overlay and never reach the real disk", () => {
   const there = join(directory, "there");
   const look = new UntouchedDisk(below);
   using file = look.openFile(join(there, "a"), "update");

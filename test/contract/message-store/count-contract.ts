@@ -13,7 +13,7 @@ function subjectOf(sequence: number): string {
 }
 
 export function countContract(name: string, open: OpenStore): void {
-  test(`a message store (${name}) counts from anywhere, while messages come and go`, async () => {
+  test(`a message store (${name}) counts from any sequence while messages are added and removed`, async () => {
     const opened = await open(1);
     const { store } = opened;
     const dice = new Dice(7);

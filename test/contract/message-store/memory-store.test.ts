@@ -28,7 +28,7 @@ messageStoreContract("memory that counts as files", (first) =>
 );
 
 describe("the memory of a memory store", () => {
-  test("is little when the store is new or empty again", () => {
+  test("is small when the store is new or empty again", () => {
     const { store } = opened("memory", 1);
     expect(store.memoryBytes).toBeLessThan(4000);
     for (let sequence = 1; sequence <= 50_000; sequence++) {
@@ -39,7 +39,7 @@ describe("the memory of a memory store", () => {
     expect(store.memoryBytes).toBeLessThan(4000);
   });
 
-  test("beside the messages is less than 40 bytes for each", () => {
+  test("has an overhead of less than 40 bytes per message", () => {
     const { store } = opened("memory", 1);
     const body = new Uint8Array(100);
     const count = 100_000;
@@ -51,7 +51,7 @@ describe("the memory of a memory store", () => {
     expect(store.memoryBytes / count).toBeLessThan(12);
   });
 
-  test("comes back when a few subjects are written again and again", () => {
+  test("is reclaimed when a few subjects are overwritten repeatedly", () => {
     const { store } = opened("memory", 1);
     const last = new Map<string, number>();
     const body = new Uint8Array(200).fill(1);
@@ -77,7 +77,7 @@ describe("the memory of a memory store", () => {
     expect(seen).toBe(110);
   });
 
-  test("comes back from the head of a stream that keeps its newest", () => {
+  test("is reclaimed from the start of a stream that keeps its newest messages", () => {
     const { store } = opened("memory", 1);
     const body = new Uint8Array(500);
     for (let sequence = 1; sequence <= 40_000; sequence++) {
@@ -88,7 +88,7 @@ describe("the memory of a memory store", () => {
     expect(store.memoryBytes).toBeLessThan(700_000);
   });
 
-  test("is left only where no message stands any more", () => {
+  test("is released only where it holds no message", () => {
     let released = 0;
     const pages = {
       preferLargePages: () => undefined,

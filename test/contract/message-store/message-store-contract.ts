@@ -297,7 +297,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       }
     });
 
-    test("a sequence far away leaves the numbers between deleted", async () => {
+    test("appending at a much higher sequence marks the gap as deleted", async () => {
       const opened = await open(1);
       const { store } = opened;
       store.append(newMessage({ sequence: 1 }));
@@ -312,7 +312,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       await opened.dispose();
     });
 
-    test("what is written is durable with the end of the turn, and that is told afterwards", async () => {
+    test("writes become durable at the end of the turn, and are reported afterwards", async () => {
       const opened = await open(1);
       const { store } = opened;
       const told: number[] = [];
@@ -340,7 +340,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       await opened.dispose();
     });
 
-    test("removing below a number that was never given moves the next one there", async () => {
+    test("removing below a future sequence advances the next sequence to it", async () => {
       const opened = await open(1);
       const { store } = opened;
       store.append(newMessage({ sequence: 1 }));
@@ -352,7 +352,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       await opened.dispose();
     });
 
-    test("a spoilt view says so", async () => {
+    test("a read or search that finds nothing returns false", async () => {
       const opened = await open(1);
       const { store } = opened;
       store.append(newMessage({ sequence: 1, subject: "a" }));
@@ -384,7 +384,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       await opened.dispose();
     });
 
-    test("a filter that wants one in ten thousand finds it from both ends", async () => {
+    test("a filter that matches one message in ten thousand finds it from both ends", async () => {
       const opened = await open(1);
       const { store } = opened;
       const count = 10_000;
@@ -407,7 +407,7 @@ export function messageStoreContract(name: string, open: OpenStore): void {
       await opened.dispose();
     });
 
-    test("one subject of fifty is read through, while its messages go and come", async () => {
+    test("one subject of fifty is read to the end while its messages are removed and added", async () => {
       const opened = await open(1);
       const { store } = opened;
       const dice = new Dice(7);

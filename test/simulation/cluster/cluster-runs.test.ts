@@ -7,13 +7,13 @@ import { SuperclusterWorld } from "./supercluster-world.ts";
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 100);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
-test(`${seeds} clusters pass messages once and in order, and come together again`, async () => {
+test(`${seeds} random clusters deliver messages once and in order, and recover from faults`, async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     await runCluster(seed);
   }
 }, 600_000);
 
-test(`${seeds} superclusters do so, too, and prefer members of queue groups nearby`, async () => {
+test(`${seeds} random superclusters deliver messages once and in order, recover, and prefer local queue members`, async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     await runCluster(seed, new SuperclusterWorld(seed));
   }

@@ -93,7 +93,7 @@ describe("routes", () => {
   });
 });
 
-describe("one route that stands for all servers", () => {
+describe("a single route URL that covers all servers", () => {
   const jetStream = "jetstream { store_dir: /data }\n";
   const groupOf = (servers: ConfiguredServers, index: number): string =>
     servers.at(index).jetStream.engine?.cluster?.identity.presentGroup ?? "";

@@ -37,7 +37,7 @@ class Pair {
   }
 }
 
-test("each way of a link takes its time", async () => {
+test("each direction of a link has its own latency", async () => {
   const pair = new Pair();
   pair.dial();
   await pair.run(40);
@@ -51,7 +51,7 @@ test("each way of a link takes its time", async () => {
   expect(pair.client.received()).toBe("pong");
 });
 
-test("what is sent over a cut link arrives when it is whole again, in order; the other way goes on", async () => {
+test("data sent over a cut link arrives in order once it is restored, and the other direction keeps working", async () => {
   const pair = new Pair();
   pair.dial();
   await pair.run(40);
@@ -69,7 +69,7 @@ test("what is sent over a cut link arrives when it is whole again, in order; the
   expect(pair.server.received()).toBe("one two three");
 });
 
-test("a partition that lasts ends connections, and none can be made", async () => {
+test("a long partition closes connections and prevents new ones", async () => {
   const pair = new Pair();
   pair.dial();
   await pair.run(40);
@@ -81,7 +81,7 @@ test("a partition that lasts ends connections, and none can be made", async () =
   expect(pair.failures).toEqual(["ETIMEDOUT"]);
 });
 
-test("a killed process closes its connections, a machine without power does not", async () => {
+test("killing a process closes its connections, but a power failure does not", async () => {
   for (const [end, closes] of [
     ["kill", 1],
     ["losePower", 0],
@@ -142,7 +142,7 @@ async function cluster(seed: number): Promise<string> {
   return simulation.digest();
 }
 
-test("the same seed gives the same run to the byte, another seed another", async () => {
+test("the same seed gives a byte-identical run, and a different seed a different run", async () => {
   const first = await cluster(7);
   expect(await cluster(8)).not.toBe(first);
   expect(await cluster(7)).toBe(first);

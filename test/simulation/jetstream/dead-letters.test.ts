@@ -21,14 +21,17 @@ test.each([
   [2, 0],
   [1, 500],
   [4, 500],
-])("power fails as dead letters are on their way, seed %d, for %d ms", async (seed, downMillis) => {
-  const run = new LetterRun(seed, downMillis);
-  await run.simulation.time.until(() => run.isOver);
-  expect(run.failure).toBeNull();
-  expect(run.failures).toBeGreaterThan(2);
-  expect(run.letters.toSorted()).toEqual(run.wanted);
-  expect(run.left).toBe(0);
-});
+])(
+  "dead letters survive a power failure while in flight (seed %d, power off for %d ms)",
+  async (seed, downMillis) => {
+    const run = new LetterRun(seed, downMillis);
+    await run.simulation.time.until(() => run.isOver);
+    expect(run.failure).toBeNull();
+    expect(run.failures).toBeGreaterThan(2);
+    expect(run.letters.toSorted()).toEqual(run.wanted);
+    expect(run.left).toBe(0);
+  },
+);
 
 class LetterRun {
   readonly simulation: Simulation;

@@ -10,7 +10,7 @@ const seeds = asked === undefined ? [4, 13, 15, 28, 101, 102, 103] : [Number(ask
 const longestMillis = 300_000;
 
 test.each(seeds)(
-  "streams keep their promises while the server restarts and loses power (SIMULATION_SEED=%p)",
+  "streams keep their guarantees across restarts and power failures (SIMULATION_SEED=%p)",
   async (seed) => {
     // Before, as a run may never end.
     process.stdout.write(`SIMULATION_SEED=${seed}\n`);
@@ -23,7 +23,7 @@ test.each(seeds)(
 );
 
 test(
-  "a run can be seen again: the same seed gives the same bytes",
+  "a run is reproducible: the same seed gives the same bytes",
   async () => {
     const digests: string[] = [];
     for (const seed of [3, 3]) {
@@ -37,7 +37,7 @@ test(
 );
 
 test(
-  "a server that acknowledges what it did not sync is found out",
+  "the checker detects a server that acknowledges unsynced messages",
   async () => {
     const run = new StreamRun(3, { syncIntervalMillis: 120_000 });
     expect(await run.broken()).toStartWith("seed 3, ");

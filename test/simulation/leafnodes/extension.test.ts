@@ -62,7 +62,7 @@ function startAlone(servers: StreamCluster, extensionHint: "" | "will_extend"): 
 
 describe("a leaf node that extends its hub", () => {
   test.each(["", "one"])(
-    "of the domain '%s' has streams that are used from both sides",
+    "in domain '%s' has streams that both the hub and the leaf can use",
     async (domain) => {
       const servers = serversOf(all, { domain });
       await servers.play(async () => {
@@ -87,7 +87,7 @@ describe("a leaf node that extends its hub", () => {
   );
 
   test(
-    "replicates in messages that are larger than max_payload",
+    "replicates even when replication messages exceed max_payload",
     async () => {
       const servers = serversOf([]);
       const names = Array.from("ABCDEFGHIJKL");
@@ -108,7 +108,7 @@ describe("a leaf node that extends its hub", () => {
   );
 
   test(
-    "has no vote: the hub decides without it, and it goes on with its streams meanwhile",
+    "has no vote: the hub's meta group works without it, and its own streams keep working meanwhile",
     async () => {
       const servers = serversOf(all);
       await servers.play(async () => {
@@ -132,7 +132,7 @@ describe("a leaf node that extends its hub", () => {
   );
 
   test(
-    "comes back after a restart, and with an empty disk as the same server",
+    "rejoins after a restart, and as the same server after losing its disk",
     async () => {
       const servers = serversOf(all);
       await servers.play(async () => {
@@ -155,7 +155,7 @@ describe("a leaf node that extends its hub", () => {
   );
 
   test(
-    "outside any cluster brings its streams along when it is told to, however late the hub comes",
+    "keeps its standalone streams with will_extend, however late the hub starts",
     async () => {
       const servers = serversOf([]);
       await servers.play(async () => {
@@ -180,7 +180,7 @@ describe("a leaf node that extends its hub", () => {
   );
 });
 
-describe("a leaf node keeps streams of its own", () => {
+describe("a leaf node keeps its JetStream separate from the hub's", () => {
   async function areApart(servers: StreamCluster): Promise<void> {
     await make(servers, hub, "ABOVE");
     await make(servers, leaf, "BELOW");
@@ -190,7 +190,7 @@ describe("a leaf node keeps streams of its own", () => {
   }
 
   test(
-    "when it is told not to extend",
+    "when extension_hint says not to extend",
     async () => {
       const servers = serversOf([0, 1, 2]);
       await servers.play(async () => {
@@ -205,7 +205,7 @@ describe("a leaf node keeps streams of its own", () => {
   );
 
   test(
-    "when it is in no cluster and told nothing",
+    "when it is not clustered and has no extension_hint",
     async () => {
       const servers = serversOf([0, 1, 2]);
       await servers.play(async () => {
@@ -217,7 +217,7 @@ describe("a leaf node keeps streams of its own", () => {
   );
 
   test(
-    "when it decided by itself before its hub came, and says so",
+    "when it formed its own meta group before the hub started, and logs a warning",
     async () => {
       const servers = serversOf([leaf, otherLeaf], { domain: "one" });
       await servers.play(async () => {
@@ -234,7 +234,7 @@ describe("a leaf node keeps streams of its own", () => {
   );
 
   test(
-    "when its user at the hub may not pass what servers tell each other, and says so",
+    "when its hub user lacks permission for replication subjects, and logs a warning",
     async () => {
       const servers = serversOf([leaf, otherLeaf]);
       await servers.play(async () => {

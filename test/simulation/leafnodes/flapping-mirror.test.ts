@@ -78,7 +78,7 @@ class Pair {
   }
 }
 
-test("a mirror and a source over a flapping line, and over one that was cut for a day, end complete", async () => {
+test("a mirror and a source catch up completely over a flapping link and after a day-long outage", async () => {
   const pair = new Pair();
   const { network } = pair.simulation;
   await pair.pass(3000);

@@ -7,7 +7,7 @@ import { LeafnodeWorld } from "./leafnode-world.ts";
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 50);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
-test(`${seeds} trees of leaf nodes pass messages once and in order, and come together again`, async () => {
+test(`${seeds} random leaf node trees deliver messages once and in order, and recover from faults`, async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     await runCluster(seed, new LeafnodeWorld(seed));
   }

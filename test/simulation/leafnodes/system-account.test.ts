@@ -65,7 +65,7 @@ test("streams of different domains stay apart", async () => {
   });
 });
 
-test("a leaf node without streams has some made in the cluster of its hub", async () => {
+test("a leaf node without JetStream creates streams in its hub's cluster", async () => {
   const servers = new StreamCluster(1, [], {}, ["hub", "leaf"]);
   await servers.play(async () => {
     startAll(servers, ["one", "one"], false);

@@ -162,7 +162,7 @@ class BootstrapRun {
   }
 }
 
-test("servers that start for the first time become one cluster", () => {
+test("servers that start for the first time form one cluster", () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       new BootstrapRun(seed).play();

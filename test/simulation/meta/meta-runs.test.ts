@@ -7,7 +7,7 @@ import { MetaRun } from "./meta-run.ts";
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 8);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
-test("servers do what the meta group says, whatever fails", () => {
+test("servers follow the meta group's assignments under random faults", () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const run = new MetaRun(seed);
     try {

@@ -14,7 +14,7 @@ const [leader, first, second] = ["1", "2", "3"] as unknown as readonly [
   MemberId,
 ];
 
-test("a member that knew of its leader's loss later gives the vote that it was asked for before", () => {
+test("a member that learns late of its leader's loss grants the pre-vote it was asked for earlier", () => {
   const members = { voters: [leader, first, second], leaving: [], learners: [] };
   const saved = { state: noState, log: new RaftLog({ index: 0, term: 0, members }) };
   const node = new RaftNode(second, saved, new SimulatedRandom(1));

@@ -8,7 +8,7 @@ import { RaftRun } from "./raft-run.ts";
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 200);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
-test("a group keeps its promises whatever fails, and goes on when it can", () => {
+test("a Raft group stays safe under random faults and makes progress when it can", () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const run = new RaftRun(seed);
     try {
@@ -22,7 +22,7 @@ test("a group keeps its promises whatever fails, and goes on when it can", () =>
 test.each([
   ["a leader takes a copy that it asked for before its election", 5_029_281],
   ["only a learner has the entry of a leader that lost it, and a voter needs its vote", 5_037_612],
-  ["the same, behind further elections", 5_144_419],
-])("a group goes on when %s", (_what, seed) => {
+  ["the same happens after further elections", 5_144_419],
+])("a Raft group makes progress when %s", (_what, seed) => {
   new RaftRun(seed).play();
 });

@@ -71,7 +71,7 @@ function runAll(play: (stage: JournalStage) => void): void {
   }
 }
 
-test("what was durable survives every loss of power", () => {
+test("durable entries survive every power failure", () => {
   runAll((stage) => {
     for (let life = 0; life < 3; life++) {
       live(stage);
@@ -82,7 +82,7 @@ test("what was durable survives every loss of power", () => {
   });
 }, 600_000);
 
-test("a disk that fails in the middle of anything keeps what was durable", () => {
+test("a disk failure during any operation preserves durable entries", () => {
   runAll((stage) => {
     for (let life = 0; life < 4; life++) {
       const action = stage.random.pick(["write", "sync"]);
@@ -104,7 +104,7 @@ test("a disk that fails in the middle of anything keeps what was durable", () =>
   });
 }, 600_000);
 
-test("what several sectors had is missed, and no vote is given twice", () => {
+test("damage across several sectors is detected, and no vote is cast twice", () => {
   let hurt = 0;
   runAll((stage) => {
     live(stage);
@@ -124,7 +124,7 @@ test("what several sectors had is missed, and no vote is given twice", () => {
   expect(hurt).toBeGreaterThan(0);
 }, 600_000);
 
-test("a flipped bit is never taken for something that was written, nor for nothing", () => {
+test("a flipped bit is never mistaken for valid data or for unwritten space", () => {
   let hurt = 0;
   runAll((stage) => {
     live(stage);

@@ -7,7 +7,7 @@ import { ReplicatedRun } from "./replicated-run.ts";
 const seeds = Number(process.env["MIDGE_SEEDS"] ?? 15);
 const firstSeed = Number(process.env["MIDGE_FIRST_SEED"] ?? 1);
 
-test("a cluster loses nothing that was committed, whatever fails", () => {
+test("a cluster loses no committed entry under random faults", () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const run = new ReplicatedRun(seed);
     try {

@@ -156,7 +156,7 @@ class StreamTrio {
   }
 }
 
-test("a publish is answered when a majority has it, and limits are the same everywhere", () => {
+test("a publish is acknowledged once a quorum has it, and limits apply equally on all replicas", () => {
   const trio = new StreamTrio();
   trio.advance(3000);
   const answers = Array.from({ length: 8 }, (_, at) => trio.publish(`message ${at + 1}`));
@@ -169,7 +169,7 @@ test("a publish is answered when a majority has it, and limits are the same ever
   expect(trio.states.map(({ bodies }) => bodies)).toEqual([expected, expected, expected]);
 });
 
-test("another leader goes on where the old one stood", () => {
+test("a new leader continues from the old leader's state", () => {
   const trio = new StreamTrio();
   trio.advance(3000);
   trio.publish("one");

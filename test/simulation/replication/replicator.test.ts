@@ -52,7 +52,7 @@ class Trio {
   }
 }
 
-test("what is put on the leader is on all servers", () => {
+test("a write on the leader is replicated to all servers", () => {
   const trio = new Trio(1);
   trio.advance(3000);
   trio.put("one", "1");
@@ -60,7 +60,7 @@ test("what is put on the leader is on all servers", () => {
   expect(trio.values("one")).toEqual(["1", "1", "1"]);
 });
 
-test("many groups share one sync and one frame a turn", () => {
+test("many groups share one sync and one frame per turn", () => {
   const trio = new Trio(3);
   const groups = Array.from({ length: 40 }, (_, at) => `group ${at}`);
   for (const group of groups) {
@@ -81,7 +81,7 @@ test("many groups share one sync and one frame a turn", () => {
   expect(syncs() - before).toBeLessThan(20);
 });
 
-test("a group that is written to without a pause sends its replicas one frame for each write of its disk", () => {
+test("a continuously written group sends its replicas one frame per disk write", () => {
   const trio = new Trio(6);
   trio.advance(3000);
   const leader = trio.leader();
@@ -103,7 +103,7 @@ test("a group that is written to without a pause sends its replicas one frame fo
   expect(trio.values("one")).toEqual(["499", "499", "499"]);
 });
 
-test("groups without anything to do write nothing and say nothing", () => {
+test("idle groups write nothing and send nothing", () => {
   const trio = new Trio(4);
   for (let left = 40; left > 0; left--) {
     trio.found(`group ${left}`);
@@ -120,7 +120,7 @@ test("groups without anything to do write nothing and say nothing", () => {
   expect(bytes).toBeLessThan(10 * 5 * 6 * 20);
 });
 
-test("a leader that hands over is missed for less than a quarter of a second", () => {
+test("a leadership transfer leaves the group leaderless for less than 250 ms", () => {
   const trio = new Trio(5);
   trio.advance(3000);
   const old = trio.leader();
@@ -132,7 +132,7 @@ test("a leader that hands over is missed for less than a quarter of a second", (
   expect(trio.values("one")).toEqual(["1", "1", "1"]);
 });
 
-test("a leader whose process is stopped leads no more when it goes on", () => {
+test("a leader whose process was suspended is no longer leader when it resumes", () => {
   const trio = new Trio(6);
   trio.advance(3000);
   const old = trio.leader();
@@ -146,7 +146,7 @@ test("a leader whose process is stopped leads no more when it goes on", () => {
   expect(trio.leader()).not.toBe(old);
 });
 
-test("a full disk ends the part of a server, and room gives it back", () => {
+test("a full disk fails a server's replica, which recovers once space is available", () => {
   const trio = new Trio(7);
   trio.advance(3000);
   const full = trio.leader();
@@ -163,7 +163,7 @@ test("a full disk ends the part of a server, and room gives it back", () => {
   expect(trio.values("two")).toEqual(["2", "2", "2"]);
 });
 
-test("a replica that is removed while the disk fails holds up nobody afterwards", () => {
+test("a replica that is removed during a disk failure blocks nothing afterwards", () => {
   const trio = new Trio(9);
   trio.found("other");
   trio.advance(3000);
@@ -183,7 +183,7 @@ test("a replica that is removed while the disk fails holds up nobody afterwards"
   expect(trio.values("two")).toEqual(["2", "2", "2"]);
 });
 
-test("a state that was lost comes back as a copy, and the log is not enough for that", () => {
+test("a lost state is restored from a snapshot when the log is not sufficient", () => {
   const trio = new Trio(8);
   trio.advance(3000);
   for (let at = 0; at < 100; at++) {
@@ -200,7 +200,7 @@ test("a state that was lost comes back as a copy, and the log is not enough for 
   expect(trio.values("key 7")).toEqual(["7", "7", "7"]);
 });
 
-test("a killed leader is replaced within 700 ms, and comes back with everything", () => {
+test("a killed leader is replaced within 700 ms, and catches up after it restarts", () => {
   const trio = new Trio(2);
   trio.advance(3000);
   trio.put("one", "1");

@@ -120,7 +120,7 @@ class StreamCluster {
 }
 
 describe("a stream with three replicas", () => {
-  test("has what was acknowledged on all of them, also when its leader died", () => {
+  test("has acknowledged messages on every replica, even after its leader dies", () => {
     const cluster = new StreamCluster(1);
     cluster.advance(8000);
     cluster.publish(50);

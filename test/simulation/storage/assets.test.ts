@@ -193,7 +193,7 @@ function note(found: Map<string, string>, key: string, description: Uint8Array |
   found.set(key, decoder.decode(description));
 }
 
-test("what was answered of streams and consumers is so after any loss of power", async () => {
+test("acknowledged changes to streams and consumers survive any power failure", async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       const stage = new AssetStage(seed);

@@ -195,7 +195,7 @@ function checkLosses(found: Found, max: number): void {
 const closed = await filesOf(true);
 const killed = await filesOf(false);
 
-describe("a byte that was changed", () => {
+describe("a corrupted byte", () => {
   test("in the log of a store that was closed", () => {
     eachByte(logPath, closed, 1);
   });
@@ -213,7 +213,7 @@ describe("a byte that was changed", () => {
   });
 });
 
-describe("a byte that was changed in sealed frames", async () => {
+describe("a corrupted byte in encrypted frames", async () => {
   const variety = { isSealed: true };
   const files = await filesOf(true, variety);
 
@@ -226,17 +226,17 @@ describe("a byte that was changed in sealed frames", async () => {
     eachByte(logPath, without(files, indexPath), 2, variety);
   });
 
-  test("of its checkpoint", () => {
+  test("of the store's checkpoint", () => {
     eachByte(indexPath, files, 0, variety);
   });
 
-  test("none is lost without it", () => {
+  test("control: an undamaged encrypted store loses no message", () => {
     expect(read(files, variety).messages).toEqual(new Map(stored));
   });
 });
 
-describe("a file that was cut", () => {
-  test("the log of a store that was closed: all that is gone is told", () => {
+describe("a truncated file", () => {
+  test("log of a cleanly closed store: every lost message is reported", () => {
     const whole = closed.get(logPath) ?? new Uint8Array(0);
     for (let length = 0; length < whole.length; length++) {
       try {
@@ -249,7 +249,7 @@ describe("a file that was cut", () => {
     }
   });
 
-  test("the checkpoint: nothing is gone", () => {
+  test("checkpoint: no message is lost", () => {
     const whole = closed.get(indexPath) ?? new Uint8Array(0);
     for (let length = 0; length < whole.length; length++) {
       const found = read(new Map([...closed, [indexPath, whole.slice(0, length)]]));
@@ -259,7 +259,7 @@ describe("a file that was cut", () => {
     }
   });
 
-  test("the log of a store whose process was killed: what is left is right", () => {
+  test("log of a store whose process was killed: the remaining messages are correct", () => {
     const whole = killed.get(logPath) ?? new Uint8Array(0);
     for (let length = 0; length < whole.length; length++) {
       const found = read(new Map([...killed, [logPath, whole.slice(0, length)]]));
@@ -270,7 +270,7 @@ describe("a file that was cut", () => {
   });
 });
 
-test("a store that was not touched has everything and lost nothing", () => {
+test("an undamaged store has all its messages and reports no loss", () => {
   for (const files of [closed, killed, without(closed, indexPath)]) {
     const found = read(files);
     expect(found.messages).toEqual(new Map(stored));

@@ -54,7 +54,7 @@ function checked(stage: StoreStage, what: string): void {
 }
 
 describe("a full disk", () => {
-  test("stops the store; what was durable is there when there is room again", async () => {
+  test("stops the store, and durable messages are intact once space is available", async () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const stage = stageOf(seed, {});
       stage.disk.capacity = 1000 + stage.random.below(20_000);
@@ -79,7 +79,7 @@ describe("a full disk", () => {
 });
 
 describe("a failing disk", () => {
-  test("never takes what was durable", async () => {
+  test("never loses durable messages", async () => {
     let failures = 0;
     for (let seed = 1; seed <= seeds; seed++) {
       const variety = { segmentLimits: { minBytes: 4000, maxBytes: 10_000, minMillis: 0 } };
@@ -106,7 +106,7 @@ describe("a failing disk", () => {
   }, 600_000);
 
   test.each([0, 30])(
-    "that took messages for written without writing them gets them again at the next start (%p)",
+    "has the messages of a failed sync written again at the next start (sync interval %p)",
     async (syncIntervalMillis) => {
       let failures = 0;
       for (let seed = 1; seed <= seeds; seed++) {
@@ -130,7 +130,7 @@ describe("a failing disk", () => {
     600_000,
   );
 
-  test("that fails again when it gets them stops the store before it is used", async () => {
+  test("that fails again during that rewrite stops the store before it is used", async () => {
     const stage = stageOf(3, {});
     await work(stage, 20);
     stage.disk.fault = (action) => (action === "sync" ? "EIO" : null);
@@ -143,7 +143,7 @@ describe("a failing disk", () => {
     expect(stage.store.failure).toContain("input/output error");
   });
 
-  test("that gives nothing for a while makes nothing lost, and takes what is written", async () => {
+  test("that temporarily fails reads loses no messages and still accepts writes", async () => {
     const stage = stageOf(11, { blockCacheBytes: 1000 });
     for (let count = 0; count < 2000; count++) {
       stage.append();
@@ -168,7 +168,7 @@ describe("a failing disk", () => {
     expect(store.remove(first, false)).toBe(true);
   });
 
-  test("tells what became durable before it tells that the next write failed", async () => {
+  test("reports durable messages before it reports that the next write failed", async () => {
     const stage = stageOf(7, {});
     const { store, stores, disk } = stage;
     stage.append();
@@ -185,7 +185,7 @@ describe("a failing disk", () => {
     expect(told).toEqual(["durable 2", "failed"]);
   });
 
-  test("that cannot be read at the start makes a store that has failed, and takes nothing", async () => {
+  test("that cannot be read at startup yields a failed store that accepts no messages", async () => {
     const stage = stageOf(5, {});
     for (let count = 0; count < 50; count++) {
       stage.append();

@@ -142,7 +142,7 @@ async function live(stage: JournalStage): Promise<void> {
   }
 }
 
-test("a journal comes back as it was when it was durable, or later", async () => {
+test("a journal recovers to its last durable state or a later one", async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     try {
       const stage = new JournalStage(seed);
@@ -158,7 +158,7 @@ test("a journal comes back as it was when it was durable, or later", async () =>
   }
 }, 600_000);
 
-test("a journal that was taken for written without being written is written again at the next start", async () => {
+test("a journal whose sync failed is written again at the next start", async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const stage = new JournalStage(seed);
     for (let steps = stage.random.below(40); steps >= 0; steps--) {
@@ -227,11 +227,11 @@ describe("a journal's file", async () => {
   );
   const bytes = files.get(path) ?? new Uint8Array(0);
 
-  test("that was not touched has everything", () => {
+  test("that is undamaged contains every change", () => {
     expect(read(files)).toEqual({ state: wanted, isDamaged: false });
   });
 
-  test("with any byte changed loses the change that was hit at most, and says so", () => {
+  test("with any one byte corrupted loses at most the affected change, and reports it", () => {
     for (let at = 0; at < bytes.length; at++) {
       for (const by of [0xff, 1 << (at % 8)]) {
         const changed = bytes.slice();
@@ -246,7 +246,7 @@ describe("a journal's file", async () => {
     expect(bytes.length).toBeGreaterThan(100);
   });
 
-  test("that was cut has the first of its changes", () => {
+  test("that is truncated contains a prefix of its changes", () => {
     for (let length = 0; length < bytes.length; length++) {
       const { state } = read(new Map([...files, [path, bytes.slice(0, length)]]));
       expect(wanted.slice(0, state.length)).toEqual([...state]);

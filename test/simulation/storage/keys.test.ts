@@ -10,7 +10,7 @@ import { openStores, place } from "./store-stage.ts";
 
 const description: Uint8Array = new TextEncoder().encode("{}");
 
-test("a stream opens with the server's new key, also when the old one is forgotten", async () => {
+test("a stream opens with the server's new key, even after the old key is removed", async () => {
   for (let seed = 1; seed <= 40; seed++) {
     const random = new SimulatedRandom(seed);
     let time = new SimulatedTime();

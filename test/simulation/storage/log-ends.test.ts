@@ -31,7 +31,7 @@ async function appendBatch(stage: StoreStage, length: number): Promise<void> {
 }
 
 test.each([{}, relaxed])(
-  "a batch is there without its last message, when that was erased",
+  "a batch is recovered without its last message if that message was erased",
   async (variety) => {
     for (let seed = 1; seed <= seeds; seed++) {
       const stage = stageOf(seed, variety);
@@ -48,7 +48,7 @@ test.each([{}, relaxed])(
   },
 );
 
-test("an erased message that is half overwritten takes none behind it, with two syncs at once", async () => {
+test("a half-overwritten erased message does not lose later messages when two syncs overlap", async () => {
   for (let seed = 1; seed <= 10 * seeds; seed++) {
     const stage = stageOf(seed, { secondSyncBytes: 1 });
     appendMany(stage, 6);
@@ -68,7 +68,7 @@ test("an erased message that is half overwritten takes none behind it, with two 
   }
 });
 
-test("what is written while a sync runs, without waiting for one, is synced too", async () => {
+test("data written during a sync is synced too, even if no caller waits for it", async () => {
   for (let seed = 1; seed <= seeds; seed++) {
     const stage = stageOf(seed, relaxed);
     for (let count = 0; count < 5; count++) {
@@ -83,7 +83,7 @@ test("what is written while a sync runs, without waiting for one, is synced too"
   }
 });
 
-test("a segment whose beginning was never written can be read ever after", async () => {
+test("a segment whose header was never written stays readable across restarts", async () => {
   const stage = stageOf(1, relaxed);
   for (let count = 0; count < 40; count++) {
     stage.append();
@@ -107,7 +107,7 @@ function appendMany(stage: StoreStage, count: number): void {
   }
 }
 
-test("a segment that has yet to get its footer is not written anew", async () => {
+test("a segment that is still waiting for its footer is not rewritten", async () => {
   for (let seed = 1; seed <= seeds; seed++) {
     const segmentLimits = { minBytes: 4000, maxBytes: 4000, minMillis: 0 };
     const stage = stageOf(seed, { ...relaxed, segmentLimits, blockCacheBytes: 0 });

@@ -18,7 +18,7 @@ function stageOf(seed: number, longBatchBytes: number): StoreStage {
   return new StoreStage(disk, { random, time, variety: { longBatchBytes } });
 }
 
-test("a long batch is written before the turn ends, a short one when it does", async () => {
+test("a long batch is written before the turn ends, and a short one at its end", async () => {
   const stage = stageOf(1, 2000);
   const { store, stores, disk } = stage;
   const sizes = (): number =>
@@ -61,7 +61,7 @@ async function turn(stage: StoreStage): Promise<void> {
   await stage.advance(random.below(25));
 }
 
-test("what was durable survives when batches are written before the turn ends", async () => {
+test("durable messages survive when batches are written before the turn ends", async () => {
   for (let seed = 1; seed <= seeds; seed++) {
     const stage = stageOf(seed, 100 + (seed % 7) * 200);
     try {

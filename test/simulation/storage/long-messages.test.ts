@@ -74,7 +74,7 @@ function checkBodies(store: MessageStore, sequences: readonly number[]): void {
   }
 }
 
-test("long messages are right on disk, also those erased before they were written", async () => {
+test("long messages are stored correctly, including those erased before they were written", async () => {
   const log = new KeepingLog();
   const random = new SimulatedRandom(1);
   const time = new SimulatedTime();

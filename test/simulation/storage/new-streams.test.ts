@@ -41,7 +41,7 @@ function begin(seed: number, syncIntervalMillis: number): Scene {
 }
 
 test.each([0, 30])(
-  "what they took is durable when they are described, and not before (%p)",
+  "a new stream's messages become durable only after its configuration is stored (sync interval %p)",
   async (interval) => {
     const { disk, time, stores, store } = begin(1, interval);
     await time.run(long);
@@ -55,7 +55,7 @@ test.each([0, 30])(
   },
 );
 
-test("what they took is gone when they cannot be described, and nobody is told that it is there", async () => {
+test("a new stream's messages are dropped and never acknowledged if its configuration cannot be stored", async () => {
   const { disk, time, stores, store } = begin(1, 0);
   const told: string[] = [];
   store.onDurable = () => told.push("durable");
@@ -71,7 +71,7 @@ test("what they took is gone when they cannot be described, and nobody is told t
   expect([told, disk.exists(messagesDirectory), failures[0] === null]).toEqual([[], false, false]);
 });
 
-test("what they took is not acknowledged when they are closed before they are described", async () => {
+test("a new stream's messages are not acknowledged if it is closed before its configuration is stored", async () => {
   const { disk, time, random, stores, store } = begin(1, 0);
   const told: string[] = [];
   store.onDurable = () => told.push("durable");
@@ -88,7 +88,7 @@ test("what they took is not acknowledged when they are closed before they are de
   expect(found.map((stream) => stream.description)).toEqual([description]);
 });
 
-test("a loss of power in between leaves no stream that is damaged", async () => {
+test("a power failure during stream creation leaves no damaged stream", async () => {
   for (let seed = 1; seed <= 60; seed++) {
     const { disk, time, random, stores, store } = begin(seed, 0);
     let isDescribed = false;
@@ -112,7 +112,7 @@ test("a loss of power in between leaves no stream that is damaged", async () => 
 test.each([
   { what: "made and not written to", size: 0, complaints: 0 },
   { what: "not written before the power went", size: 4096, complaints: 1 },
-])("a first file that was $what is begun anew", async ({ size, complaints }) => {
+])("a first segment file that was $what is started again", async ({ size, complaints }) => {
   const random = new SimulatedRandom(1);
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random, timers: time });

@@ -126,23 +126,23 @@ const telling = {
 const strict: Manner = { syncIntervalMillis: 0 };
 const relaxed: Manner = { syncIntervalMillis: 30 };
 
-test("what was durable survives every loss of power", async () => {
+test("durable messages survive every power failure", async () => {
   await runAll(range(firstSeed, strictSeeds), strict);
   await runAll(telling.strict, strict);
 }, 600_000);
 
-test("a store that is synced now and then gives back only what was stored", async () => {
+test("a store that syncs periodically recovers only messages that were stored", async () => {
   await runAll(range(firstSeed, Math.ceil(strictSeeds / 5)), relaxed);
   await runAll(telling.relaxed, relaxed);
 }, 600_000);
 
-test("messages that were stored as runs are as safe as others", async () => {
+test("messages stored in runs are as durable as messages stored singly", async () => {
   const count = Math.ceil(strictSeeds / 5);
   await runAll(range(firstSeed, count), { ...strict, hasRuns: true });
   await runAll(range(firstSeed, count), { ...relaxed, hasRuns: true });
 }, 600_000);
 
-test("two syncs at once are as safe as one", async () => {
+test("two overlapping syncs are as safe as one", async () => {
   const count = Math.ceil(strictSeeds / 2);
   await runAll(range(firstSeed, count), { ...strict, secondSyncBytes: 1 });
   await runAll(range(firstSeed, count), { ...strict, secondSyncBytes: 500, hasRuns: true });

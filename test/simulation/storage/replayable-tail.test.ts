@@ -21,7 +21,7 @@ function append(store: MessageStore, bytes: number): void {
   store.append(draft);
 }
 
-test("a replica's messages end where the power took the first one, and nothing counts as lost", () => {
+test("after a power failure a replica's store ends before the first missing message, and reports no loss", () => {
   let cut = 0;
   for (let seed = 1; seed <= seeds; seed++) {
     const random = new SimulatedRandom(seed);

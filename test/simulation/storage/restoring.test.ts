@@ -57,7 +57,7 @@ async function storedFiles(variety: StoreVariety): Promise<ReadonlyMap<string, U
   return disk.files();
 }
 
-test.each([false, true])("what was lost is there again, sealed: %p", async (isSealed) => {
+test.each([false, true])("lost messages can be restored (encrypted: %p)", async (isSealed) => {
   const variety = { segmentLimits, isSealed, blockCacheBytes: 1000 };
   const files = await storedFiles(variety);
   const logs = [...files.keys()]
@@ -94,7 +94,7 @@ test.each([false, true])("what was lost is there again, sealed: %p", async (isSe
   expect(restored).toBeGreaterThan(damages / 4);
 });
 
-test("what was removed meanwhile does not come back", async () => {
+test("a message that was removed in the meantime is not restored", async () => {
   const files = await storedFiles({});
   const path = `${messagesDirectory}/0000000001.log`;
   const bytes = (files.get(path) ?? new Uint8Array(0)).slice();

@@ -84,7 +84,7 @@ class Stage {
 }
 
 test.each([false, true])(
-  "every damaged byte of a segment is found, sealed: %p",
+  "every damaged byte of a segment is found (encrypted: %p)",
   async (isSealed) => {
     for (let at = 0, size = 1; at < size; at += 61) {
       const stage = new Stage({ isSealed });

@@ -87,24 +87,24 @@ describe("a log of several segments", async () => {
   const without = (path: string): Map<string, Uint8Array> =>
     new Map([...files].filter(([name]) => name !== path));
 
-  test("is whole with and without its checkpoint", () => {
+  test("is complete with and without its checkpoint", () => {
     expect(segments.length).toBeGreaterThan(5);
     expect(check(files)).toBe(count - removed.size);
     expect(check(without(index))).toBe(count - removed.size);
   });
 
-  test.each(segments)("tells all that was in %s when that is gone", (path) => {
+  test.each(segments)("reports every message of %s as lost when that file is missing", (path) => {
     expect(check(without(path))).toBeLessThanOrEqual(count - removed.size);
   });
 
-  test("tells what was in the middle of it without a checkpoint too", () => {
+  test("reports the messages of a missing middle segment even without a checkpoint", () => {
     for (const path of segments.slice(0, -3)) {
       const left = new Map([...without(path)].filter(([name]) => name !== index));
       expect(check(left)).toBeLessThan(count - removed.size);
     }
   });
 
-  test.each(segments)("tells all that was cut off %s", (path) => {
+  test.each(segments)("reports every message truncated from %s", (path) => {
     const whole = files.get(path) ?? new Uint8Array(0);
     for (let length = 0; length < whole.length; length += 7) {
       const cut = new Map([...files, [path, whole.slice(0, length)]]);

@@ -48,7 +48,7 @@ async function restore(cluster: StreamCluster, at: number, backup: Backup): Prom
   return (await client.request(to, "", "", 10_000))?.body ?? "";
 }
 
-test("a stream is restored with its replicas and consumers, and goes on without the server that took it in", async () => {
+test("a stream is restored with its replicas and consumers, and survives the loss of the server that received the backup", async () => {
   const cluster = new StreamCluster(1);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
@@ -77,7 +77,7 @@ test("a stream is restored with its replicas and consumers, and goes on without 
   });
 }, 60_000);
 
-test("a stream is restored where its client is", async () => {
+test("a stream is restored in the client's cluster", async () => {
   const regions = ["east", "east", "west", "west"];
   const cluster = new StreamCluster(1, [0, 1, 2, 3], {}, regions);
   await cluster.play(async () => {
@@ -98,7 +98,7 @@ test("a stream is restored where its client is", async () => {
   });
 }, 60_000);
 
-test("what is no backup leaves nothing, and the name is free again", async () => {
+test("an invalid backup leaves nothing behind and frees the stream name", async () => {
   const cluster = new StreamCluster(2);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
@@ -120,7 +120,7 @@ test("what is no backup leaves nothing, and the name is free again", async () =>
   });
 }, 60_000);
 
-test("of a backup whose receiver dies nothing is left when it is back", async () => {
+test("a server that dies while receiving a backup keeps none of it after restarting", async () => {
   const cluster = new StreamCluster(3);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);

@@ -67,7 +67,7 @@ test("a replica moves to a new server, and back when that is cancelled", async (
   });
 }, 60_000);
 
-test("a dead server is taken out, and has its streams again when it comes back", async () => {
+test("a dead server can be removed, and has its streams again when it returns", async () => {
   const cluster = new StreamCluster(22);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
@@ -86,7 +86,7 @@ test("a dead server is taken out, and has its streams again when it comes back",
   });
 }, 60_000);
 
-test("a server that is alive is taken out when its streams are elsewhere, and has none from then on", async () => {
+test("a live server is removed once its streams have moved, and gets no streams afterwards", async () => {
   const cluster = new StreamCluster(23);
   await cluster.play(async () => {
     const alone = { ...stream, name: "O", subjects: ["o.*"], num_replicas: 1 };
@@ -108,7 +108,7 @@ test("a server that is alive is taken out when its streams are elsewhere, and ha
   });
 }, 60_000);
 
-test("a stream without its server is offline, and without a majority the rest shows what it has", async () => {
+test("a stream whose server is down is offline, and without a quorum the remaining server reports its local state", async () => {
   const cluster = new StreamCluster(24);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
@@ -136,7 +136,7 @@ test("a stream without its server is offline, and without a majority the rest sh
   });
 }, 60_000);
 
-test("each thing that happens is announced once, whoever listens where", async () => {
+test("each event produces one advisory, wherever the subscribers are connected", async () => {
   const cluster = new StreamCluster(25);
   await cluster.play(async () => {
     const heard: string[] = [];
@@ -173,7 +173,7 @@ test("each thing that happens is announced once, whoever listens where", async (
   });
 }, 60_000);
 
-test("what an account uses and may use is that of all servers together", async () => {
+test("an account's usage and limits are totals across all servers", async () => {
   const cluster = new StreamCluster(26);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...stream, max_bytes: 5000 }, done);
@@ -198,7 +198,7 @@ test("what an account uses and may use is that of all servers together", async (
   });
 }, 60_000);
 
-test("when most servers are gone for good, the rest goes on by order", async () => {
+test("after a quorum is permanently lost, an operator can make the remaining servers continue", async () => {
   const cluster = new StreamCluster(27);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
@@ -250,7 +250,7 @@ test("removing a dead server also removes the identity that it had before losing
   });
 }, 60_000);
 
-test("administrators at several servers see each request once", async () => {
+test("a system account subscriber sees each API request once, even with administrators on several servers", async () => {
   const cluster = new StreamCluster(28);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);
@@ -265,7 +265,7 @@ test("administrators at several servers see each request once", async () => {
   });
 }, 60_000);
 
-test("a stream gets its replicas when several ask for them at the same time", async () => {
+test("a stream gets its replicas when several clients request them at the same time", async () => {
   const cluster = new StreamCluster(29);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...stream, num_replicas: 1 }, done);
@@ -283,7 +283,7 @@ test("a stream gets its replicas when several ask for them at the same time", as
   });
 }, 60_000);
 
-test("groups are shown under the account whose streams they are", async () => {
+test("Raft groups are listed under the account that owns their streams", async () => {
   const cluster = new StreamCluster(30);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, done);

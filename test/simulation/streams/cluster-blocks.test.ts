@@ -14,7 +14,7 @@ const success = ({ body }: Received): Info | null => {
   return info.error === undefined ? info : null;
 };
 
-test("a consumer with one replica says where it is, and one with several who has them", async () => {
+test("consumer info names the server of an R1 consumer and the replicas of a replicated one", async () => {
   const cluster = new StreamCluster(41);
   await cluster.play(async () => {
     const blockOf = async (stream: string, config: object): Promise<object> => {
@@ -40,7 +40,7 @@ test("a consumer with one replica says where it is, and one with several who has
   });
 }, 60_000);
 
-test("pages say for whom a member voted, and who only listens", async () => {
+test("RAFTZ reports each member's vote, and does not mark voters as observers", async () => {
   const cluster = new StreamCluster(42);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S", num_replicas: 3 }, success);

@@ -19,7 +19,7 @@ function taken({ body }: Received): Answer | null {
   return answer.error === undefined ? answer : null;
 }
 
-test("whoever leads, each message that was given up is stored once", async () => {
+test("each dead letter is stored once across leader changes", async () => {
   const cluster = new StreamCluster(1);
   await cluster.play(() => play(cluster));
 }, 60_000);

@@ -64,7 +64,7 @@ async function play(cluster: StreamCluster, history: string[]): Promise<void> {
   expect(cluster.alive).toHaveLength(3);
 }
 
-test("features go on whoever leads", async () => {
+test("stream features keep working across leader changes", async () => {
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const isSpecial = seed % 2 === 0;
     const cluster = new StreamCluster(seed, undefined, isSpecial ? special : {});

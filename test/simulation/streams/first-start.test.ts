@@ -8,7 +8,7 @@ import { StreamCluster } from "./stream-cluster.ts";
 const startMillis = 600;
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
 
-test("a new cluster serves soon after its servers have started, and again after a restart of all", async () => {
+test("a new cluster serves requests soon after startup, and again after a full restart", async () => {
   const cluster = new StreamCluster(31);
   const { time } = cluster.simulation;
   const begun = time.monotonicMillis();

@@ -54,15 +54,18 @@ async function take(cluster: StreamCluster, count: number): Promise<readonly str
   return taken;
 }
 
-test.each(bodies)("a consumer waits for %s, and gets all in order", async (body) => {
-  const cluster = new StreamCluster(41);
-  await cluster.play(async () => {
-    await damage(cluster, body);
-    expect(await take(cluster, 4)).toEqual(bodies);
-  });
-});
+test.each(bodies)(
+  "a consumer waits for the damaged %s and delivers all messages in order",
+  async (body) => {
+    const cluster = new StreamCluster(41);
+    await cluster.play(async () => {
+      await damage(cluster, body);
+      expect(await take(cluster, 4)).toEqual(bodies);
+    });
+  },
+);
 
-test("a consumer goes on without what no replica has", async () => {
+test("a consumer skips a message that no replica has", async () => {
   const cluster = new StreamCluster(42);
   await cluster.play(async () => {
     await damage(cluster, "message-2", true);
@@ -77,7 +80,7 @@ test.each([
   ["DIRECT.GET", { seq: 3 }],
   ["DIRECT.GET", { last_by_subj: "s.a" }],
   ["DIRECT.GET", { seq: 3, batch: 1 }],
-])("%s %j is refused for now, and then answered", async (request, wanted) => {
+])("%s %j fails temporarily for a damaged message, and then succeeds", async (request, wanted) => {
   const cluster = new StreamCluster(43);
   await cluster.play(async () => {
     await damage(cluster, "message-2");

@@ -106,7 +106,7 @@ test.each([
   ["each server with JetStream", 0, true],
   ["a server without JetStream", withoutJetStream, false],
 ])(
-  "puts by the domain's name from %s reach a bucket on any server",
+  "KV puts with the domain prefix from %s reach a bucket on any server",
   async (_name, at, isOrdered) => {
     const servers = await topology();
     servers.delay(6, 1, 5);

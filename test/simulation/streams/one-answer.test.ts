@@ -58,7 +58,7 @@ class Questions {
 const codeOf = ({ error }: Answer): number => error?.err_code ?? 0;
 const success = ({ body }: Received): true | null => (body.includes('"error"') ? null : true);
 
-test("who asks before a cluster has a leader gets one answer, of that leader", async () => {
+test("a request sent before the cluster has a leader gets one response, from the new leader", async () => {
   const cluster = new StreamCluster(21);
   await cluster.play(async () => {
     const questions = new Questions(cluster);
@@ -71,7 +71,7 @@ test("who asks before a cluster has a leader gets one answer, of that leader", a
   });
 }, 60_000);
 
-test("who asks while most of a new cluster is missing is refused once, within the patience of clients", async () => {
+test("a request to a new cluster without a quorum is rejected once, before clients time out", async () => {
   const cluster = new StreamCluster(22, [0, 1]);
   await cluster.play(async () => {
     const questions = new Questions(cluster);
@@ -85,7 +85,7 @@ test("who asks while most of a new cluster is missing is refused once, within th
   });
 }, 60_000);
 
-test("each request has one answer at most while leaders change", async () => {
+test("each request gets at most one response while leaders change", async () => {
   const cluster = new StreamCluster(23);
   await cluster.play(async () => {
     const stream = { name: "S", subjects: ["s.*"], num_replicas: 3 };
@@ -114,7 +114,7 @@ test("each request has one answer at most while leaders change", async () => {
 }, 60_000);
 
 test.each([0, 1, 2])(
-  "who asks server %i before it has met the others gets one answer when it has",
+  "a request to server %i before it has connected to its peers gets one response afterwards",
   async (first) => {
     const cluster = new StreamCluster(24, [first]);
     await cluster.play(async () => {
@@ -134,7 +134,7 @@ test.each([0, 1, 2])(
   60_000,
 );
 
-test("what is asked right after the leader of a stream was killed is answered by the next one", async () => {
+test("a request sent right after a stream's leader is killed is answered by the next leader", async () => {
   const cluster = new StreamCluster(25);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { name: "S", num_replicas: 3 }, success);

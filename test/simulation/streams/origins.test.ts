@@ -32,7 +32,7 @@ async function bodiesOf(cluster: StreamCluster, stream: string): Promise<readonl
 }
 
 test.each(Array.from({ length: Number(process.env["MIDGE_SEEDS"] ?? 2) }, (_, at) => at + 1))(
-  "copies lack nothing and have nothing twice (seed %d)",
+  "mirrors and sources have no missing or duplicate messages (seed %d)",
   async (seed) => {
     const cluster = new StreamCluster(seed);
     await cluster.play(async () => {
@@ -132,7 +132,7 @@ async function millisBehind(cluster: StreamCluster, at: number): Promise<number>
 }
 
 test.each(["stepdown", "kill"])(
-  "a mirror goes on at once after a %s at its origin",
+  "a mirror resumes immediately after a %s at its origin",
   async (way) => {
     const cluster = new StreamCluster(1);
     await cluster.play(async () => {
@@ -150,7 +150,7 @@ test.each(["stepdown", "kill"])(
   60_000,
 );
 
-test("a mirror goes on soon when its leader was that of its origin, too", async () => {
+test("a mirror resumes quickly when its leader was also the origin's leader", async () => {
   const cluster = new StreamCluster(3);
   await cluster.play(async () => {
     await mirrored(cluster, true);
@@ -159,7 +159,7 @@ test("a mirror goes on soon when its leader was that of its origin, too", async 
   });
 }, 60_000);
 
-test("what nobody wanted when it came is not taken again by another leader", async () => {
+test("a new leader does not source again the messages that were dropped for lack of interest", async () => {
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {
     await answered(cluster, 0, "$JS.API.STREAM.CREATE.O", {
@@ -184,7 +184,7 @@ test("what nobody wanted when it came is not taken again by another leader", asy
   });
 }, 60_000);
 
-test("what was taken and is gone does not come again when only one replica is left", async () => {
+test("purged messages are not sourced again after scaling down to one replica", async () => {
   const cluster = new StreamCluster(5);
   await cluster.play(async () => {
     await answered(cluster, 0, "$JS.API.STREAM.CREATE.O", {

@@ -51,7 +51,7 @@ async function checkStream(cluster: StreamCluster, name: string, replicas: numbe
 test.each([
   ["a cluster of commit 6f5ed1f", clustered, 3],
   ["a standalone server of commit fae3a15", standalone, 1],
-])("the store of %s opens whole", async (_, store, size) => {
+])("the store of %s opens with all its data", async (_, store, size) => {
   const cluster = new StreamCluster(1, []);
   await unpack(cluster, store);
   for (let at = 0; at < size; at++) {

@@ -21,7 +21,7 @@ function withUser(options: Options): Partial<Options> {
   return { accounts: [...options.accounts, account] };
 }
 
-test("its replicated streams are there again without a restart", async () => {
+test("an account that is removed and added again gets its replicated streams back without a restart", async () => {
   const cluster = new StreamCluster(51, []);
   await cluster.play(async () => {
     for (const at of [0, 1, 2]) {

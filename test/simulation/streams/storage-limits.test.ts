@@ -59,7 +59,7 @@ test.each([
   [1, 30, 27],
   [3, 10, 9],
 ])(
-  "with %d replicas an atomic batch of %d is refused whole, and one of %d fits",
+  "with %d replicas an atomic batch of %d is rejected entirely, and one of %d fits",
   async (replicas, tooMany, max) => {
     await play({ num_replicas: replicas }, async ({ client, messages }) => {
       expect(await atomicBatch(client, tooMany)).toBe(10002);
@@ -70,15 +70,18 @@ test.each([
   },
 );
 
-test.each([1, 3])("with %d replicas an atomic batch meets the server's limit", async (replicas) => {
-  const story = async ({ client, messages }: Stage): Promise<void> => {
-    expect(await atomicBatch(client, 50)).toBe(10023);
-    expect(await messages()).toBe(0);
-  };
-  await play({ num_replicas: replicas }, story, { account: -1, server: 30_000 });
-});
+test.each([1, 3])(
+  "with %d replicas an atomic batch is subject to the server's storage limit",
+  async (replicas) => {
+    const story = async ({ client, messages }: Stage): Promise<void> => {
+      expect(await atomicBatch(client, 50)).toBe(10023);
+      expect(await messages()).toBe(0);
+    };
+    await play({ num_replicas: replicas }, story, { account: -1, server: 30_000 });
+  },
+);
 
-test("a batch is not refused for what max_bytes pushes out again", async () => {
+test("a batch is not rejected for bytes that max_bytes discards anyway", async () => {
   await play({ max_bytes: 10_000 }, async ({ client, messages }) => {
     expect(await atomicBatch(client, 50)).toBe(0);
     expect(await messages()).toBe(9);
@@ -88,19 +91,22 @@ test("a batch is not refused for what max_bytes pushes out again", async () => {
 test.each([
   [1, 29],
   [3, 9],
-])("with %d replicas a fast batch ends behind %d messages", async (replicas, max) => {
-  await play({ num_replicas: replicas }, async ({ client, messages }) => {
-    const answers: string[] = [];
-    client.subscribe("inbox.>", (answer) => answers.push(answer.body));
-    for (let at = 1; at <= 50; at++) {
-      client.publish("s", body, `inbox.b.100.fail.${at}.${at === 1 ? 0 : 1}.$FI`);
-    }
-    expect(await messages()).toBe(max);
-    expect(answers.join()).toContain('"err_code":10002');
-  });
-});
+])(
+  "with %d replicas the storage limit ends a fast batch after %d messages",
+  async (replicas, max) => {
+    await play({ num_replicas: replicas }, async ({ client, messages }) => {
+      const answers: string[] = [];
+      client.subscribe("inbox.>", (answer) => answers.push(answer.body));
+      for (let at = 1; at <= 50; at++) {
+        client.publish("s", body, `inbox.b.100.fail.${at}.${at === 1 ? 0 : 1}.$FI`);
+      }
+      expect(await messages()).toBe(max);
+      expect(answers.join()).toContain('"err_code":10002');
+    });
+  },
+);
 
-test("publishes count while they are on their way to the replicas", async () => {
+test("publishes count against the storage limit while they are being replicated", async () => {
   await play({ num_replicas: 3 }, async ({ client, messages }) => {
     for (let at = 0; at < 50; at++) {
       client.publish("s", body, "inbox");

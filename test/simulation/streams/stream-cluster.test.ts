@@ -59,7 +59,7 @@ async function consume(
   return bodies;
 }
 
-test("a stream and its consumer go on when their leader is killed", async () => {
+test("a stream and its consumer fail over when their leader is killed", async () => {
   const cluster = new StreamCluster(1);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
@@ -104,7 +104,7 @@ test("streams are listed and deleted through any server", async () => {
   });
 }, 60_000);
 
-test("who asks while a server is about to join gets a replica there, too", async () => {
+test("a stream created while a server is about to join gets a replica on that server too", async () => {
   const cluster = new StreamCluster(6);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.T", { name: "T", subjects: ["t"] }, success);
@@ -122,7 +122,7 @@ test("who asks while a server is about to join gets a replica there, too", async
   });
 }, 60_000);
 
-test("who asks as soon as the last server of a new cluster is there is answered", async () => {
+test("a request sent as soon as the last server of a new cluster is up gets a response", async () => {
   const cluster = new StreamCluster(7, [0, 1]);
   await cluster.play(async () => {
     await cluster.pause(5000);
@@ -136,7 +136,7 @@ test("who asks as soon as the last server of a new cluster is there is answered"
   });
 }, 60_000);
 
-test("a request is answered once, whoever leads the stream later", async () => {
+test("a request is answered once, even if the stream's leader changes later", async () => {
   const cluster = new StreamCluster(13);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.INFO", "", success);
@@ -153,7 +153,7 @@ test("a request is answered once, whoever leads the stream later", async () => {
   });
 }, 60_000);
 
-test("who waits for messages hears that another server leads, and asks there", async () => {
+test("a waiting pull request is notified of a leadership change and can be sent to the new leader", async () => {
   const cluster = new StreamCluster(3);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
@@ -174,7 +174,7 @@ test("who waits for messages hears that another server leads, and asks there", a
   });
 }, 60_000);
 
-test("a server that lost its disk gets all of it again, and counts for the majority", async () => {
+test("a server that lost its disk recovers all its data and counts towards the quorum", async () => {
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
@@ -197,7 +197,7 @@ test("a server that lost its disk gets all of it again, and counts for the major
   });
 }, 60_000);
 
-test("who was copied to knows the ids of messages that are gone", async () => {
+test("a replica that caught up by snapshot knows the ids of removed messages", async () => {
   const bytes = 10_000;
   const cluster = new StreamCluster(9);
   await cluster.play(async () => {
@@ -228,7 +228,7 @@ test("who was copied to knows the ids of messages that are gone", async () => {
   });
 }, 60_000);
 
-test("a memory stream is there again when all servers were gone, and counts as memory does", async () => {
+test("a memory stream exists again after all servers were down, and counts as memory usage", async () => {
   const cluster = new StreamCluster(5);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", { ...stream, storage: "memory" }, success);
@@ -249,7 +249,7 @@ test("a memory stream is there again when all servers were gone, and counts as m
   });
 }, 60_000);
 
-test("an encrypted cluster with a domain keeps nothing in clear, and each request and pull is served once", async () => {
+test("an encrypted cluster with a domain stores no plaintext, and serves each request and pull once", async () => {
   const cluster = new StreamCluster(6, []);
   const start = (at: number): void => {
     const { jetStream } = cluster.options(at);

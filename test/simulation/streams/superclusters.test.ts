@@ -28,31 +28,34 @@ function regionsOf(servers: StreamCluster, { cluster }: Info): readonly string[]
   return [...new Set(names.map((name) => regions[servers.at(name)] ?? "?"))];
 }
 
-test.each(seeds)("a stream is near its client or where he wants it (seed %d)", async (seed) => {
-  const servers = new StreamCluster(seed, [0, 1, 2, 3, 4, 5], {}, regions);
-  servers.delay(farMillis);
-  const create = async (at: number, name: string, config: object): Promise<string> => {
-    const whole = { name, subjects: [`${name}.*`], ...config };
-    const info = await servers.ask(at, `$JS.API.STREAM.CREATE.${name}`, whole, success);
-    expect(regionsOf(servers, info)).toEqual([info.cluster.name]);
-    return info.cluster.name;
-  };
-  const infoFrom = (at: number, name: string): Promise<Info> =>
-    servers.ask(at, `$JS.API.STREAM.INFO.${name}`, "", success);
-  await servers.play(async () => {
-    expect(await create(1, "E", { num_replicas: 3 })).toBe("east");
-    expect(await create(4, "W", { num_replicas: 3 })).toBe("west");
-    expect(await create(5, "W1", { num_replicas: 1 })).toBe("west");
-    const there = { num_replicas: 3, placement: { cluster: "east" } };
-    expect(await create(4, "F", there)).toBe("east");
-    for (const name of ["E", "W", "W1", "F"]) {
-      await servers.ask(0, `${name}.a`, "from the east", stored);
-      await servers.ask(3, `${name}.a`, "from the west", stored);
-      expect((await infoFrom(2, name)).state.messages).toBe(2);
-      expect((await infoFrom(5, name)).state.messages).toBe(2);
-    }
-  });
-});
+test.each(seeds)(
+  "a stream is placed in its client's cluster or in the requested one (seed %d)",
+  async (seed) => {
+    const servers = new StreamCluster(seed, [0, 1, 2, 3, 4, 5], {}, regions);
+    servers.delay(farMillis);
+    const create = async (at: number, name: string, config: object): Promise<string> => {
+      const whole = { name, subjects: [`${name}.*`], ...config };
+      const info = await servers.ask(at, `$JS.API.STREAM.CREATE.${name}`, whole, success);
+      expect(regionsOf(servers, info)).toEqual([info.cluster.name]);
+      return info.cluster.name;
+    };
+    const infoFrom = (at: number, name: string): Promise<Info> =>
+      servers.ask(at, `$JS.API.STREAM.INFO.${name}`, "", success);
+    await servers.play(async () => {
+      expect(await create(1, "E", { num_replicas: 3 })).toBe("east");
+      expect(await create(4, "W", { num_replicas: 3 })).toBe("west");
+      expect(await create(5, "W1", { num_replicas: 1 })).toBe("west");
+      const there = { num_replicas: 3, placement: { cluster: "east" } };
+      expect(await create(4, "F", there)).toBe("east");
+      for (const name of ["E", "W", "W1", "F"]) {
+        await servers.ask(0, `${name}.a`, "from the east", stored);
+        await servers.ask(3, `${name}.a`, "from the west", stored);
+        expect((await infoFrom(2, name)).state.messages).toBe(2);
+        expect((await infoFrom(5, name)).state.messages).toBe(2);
+      }
+    });
+  },
+);
 
 async function publish(
   servers: StreamCluster,
@@ -128,7 +131,7 @@ test.each(seeds)(
 );
 
 test.each(seeds)(
-  "a cluster that is cut off holds up nobody, and goes on with its streams (seed %d)",
+  "a partitioned cluster does not block the others, and its own streams keep working (seed %d)",
   async (seed) => {
     const three = ["east", "east", "west", "west", "south", "south"];
     const servers = new StreamCluster(seed, [0, 1, 2, 3, 4, 5], {}, three);
@@ -157,7 +160,7 @@ test.each(seeds)(
   },
 );
 
-test("clusters that had streams of their own are not joined, and say why", async () => {
+test("clusters that already have their own streams are not merged, and log the reason", async () => {
   const servers = new StreamCluster(1, [], {}, regions);
   await servers.play(async () => {
     const all = [...regions.keys()];
@@ -181,7 +184,7 @@ test("clusters that had streams of their own are not joined, and say why", async
   });
 });
 
-test("a server alone in its cluster brings its streams along", async () => {
+test("the only server of a cluster keeps its streams when it joins a supercluster", async () => {
   const two = ["east", "west", "west", "west"];
   const servers = new StreamCluster(1, [], {}, two);
   await servers.play(async () => {
@@ -206,7 +209,7 @@ test("a server alone in its cluster brings its streams along", async () => {
 });
 
 test.each(seeds)(
-  "clusters that start together are one, though their first servers have no routes (seed %d)",
+  "clusters that start together form one meta group although their first servers have no routes (seed %d)",
   async (seed) => {
     const servers = new StreamCluster(seed, [], {}, regions);
     servers.delay(farMillis);

@@ -57,7 +57,7 @@ async function take(cluster: StreamCluster, at: number): Promise<string> {
   return taken[0]?.body ?? "";
 }
 
-test("what was deleted is not there any more, wherever it was", async () => {
+test("a deleted stream is immediately not found, whichever server held it", async () => {
   const cluster = new StreamCluster(11);
   await cluster.play(async () => {
     for (let next = 0; next < 12; next++) {
@@ -72,7 +72,7 @@ test("what was deleted is not there any more, wherever it was", async () => {
 }, 60_000);
 
 test.each([1, 3])(
-  "a stream that is made again takes all that is published from then on (%d replicas)",
+  "a re-created stream stores every message published after its creation (%d replicas)",
   async (replicas) => {
     const cluster = new StreamCluster(12);
     await cluster.play(async () => {
@@ -94,7 +94,7 @@ test.each([1, 3])(
   60_000,
 );
 
-test("what a server had alone is in its cluster, with its consumers, and goes on when it gets replicas", async () => {
+test("a standalone server's streams and consumers join its cluster and can be scaled up", async () => {
   const cluster = new StreamCluster(1, []);
   await cluster.play(async () => {
     cluster.start(0, { cluster: null });
@@ -130,7 +130,7 @@ test("what a server had alone is in its cluster, with its consumers, and goes on
   });
 }, 60_000);
 
-test("of two streams of one name that servers bring along, one is served and the other is kept", async () => {
+test("when two joining servers have a stream of the same name, one is served and the other is preserved", async () => {
   const cluster = new StreamCluster(2, []);
   await cluster.play(async () => {
     for (const at of [0, 1]) {
@@ -160,7 +160,7 @@ test("of two streams of one name that servers bring along, one is served and the
   });
 }, 60_000);
 
-test("servers that were clusters of their own become one, with the streams of all", async () => {
+test("single-server clusters merge into one cluster with all their streams", async () => {
   const cluster = new StreamCluster(3, []);
   await cluster.play(async () => {
     for (const at of [0, 1]) {
@@ -185,7 +185,7 @@ test("servers that were clusters of their own become one, with the streams of al
   });
 }, 60_000);
 
-test("a stream in memory keeps its messages when it gets replicas", async () => {
+test("a memory stream keeps its messages when it is scaled up", async () => {
   const cluster = new StreamCluster(4);
   await cluster.play(async () => {
     const inMemory = { ...stream, storage: "memory" };
@@ -233,7 +233,7 @@ test("a stream goes from three replicas to one and back while it is written to",
   });
 }, 60_000);
 
-test("publishers wait for less than half a second when replicas come and go", async () => {
+test("publishers wait less than half a second while replicas are added and removed", async () => {
   const cluster = new StreamCluster(1);
   const { time } = cluster.simulation;
   await cluster.play(async () => {
@@ -260,7 +260,7 @@ test("publishers wait for less than half a second when replicas come and go", as
   });
 }, 60_000);
 
-test("a stream that was deleted while its server was gone does not come back", async () => {
+test("a stream that was deleted while its server was down does not come back", async () => {
   const cluster = new StreamCluster(5);
   await cluster.play(async () => {
     await cluster.ask(0, "$JS.API.STREAM.CREATE.S", stream, success);
@@ -280,7 +280,7 @@ test("a stream that was deleted while its server was gone does not come back", a
   });
 }, 60_000);
 
-test("a name is free at once when its stream was deleted", async () => {
+test("a stream's name can be reused immediately after deletion", async () => {
   const cluster = new StreamCluster(7, []);
   await cluster.play(async () => {
     cluster.start(0, noRoutes);

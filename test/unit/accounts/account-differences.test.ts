@@ -13,7 +13,7 @@ import {
   withAccounts,
 } from "./account-options.ts";
 
-describe("one account at run time", () => {
+describe("a single account changed at run time", () => {
   const exporter = account("A", { exports: [service("a"), stream("s.>")] });
   const importer = account("B", { imports: [takesService("A", "a"), takesStream("A", "s.>")] });
 
@@ -28,7 +28,7 @@ describe("one account at run time", () => {
     return [streamImports.length, serviceImports.length];
   }
 
-  test("comes, and nothing else is compiled again", () => {
+  test("is added without recompiling other accounts", () => {
     const registry = registryOf([exporter, importer]);
     const before = registry.find("B")?.compiled;
     const changes = put(registry, account("C"));
@@ -37,7 +37,7 @@ describe("one account at run time", () => {
     expect(registry.find("B")?.compiled).toBe(before);
   });
 
-  test("may come before whom it imports from", () => {
+  test("can be added before the account that it imports from", () => {
     const registry = registryOf([]);
     expect(put(registry, importer).lackedImports).toEqual([
       '"A" account not defined for stream import',
@@ -50,7 +50,7 @@ describe("one account at run time", () => {
     expect(imported(registry, "B")).toEqual([1, 1]);
   });
 
-  test("that exports other things changes its importers", () => {
+  test("updates its importers when its exports change", () => {
     const registry = registryOf([exporter, importer]);
     const changes = put(registry, account("A", { exports: [service("a")] }));
     expect(names(changes.changed)).toEqual(["A"]);
@@ -63,7 +63,7 @@ describe("one account at run time", () => {
     expect(imported(registry, "B")).toEqual([1, 1]);
   });
 
-  test("that has other limits only leaves its importers alone", () => {
+  test("leaves its importers untouched when only its limits change", () => {
     const registry = registryOf([exporter, importer]);
     const limits = { maxConnections: 1, maxSubscriptions: -1, maxPayload: -1, maxLeafnodes: -1 };
     const changes = put(registry, { ...exporter, limits });
@@ -72,7 +72,7 @@ describe("one account at run time", () => {
     expect(registry.find("A")?.limits).toBe(limits);
   });
 
-  test("goes, and its importers do without", () => {
+  test("is removed, and its importers lose those imports", () => {
     const registry = registryOf([exporter, importer]);
     const changes = registry.remove("A");
     expect(names(changes?.removed)).toEqual(["A"]);
@@ -82,7 +82,7 @@ describe("one account at run time", () => {
     expect(registry.remove("A")).toBeNull();
   });
 
-  test("that closes a circle lacks the import that does, and nobody else", () => {
+  test("loses only the import that would form a cycle, and other accounts keep theirs", () => {
     const exports = [service("a.>")];
     const registry = registryOf([
       account("A", { exports }),
@@ -97,7 +97,7 @@ describe("one account at run time", () => {
     expect(imported(registry, "A")).toEqual([0, 1]);
   });
 
-  test("with wrong exports or mappings is refused, and everything stays", () => {
+  test("is rejected with invalid exports or mappings, and nothing changes", () => {
     const registry = registryOf([exporter]);
     const before = registry.find("A")?.compiled;
     const wrong = account("A", { exports: [service("a.*", { accountTokenPosition: 1 })] });
@@ -109,12 +109,12 @@ describe("one account at run time", () => {
     expect(registry.put(account("$G")).ok).toBeFalse();
   });
 
-  test("may be neither the global nor the system account to go", () => {
+  test("cannot be removed if it is the global or the system account", () => {
     const registry = registryOf([]);
     expect([registry.remove("$G"), registry.remove("$SYS")]).toEqual([null, null]);
   });
 
-  test("outlives a reload that does not name it", () => {
+  test("survives a reload that does not name it", () => {
     const registry = registryOf([exporter]);
     put(registry, importer);
     expect(registry.replace(withAccounts([])).ok).toBeTrue();
@@ -127,7 +127,7 @@ describe("one account at run time", () => {
   });
 });
 
-describe("a reload compiles what changed, and comes to what a start would", () => {
+describe("a reload recompiles what changed and gives the same result as a fresh start", () => {
   const random = seededRandom();
   const accountNames = ["A", "B", "C", "D"];
   const subjects = ["a.x", "a.*", "a.>", "b.x"];
@@ -158,7 +158,7 @@ describe("a reload compiles what changed, and comes to what a start would", () =
     });
   }
 
-  test("whatever the accounts trade", () => {
+  test("for random imports and exports", () => {
     let accepted = 0;
     let definitions = accountNames.map((name) => account(name));
     const registry = registryOf(definitions);

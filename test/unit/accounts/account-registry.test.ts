@@ -45,7 +45,7 @@ describe("which accounts exist", () => {
     expect(registry.global.mappings.select("a")).toBe("b");
   });
 
-  test("reserved, doubled and missing names are refused", () => {
+  test("reserved, duplicate and missing names are rejected", () => {
     expect(faults([account("$G")])).toEqual(['"$G" is a Reserved Account']);
     expect(faults([account("A"), account("A")])).toEqual(["Duplicate Account Entry: A"]);
     expect(faults([], { systemAccount: "X" })).toEqual([
@@ -67,7 +67,7 @@ const refusals: readonly (readonly [string, readonly AccountOptions[], string])[
     '"C" account not defined for stream import',
   ],
   [
-    "an import that nobody exports",
+    "an import without a matching export",
     [
       account("A", { exports: [service("a.b")] }),
       account("B", { imports: [takesService("A", "a.c")] }),
@@ -89,7 +89,7 @@ const refusals: readonly (readonly [string, readonly AccountOptions[], string])[
     'Error adding stream import "a.b": stream import not authorized',
   ],
   [
-    "an account token where no wildcard stands",
+    "an account token position that is not a wildcard",
     [account("A", { exports: [service("a.*", { accountTokenPosition: 1 })] })],
     'Error adding service export "a.*": sublist: invalid subject',
   ],
@@ -182,7 +182,7 @@ const refusals: readonly (readonly [string, readonly AccountOptions[], string])[
   ],
 ];
 
-describe("refused definitions say why, as the reference does", () => {
+describe("invalid definitions are rejected with nats-server's errors", () => {
   for (const [name, accounts, text] of refusals) {
     test(name, () => expect(faults(accounts)).toEqual([text]));
   }
@@ -197,7 +197,7 @@ describe("refused definitions say why, as the reference does", () => {
   });
 });
 
-describe("circles", () => {
+describe("import cycles", () => {
   test("two accounts that import the same stream from each other", () => {
     const exports = [stream("a.>")];
     const [fault] = faults([
@@ -217,7 +217,7 @@ describe("circles", () => {
     expect(fault).toBe('Error adding service import "a.>": import forms a cycle');
   });
 
-  test("a chain of imports that ends is no circle", () => {
+  test("a finite chain of imports is not a cycle", () => {
     expect(
       faults([
         account("A", { exports: [service("a.>")] }),
@@ -230,7 +230,7 @@ describe("circles", () => {
     ).toEqual([]);
   });
 
-  test("several ways to one service are no circle", () => {
+  test("several paths to one service are not a cycle", () => {
     const exports = [service("s.>")];
     const passes = (name: string, ...from: readonly string[]): AccountOptions =>
       account(name, { exports, imports: from.map((exporter) => takesService(exporter, "s.>")) });
@@ -246,7 +246,7 @@ describe("circles", () => {
     ).toEqual([]);
   });
 
-  test("streams that are not exported further do not lead back", () => {
+  test("imported streams that are not re-exported form no cycle", () => {
     expect(
       faults([
         account("A", {
@@ -269,7 +269,7 @@ describe("a reload", () => {
     account("C"),
   ];
 
-  test("says which accounts came, went and changed, and keeps the objects", () => {
+  test("reports added, removed and changed accounts, and keeps the account objects", () => {
     const registry = registryOf(before);
     const kept = registry.find("B");
     const replaced = registry.replace(
@@ -290,7 +290,7 @@ describe("a reload", () => {
     expect(kept?.importsAndExports.streamImports.length).toBe(1);
   });
 
-  test("says that other mappings may change what streams are imported as", () => {
+  test("reports that changed mappings may affect stream imports", () => {
     const imports = [takesStream("A", "s.>")];
     const offers = account("A", { exports: [stream("s.>")] });
     const destinations = [{ destination: "t.>", weight: 100, cluster: null }];
@@ -314,7 +314,7 @@ describe("a reload", () => {
     expect(registry.find("B")?.importsAndExports.serviceImports.length).toBe(1);
   });
 
-  test("of users alone is no change", () => {
+  test("that changes only users changes no account", () => {
     const registry = registryOf(before);
     const user = {
       name: "u",

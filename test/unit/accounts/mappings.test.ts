@@ -53,7 +53,7 @@ describe("mappings", () => {
     expect(mappings.sources).toEqual(["a", "x.*.*", "t.>"]);
   });
 
-  test("the first that matches holds", () => {
+  test("apply the first match", () => {
     const mappings = compile([
       { source: "a.*", destinations: [to("star")] },
       { source: "a.b", destinations: [to("literal")] },
@@ -61,42 +61,42 @@ describe("mappings", () => {
     expect(mappings.select("a.b")).toBe("star");
   });
 
-  test("share out by weight", () => {
+  test("distribute messages by weight", () => {
     const mappings = [{ source: "a", destinations: [to("b", 20), to("c", 80)] }];
     expect(shares(mappings, "a")).toEqual({ b: 20, c: 80 });
   });
 
-  test("keep the source for what is missing to the whole", () => {
+  test("send the remainder to the source subject if the weights total less than 100", () => {
     const mappings = [{ source: "a.*", destinations: [to("b.$1", 30)] }];
     expect(shares(mappings, "a.1")).toEqual({ "b.1": 30, "a.1": 70 });
   });
 
-  test("lose what is missing when the source is listed with less", () => {
+  test("drop the remainder if the source itself is listed as a destination", () => {
     const mappings = [{ source: "a", destinations: [to("a", 60), to("b", 10)] }];
     expect(shares(mappings, "a")).toEqual({ a: 60, b: 10, lost: 30 });
   });
 
-  test("a source listed with nothing loses everything", () => {
+  test("drop every message if the source is listed with weight 0", () => {
     expect(shares([{ source: "a", destinations: [to("a", 0)] }], "a")).toEqual({ lost: 100 });
   });
 
-  test("of a cluster count there and replace the general ones", () => {
+  test("for a cluster apply in that cluster and replace the general ones", () => {
     const mappings = [{ source: "a", destinations: [to("b"), to("west", 50, "W")] }];
     expect(shares(mappings, "a")).toEqual({ b: 100 });
     expect(shares(mappings, "a", "W")).toEqual({ west: 50, a: 50 });
   });
 
-  test("of clusters only leave the source elsewhere", () => {
+  test("for other clusters only leave the subject unchanged", () => {
     expect(shares([{ source: "a", destinations: [to("w", 100, "W")] }], "a")).toEqual({ a: 100 });
   });
 
-  test("partition the same key to the same place", () => {
+  test("send the same key to the same partition", () => {
     const mappings = compile([{ source: "o.*", destinations: [to("o.{{partition(3,1)}}.$1")] }]);
     expect(mappings.select("o.key")).toBe(mappings.select("o.key"));
     expect(mappings.select("o.key")).toMatch(/^o\.[012]\.key$/);
   });
 
-  test("of which several match give way to the first", () => {
+  test("use the first of several that match", () => {
     const mappings = compile([
       { source: "o.*", destinations: [to("first")] },
       { source: "o.a", destinations: [to("second")] },
@@ -109,7 +109,7 @@ describe("mappings", () => {
     ]);
   });
 
-  test("are refused with the texts operators know", () => {
+  test("are rejected with the error texts that operators know", () => {
     expect(refusal({ source: "a", destinations: [to("b", 60), to("c", 60)] })).toBe(
       'Error adding mapping for "a" : total weight needs to be <= 100',
     );

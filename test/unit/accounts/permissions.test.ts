@@ -13,7 +13,7 @@ function permissions(parts: Partial<PermissionOptions>): Permissions {
 }
 
 describe("permissions", () => {
-  test("an allow list allows what it covers, a deny list takes away", () => {
+  test("an allow list permits matching subjects, and a deny list overrides it", () => {
     const rules = permissions({ subscribe: { allow: ["a.>", "b"], deny: ["a.secret"] } });
     expect(rules.maySubscribe("a.x", "")).toBe(true);
     expect(rules.maySubscribe("a.secret", "")).toBe(false);
@@ -27,7 +27,7 @@ describe("permissions", () => {
     expect(rules.maySubscribe("a", "")).toBe(false);
   });
 
-  test("a wildcard that touches denied subjects is filtered at delivery", () => {
+  test("a wildcard that overlaps denied subjects is filtered at delivery", () => {
     const rules = permissions({ subscribe: { allow: null, deny: ["a.secret"] } });
     expect(rules.needsDenyFilter("a.*")).toBe(true);
     expect(rules.needsDenyFilter("b.*")).toBe(false);
@@ -35,7 +35,7 @@ describe("permissions", () => {
     expect(rules.spec().subscribeDeny).toEqual(["a.secret"]);
   });
 
-  test("who may only answer may publish nothing else", () => {
+  test("a user with only allow_responses may publish nothing else", () => {
     const responses = { max: 1, millis: 1000 };
     const rules = permissions({ responses });
     expect(rules.spec()).toEqual({
@@ -46,7 +46,7 @@ describe("permissions", () => {
     });
   });
 
-  test("the lists alone say where one may publish", () => {
+  test("mayPublish considers only the allow and deny lists", () => {
     const rules = permissions({ publish: { allow: ["a.*", "b"], deny: ["a.no"] } });
     expect(["a.x", "b", "a.no", "c"].map((subject) => rules.mayPublish(subject))).toEqual([
       true,
@@ -58,7 +58,7 @@ describe("permissions", () => {
     expect(permissions({ responses: { max: 1, millis: 1 } }).mayPublish("any")).toBe(false);
   });
 
-  test("what is denied is kept from subscriptions that were allowed", () => {
+  test("denied subjects are not delivered to allowed subscriptions", () => {
     const rules = permissions({ subscribe: { allow: null, deny: ["a.no", "a.mine q"] } });
     expect(rules.deniesDelivery("a.no", "")).toBe(true);
     expect(rules.deniesDelivery("a.x", "")).toBe(false);
@@ -66,7 +66,7 @@ describe("permissions", () => {
     expect(rules.deniesDelivery("a.mine", "q")).toBe(true);
   });
 
-  test("entries that are no subjects are left out", () => {
+  test("entries that are not valid subjects are ignored", () => {
     const rules = permissions({ publish: { allow: ["a", "b..c"], deny: ["d q", ""] } });
     expect(rules.spec().publishAllow).toEqual(["a"]);
     expect(rules.spec().publishDeny).toEqual(["d"]);
@@ -74,7 +74,7 @@ describe("permissions", () => {
 });
 
 describe("limits", () => {
-  test("the lower of two holds, and none is none", () => {
+  test("the lower of two limits applies, and unlimited stays unlimited", () => {
     expect(isLimitReached(-1, 1000)).toBe(false);
     expect(isLimitReached(2, 1)).toBe(false);
     expect(isLimitReached(2, 2)).toBe(true);

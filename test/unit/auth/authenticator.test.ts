@@ -220,21 +220,26 @@ const scenarios: readonly Scenario[] = [
 describe.each([...scenarios])("with $what", ({ options, announced, admitted }) => {
   const authenticator = authenticatorFor(options);
 
-  test("INFO says what clients need to know", () => {
+  test("INFO announces whether authentication and a nonce are required", () => {
     const { isAnnounced, needsNonce } = authenticator.requirementsFor("STANDARD");
     expect([isAnnounced, needsNonce]).toEqual([...announced]);
   });
 
-  test.each(Object.entries(requests))("a client that brings %s", async (name, request) => {
-    const result = await authenticator.authenticate({ ...connectDefaults, ...request }, standard);
-    const expected = Object.entries(admitted).find(([, names]) => names.split(" ").includes(name));
-    expect(result.ok ? result.value.account : null).toBe(expected?.[0] ?? null);
-    if (!result.ok) {
-      expect(result.refusal.violation.text).toBe("Authorization Violation");
-      expect(JSON.stringify(result.refusal)).not.toContain("s3cret");
-      expect(JSON.stringify(result.refusal)).not.toContain(hash);
-    }
-  });
+  test.each(Object.entries(requests))(
+    "a client that presents %s is accepted or rejected as expected",
+    async (name, request) => {
+      const result = await authenticator.authenticate({ ...connectDefaults, ...request }, standard);
+      const expected = Object.entries(admitted).find(([, names]) =>
+        names.split(" ").includes(name),
+      );
+      expect(result.ok ? result.value.account : null).toBe(expected?.[0] ?? null);
+      if (!result.ok) {
+        expect(result.refusal.violation.text).toBe("Authorization Violation");
+        expect(JSON.stringify(result.refusal)).not.toContain("s3cret");
+        expect(JSON.stringify(result.refusal)).not.toContain(hash);
+      }
+    },
+  );
 });
 
 function answer(options: Partial<Options>, request: Partial<ConnectOptions>): AuthResult {
@@ -254,7 +259,7 @@ function identityFor(options: Partial<Options>, request: Partial<ConnectOptions>
 }
 
 describe("an identity", () => {
-  test("carries its own permissions, or the defaults of where it is configured", () => {
+  test("carries its own permissions, or the default permissions of its block", () => {
     const options: Partial<Options> = {
       ...authorization({
         defaultPermissions: mayPublish("top"),
@@ -281,7 +286,7 @@ describe("an identity", () => {
     });
   });
 
-  test("that may answer may do nothing else, within default limits", () => {
+  test("with allow_responses may publish nothing else, and gets the default response limits", () => {
     const permissions: PermissionOptions = {
       publish: { allow: null, deny: [] },
       subscribe: { allow: null, deny: [] },
@@ -293,13 +298,13 @@ describe("an identity", () => {
     });
   });
 
-  test("of a token never shows it", () => {
+  test("from a token never reveals the token", () => {
     const identity = identityFor(authorization({ token: "s3cret" }), { token: "s3cret" });
     expect(identity).toMatchObject({ user: "[REDACTED]", claim: { kind: "token", name: "" } });
     expect(JSON.stringify(identity)).not.toContain("s3cret");
   });
 
-  test("without authentication is only what the client says", () => {
+  test("without authentication is only the name that the client claims", () => {
     expect(identityFor({}, { user: "x", password: "y" })).toMatchObject({
       account: "$G",
       proof: "none",
@@ -312,13 +317,13 @@ describe("an identity", () => {
 describe("a client that does not begin with CONNECT", () => {
   const users = [plainA];
 
-  test("is nobody in particular where nobody must authenticate", () => {
+  test("is anonymous if no authentication is required", () => {
     expect(authenticatorFor({}).withoutConnect(standard)).toMatchObject({ account: "$G" });
     const besideSystem = authenticatorFor({ accounts: [account("$SYS", { users })] });
     expect(besideSystem.withoutConnect(standard)).toMatchObject({ account: "$G" });
   });
 
-  test("is the no_auth_user if that has a name and may connect this way", () => {
+  test("is the no_auth_user if that user has a name and allows this connection type", () => {
     const accounts = [account("A", { users: [plainA, keyed] })];
     const named = authenticatorFor({ noAuthUser: "a", accounts });
     expect(named.withoutConnect(standard)).toMatchObject({ account: "A", user: "a" });
@@ -331,14 +336,14 @@ describe("a client that does not begin with CONNECT", () => {
     ).toBeNull();
   });
 
-  test("must authenticate elsewhere", () => {
+  test("must authenticate in all other cases", () => {
     expect(authenticatorFor(authorization({ users })).withoutConnect(standard)).toBeNull();
     expect(authenticatorFor(authorization({ token: "x" })).withoutConnect(standard)).toBeNull();
   });
 });
 
-describe("a refusal", () => {
-  test("is logged as the reference logs it", () => {
+describe("a rejection", () => {
+  test("is logged as nats-server logs it", () => {
     const options = authorization({ users: [plainA] });
     const logged = (request: Partial<ConnectOptions>): string => {
       const result = answer(options, request);
@@ -350,7 +355,7 @@ describe("a refusal", () => {
     expect(logged({ token: "t" })).toBe('authentication error - Token "[REDACTED]"');
   });
 
-  test("of an unknown user costs what a wrong password costs", async () => {
+  test("of an unknown user takes as much work as that of a wrong password", async () => {
     const mixed = authenticatorFor(authorization({ users: [hashedB, plainA] }));
     for (const name of ["b", "unknown"]) {
       const counting = crypto.bcryptChecks;
@@ -365,7 +370,7 @@ describe("a refusal", () => {
     }
   });
 
-  test("is given at once unless bcrypt must be asked", () => {
+  test("is immediate unless a bcrypt check is needed", () => {
     const request = { ...connectDefaults, user: "a", password: "x" };
     const plain = authenticatorFor(authorization({ users: [plainA] }));
     expect(plain.authenticate(request, standard)).not.toBeInstanceOf(Promise);
@@ -374,7 +379,7 @@ describe("a refusal", () => {
   });
 });
 
-test("plain passwords are worth a warning, hashes and keys are not", () => {
+test("plaintext passwords cause a warning, but hashes and keys do not", () => {
   expect(authenticatorFor(authorization({ users: [plainA] })).hasPlainPasswords).toBe(true);
   expect(authenticatorFor(authorization({ user: "a", password: "p" })).hasPlainPasswords).toBe(
     true,
@@ -385,7 +390,7 @@ test("plain passwords are worth a warning, hashes and keys are not", () => {
   expect(authenticatorFor({}).hasPlainPasswords).toBe(false);
 });
 
-test("a nonce is eleven random bytes in fifteen letters", () => {
+test("a nonce is eleven random bytes encoded as fifteen characters", () => {
   const random = {
     bytes: (length: number): Uint8Array => new Uint8Array(length).fill(0xfb),
     below: (): number => 0,

@@ -17,7 +17,7 @@ function userAmong(...names: string[]): string | undefined {
   return userOfCertificate(certificate, new Map(users))?.name;
 }
 
-test("addresses count before host names, these before URIs, and these before the owner's name", () => {
+test("a user is matched by email address first, then host name, then URI, then subject name", () => {
   const all = ["CN=ann,O=Midge", "spiffe://x/a,b", "a.example", "b@example.com"];
   expect(userAmong(...all)).toBe("b@example.com");
   expect(userAmong(...all.slice(0, 3))).toBe("a.example");
@@ -25,10 +25,10 @@ test("addresses count before host names, these before URIs, and these before the
   expect(userAmong(...all.slice(0, 1))).toBe("CN=ann,O=Midge");
 });
 
-test("an owner's name in the certificate's order is better than in another", () => {
+test("a subject name in the certificate's attribute order is preferred to another order", () => {
   expect(userAmong("CN=ann,O=Midge", "O=Midge,CN=ann")).toBe("O=Midge,CN=ann");
 });
 
-test("who is not among the users is nobody", () => {
+test("a certificate that matches no user yields no user", () => {
   expect(userAmong("ann", "CN=ann", "example.com", "")).toBeUndefined();
 });

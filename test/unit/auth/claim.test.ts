@@ -12,7 +12,7 @@ function shown(claim: Claim): readonly string[] {
   return [displayUser(claim), claimText(claim), claimLabel(claim)];
 }
 
-test("a key goes before a name, a name before a token", () => {
+test("an nkey takes precedence over a user name, and a user name over a token", () => {
   const all = { ...connectDefaults, nkey: "U1", user: "a", token: "t" };
   expect(claimOf(all)).toEqual({ kind: "nkey", name: "U1" });
   expect(claimOf({ ...all, nkey: "" })).toEqual({ kind: "user", name: "a" });
@@ -20,7 +20,7 @@ test("a key goes before a name, a name before a token", () => {
   expect(claimOf(connectDefaults)).toEqual({ kind: "none", name: "" });
 });
 
-test("claims are shown as monitoring and log lines know them", () => {
+test("claims are formatted for monitoring and log lines", () => {
   expect(shown({ kind: "nkey", name: "U1" })).toEqual(["U1", 'Nkey "U1"', "nkey:U1"]);
   expect(shown({ kind: "user", name: "a" })).toEqual(["a", 'User "a"', "user:a"]);
   expect(shown({ kind: "token", name: "" })).toEqual(["[REDACTED]", 'Token "[REDACTED]"', "token"]);

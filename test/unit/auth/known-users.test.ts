@@ -3,7 +3,7 @@ import { KnownUsers } from "../../../src/auth/known-users.ts";
 import { BunCrypto } from "../../../src/host/bun-crypto.ts";
 import { optionsOf } from "../config/loading.ts";
 
-test("users are listed one by one, and found at once afterwards", () => {
+test("users are indexed incrementally, and then looked up directly", () => {
   const names = Array.from({ length: 100 }, (_, at) => `u${at}`);
   const options = optionsOf(
     `accounts { A { users: [${names.map((user) => `{user: ${user}, password: p}`).join(", ")}] } }`,

@@ -37,7 +37,7 @@ describe("an nkey", () => {
     expect(decodeNkeySeed(seed)).toEqual({ role, seed: new Uint8Array(32).fill(9) });
   });
 
-  test("survives encoding, whatever its bytes", () => {
+  test("round-trips for any key bytes", () => {
     const bytes = fc.uint8Array({ minLength: 32, maxLength: 32 });
     fc.assert(
       fc.property(fc.constantFrom(...firstLetters), bytes, ([role], key) => {
@@ -47,7 +47,7 @@ describe("an nkey", () => {
     );
   });
 
-  test("is what the official library makes", () => {
+  test("matches the official library's encoding", () => {
     for (const [role, made] of [
       ["user", createUser()],
       ["account", createAccount()],
@@ -86,7 +86,7 @@ describe("an nkey", () => {
     expect(decodePublicNkey(encodePublicNkey("user", new Uint8Array(31)))).toBeNull();
   });
 
-  test("survives any text", () => {
+  test("parser never throws on arbitrary text", () => {
     fc.assert(
       fc.property(fc.string({ unit: fc.constantFrom(..."ABCDUSXN234567=a") }), (text) => {
         decodePublicNkey(text);
@@ -103,13 +103,13 @@ describe("a signature over the nonce", () => {
   const nonce = "h_AOdqgCs-U9t7k";
   const signature = pair.sign(encoder.encode(nonce));
 
-  test("is taken as base64url and as plain base64", () => {
+  test("is accepted as base64url and as plain base64", () => {
     const unpadded = signature.toBase64({ alphabet: "base64url", omitPadding: true });
     expect(signatureError(crypto, key, nonce, unpadded)).toBeNull();
     expect(signatureError(crypto, key, nonce, signature.toBase64())).toBeNull();
   });
 
-  test("must be there, whole, of this key and of this nonce", () => {
+  test("must be present, complete, and made with this key over this nonce", () => {
     const given = signature.toBase64();
     expect(signatureError(crypto, key, nonce, "")).toBe("Signature missing");
     expect(signatureError(crypto, key, "", given)).toBe("Nonce missing");

@@ -6,7 +6,7 @@ const crypto = new TestCrypto();
 const hash = "$2a$04$iPmb9ha4/eFTH3Vvizumtegf0mQwTn4zJTi0nYm8xHsg337PxnArm";
 
 describe("a secret", () => {
-  test("is bcrypt when it begins like one", () => {
+  test("is treated as bcrypt if it has a bcrypt prefix", () => {
     for (const letter of ["a", "b", "x", "y"]) {
       expect(new Password(`$2${letter}$10$x`, crypto).isBcrypt).toBe(true);
     }
@@ -15,7 +15,7 @@ describe("a secret", () => {
     }
   });
 
-  test("is compared whole when plain", () => {
+  test("is compared in full if it is plaintext", () => {
     const password = new Password("s3cret", crypto);
     expect(password.matches("s3cret")).toBe(true);
     expect(password.matches("s3cre")).toBe(false);
@@ -24,7 +24,7 @@ describe("a secret", () => {
     expect(new Password("", crypto).matches("")).toBe(true);
   });
 
-  test("is verified by bcrypt when hashed, and the hash itself opens nothing", async () => {
+  test("is verified by bcrypt if hashed, and the hash itself is not accepted as the password", async () => {
     const password = new Password(hash, crypto);
     expect(await password.matches("s3cret")).toBe(true);
     expect(await password.matches("wrong")).toBe(false);
@@ -38,7 +38,7 @@ describe("a secret", () => {
   });
 });
 
-test("texts are the same only when they are", () => {
+test("strings compare equal only if they are identical", () => {
   expect(isSameText("a", "a", crypto)).toBe(true);
   expect(isSameText("a", "ab", crypto)).toBe(false);
 });

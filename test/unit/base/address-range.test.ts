@@ -21,7 +21,7 @@ describe("a range of addresses", () => {
     ["2001:db8::/33", "2001:db8:8000::1", false],
     ["::1/128", "0:0:0:0:0:0:0:1", true],
     ["10.0.0.0/8", "", false],
-  ])("%s holds %s: %p", (range, address, isInside) => {
+  ])("%s contains %s: %p", (range, address, isInside) => {
     expect(contains(range, address)).toBe(isInside);
   });
 
@@ -38,7 +38,7 @@ describe("a range of addresses", () => {
     "1.2.3.4/8/9",
     "01.2.3.4/8",
     "::/129",
-  ])("%p is none", (text) => {
+  ])("%p is not a valid range", (text) => {
     expect(parseAddressRange(text)).toBeNull();
   });
 });

@@ -5,20 +5,20 @@ function bytes(text: string): Uint8Array {
   return new Uint8Array(Buffer.from(text, "latin1"));
 }
 
-test("the text is the bytes, wherever they lie", () => {
+test("the string matches the bytes at any offset", () => {
   const cache = new ByteTextCache();
   expect(cache.at(bytes("--orders.new--"), 2, 10)).toBe("orders.new");
   expect(cache.at(bytes("orders.new"), 0, 10)).toBe("orders.new");
   expect(cache.at(bytes("orders.new"), 0, 0)).toBe("");
 });
 
-test("bytes that are no UTF-8 keep one character each", () => {
+test("bytes that are not UTF-8 become one character each", () => {
   const cache = new ByteTextCache();
   expect(cache.at(bytes("a\u00ff\u0080b"), 0, 4)).toBe("a\u00ff\u0080b");
   expect(cache.at(bytes("a\u00ff\u0080b"), 0, 4)).toBe("a\u00ff\u0080b");
 });
 
-test("texts that fall on one place do not stand for each other", () => {
+test("strings that collide in the cache are not confused", () => {
   const cache = new ByteTextCache();
   const texts = Array.from({ length: 20_000 }, (_, index) => `s.${index}.${index * 7919}`);
   for (const round of [1, 2]) {
@@ -28,7 +28,7 @@ test("texts that fall on one place do not stand for each other", () => {
   }
 });
 
-test("a text that is too long to be kept comes whole", () => {
+test("a string that is too long to be cached is returned in full", () => {
   const text = "long.".repeat(100);
   const cache = new ByteTextCache();
   expect(cache.at(bytes(text), 0, text.length)).toBe(text);

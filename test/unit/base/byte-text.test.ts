@@ -13,7 +13,7 @@ test("every byte becomes one character, in short texts and long ones", () => {
   }
 });
 
-test("a text stays what it was when others are made", () => {
+test("a string is unaffected by later conversions", () => {
   const bytes = Uint8Array.from([..."first", ..."other"], (letter) => letter.charCodeAt(0));
   const first = byteTextAt(bytes, 0, 5);
   expect([byteTextAt(bytes, 5, 5), first]).toEqual(["other", "first"]);

@@ -16,7 +16,7 @@ function filled(entries: readonly (readonly [number, number])[]): {
 }
 
 describe("a queue of deadlines", () => {
-  test("gives what is due, the earliest first, and keeps it until it does not count", () => {
+  test("returns due entries earliest first, and keeps them while they are live", () => {
     const { queue, alive } = filled([
       [1, 30],
       [2, 10],
@@ -76,7 +76,7 @@ describe("a queue of deadlines", () => {
     expect(queue.due(2_000_000, 3)).toEqual([9_999, 9_998, 9_997]);
   });
 
-  test("finds the one that counts behind many that do not", () => {
+  test("finds a live entry after many dead ones", () => {
     const entries = Array.from({ length: 500 }, (_, id) => [id, id + 1] as const);
     const { queue, alive } = filled(entries);
     alive.clear();
@@ -86,7 +86,7 @@ describe("a queue of deadlines", () => {
     expect(queue.size).toBe(1);
   });
 
-  test("bytes that are no dump are refused", () => {
+  test("rejects bytes that are not a valid dump", () => {
     expect(filled([]).queue.load(new Uint8Array(15))).toBe(false);
   });
 });

@@ -10,7 +10,7 @@ test("JSON may be nested 1000 levels deep, and brackets in strings do not count"
 });
 
 describe("fields of a JSON object", () => {
-  test("are taken by type, with a stand-in for absent ones and null", () => {
+  test("are read by type, with a default for absent and null fields", () => {
     const fields = new Fields({ a: "x", b: true, c: 5, d: 1.5, e: { f: 1 }, g: ["h"], i: null });
     expect(fields.string("a", "")).toBe("x");
     expect(fields.boolean("b", false)).toBe(true);
@@ -25,13 +25,13 @@ describe("fields of a JSON object", () => {
     expect(fields.problem).toBeNull();
   });
 
-  test("match by their exact name first, then whatever the case", () => {
+  test("match by exact name first, then case-insensitively", () => {
     expect(new Fields({ User: "a", user: "b" }).string("user", "")).toBe("b");
     expect(new Fields({ USER: "a" }).string("user", "")).toBe("a");
     expect(new Fields({}).string("constructor", "none")).toBe("none");
   });
 
-  test("remember the first wrong type", () => {
+  test("record the first type error", () => {
     const fields = new Fields({ a: 5, b: "x", c: 1.5, d: [1] });
     expect(fields.string("a", "none")).toBe("none");
     expect(fields.problem).toBe('field "a" must be of type string, not number');
@@ -41,7 +41,7 @@ describe("fields of a JSON object", () => {
     expect(fields.problem).toBe('field "a" must be of type string, not number');
   });
 
-  test("come from a text that holds an object", () => {
+  test("are parsed from text that contains an object", () => {
     expect(parseJsonObject('{"a":1}')).toEqual({ ok: true, value: { a: 1 } });
     expect(parseJsonObject("[]").ok).toBe(false);
     expect(parseJsonObject("null").ok).toBe(false);

@@ -15,7 +15,7 @@ test("a name is written in one order, whatever the order of the certificate", ()
   expect(domainText(subject)).toBe("DC=example,DC=com");
 });
 
-test("attributes that have no short name there are written by number", () => {
+test("attributes without a short name are written as OIDs", () => {
   expect(subjectText(["CN=ann", "emailAddress=a@b"])).toBe(
     "CN=ann,1.2.840.113549.1.9.1=#0c03614062",
   );

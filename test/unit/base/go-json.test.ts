@@ -15,7 +15,7 @@ test("undefined members are left out and null ones stay", () => {
   expect(goJson({ a: undefined, b: null })).toBe('{"b":null}');
 });
 
-test("what is empty is omitted", () => {
+test("empty values are omitted", () => {
   for (const empty of ["", 0, false, null, undefined, [], {}]) {
     expect(omitEmpty(empty)).toBeUndefined();
   }

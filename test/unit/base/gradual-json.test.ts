@@ -29,7 +29,7 @@ const values: readonly object[] = [
   { plain: true },
 ];
 
-test("the pieces are the text that is made in one go", () => {
+test("the pieces concatenate to the same text as one-shot serialization", () => {
   for (const value of values) {
     for (const indent of ["", "  "]) {
       expect([...jsonPieces(value, indent)].join("")).toBe(goJson(value, indent));
@@ -38,7 +38,7 @@ test("the pieces are the text that is made in one go", () => {
   expect(values.map(isGradual)).toEqual([...values.slice(1).map(() => true), false]);
 });
 
-test("members are made one by one, when they are wanted", () => {
+test("members are produced lazily, one at a time", () => {
   const made: number[] = [];
   const list = new GradualList([1, 2, 3], (id) => {
     made.push(id);

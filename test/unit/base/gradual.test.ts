@@ -12,15 +12,15 @@ function* parts(loop: Loop, count: number): Gradual<string> {
   return "done";
 }
 
-describe("work that gives others a turn in between", () => {
-  test("is done at once for who cannot wait", () => {
+describe("work that yields between steps", () => {
+  test("can be run to completion synchronously", () => {
     const loop = new Loop();
     expect(atOnce(parts(loop, 100))).toBe("done");
     expect(loop.now).toBe(50);
     expect(loop.turn()).toBe(false);
   });
 
-  test("ends in the turn in which it began when that has time for it", () => {
+  test("finishes in the turn in which it started if there is time", () => {
     const loop = new Loop();
     let isDone = false;
     function* little(): Gradual<void> {
@@ -41,7 +41,7 @@ describe("work that gives others a turn in between", () => {
     expect(await done).toBe("done");
   });
 
-  test("rejects with what it throws, and others go on", async () => {
+  test("rejects with the error it throws, and other work continues", async () => {
     const loop = new Loop();
     function* failing(): Gradual<void> {
       yield* parts(loop, 50);

@@ -10,7 +10,7 @@ test("a time is read to the nanosecond, whatever its zone", () => {
   expect(parseGoTime("0001-01-01T00:00:00Z")).toBe(-62135596800000000000n);
 });
 
-test("what is written is read back", () => {
+test("formatted times are parsed back", () => {
   for (const nanos of [
     0n,
     1n,
@@ -23,7 +23,7 @@ test("what is written is read back", () => {
   }
 });
 
-test("what is no time is refused", () => {
+test("invalid times are rejected", () => {
   for (const text of [
     "",
     "2024-02-30T00:00:00Z",
@@ -51,7 +51,7 @@ test("a duration is the sum of its parts", () => {
   expect(parseGoDuration("7ns")).toBe(7n);
 });
 
-test("what is no duration is refused", () => {
+test("invalid durations are rejected", () => {
   for (const text of ["", "-", "5", "1d", "s", ".s", "1h2", "1 s", "300000h30000000h"]) {
     expect([text, parseGoDuration(text)]).toEqual([text, null]);
   }

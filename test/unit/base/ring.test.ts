@@ -1,14 +1,14 @@
 import { expect, test } from "bun:test";
 import { Ring } from "../../../src/base/ring.ts";
 
-test("a ring gives items in the order they came", () => {
+test("a ring returns items in insertion order", () => {
   const ring = new Ring<number>(3);
   expect([ring.add(1), ring.add(2)]).toEqual([undefined, undefined]);
   expect([...ring]).toEqual([1, 2]);
   expect([ring.take(), ring.take(), ring.take()]).toEqual([1, 2, undefined]);
 });
 
-test("a full ring drops the oldest and says which", () => {
+test("a full ring drops and returns the oldest item", () => {
   const ring = new Ring<number>(2);
   ring.add(1);
   ring.add(2);
@@ -18,7 +18,7 @@ test("a full ring drops the oldest and says which", () => {
   expect(ring.size).toBe(2);
 });
 
-test("a ring goes on correctly after items were taken in between", () => {
+test("a ring keeps working after items are removed in between", () => {
   const ring = new Ring<number>(3);
   for (let value = 0; value < 20; value++) {
     ring.add(value);

@@ -108,7 +108,7 @@ describe("a set of sequences", () => {
     );
   });
 
-  test("keeps every second of a million in a bitmap, and gives it back", () => {
+  test("stores every second one of a million sequences in a bitmap, and releases it", () => {
     const set = new SequenceSet();
     for (let at = 1; at < 1_000_000; at += 2) {
       set.add(at);
@@ -123,7 +123,7 @@ describe("a set of sequences", () => {
     expect(loaded?.size).toBe(500_000);
   });
 
-  test("takes spans of any length for the price of a few numbers", () => {
+  test("stores ranges of any length in a few numbers", () => {
     const set = new SequenceSet();
     set.addRange(10, 2 ** 52);
     expect(set.size).toBe(2 ** 52 - 9);
@@ -139,7 +139,7 @@ describe("a set of sequences", () => {
     expect(SequenceSet.load(set.dump())?.size).toBe(set.size);
   });
 
-  test("what fills up one by one becomes one span", () => {
+  test("merges sequences added one by one into one range", () => {
     const set = new SequenceSet();
     for (let at = 199_999; at >= 0; at--) {
       set.add(at);
@@ -148,7 +148,7 @@ describe("a set of sequences", () => {
     expect(set.memoryBytes).toBeLessThan(20_000);
   });
 
-  test("bytes that are no dump are refused", () => {
+  test("rejects bytes that are not a valid dump", () => {
     const good = new SequenceSet();
     good.addRange(5, 9);
     const bytes = good.dump();

@@ -3,7 +3,7 @@ import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
 import { Loop } from "./loop.ts";
 
 describe("work that is too long for a turn", () => {
-  test("goes by steps, each job one a turn while there is time", () => {
+  test("runs one step of each job per turn while there is time", () => {
     const loop = new Loop();
     const done: string[] = [];
     for (const name of ["a", "b", "c"]) {
@@ -23,7 +23,7 @@ describe("work that is too long for a turn", () => {
     expect(loop.work.isEmpty).toBe(true);
   });
 
-  test("never takes more of a turn than its budget and one step, and everybody gets as much", () => {
+  test("never exceeds the turn's budget by more than one step, and shares time equally", () => {
     const loop = new Loop();
     const steps: number[] = Array.from({ length: 500 }, () => 0);
     for (const job of steps.keys()) {
@@ -42,7 +42,7 @@ describe("work that is too long for a turn", () => {
     expect(steps.every((count) => count === 4)).toBe(true);
   });
 
-  test("goes on with one step a turn when each is too long", () => {
+  test("runs one step per turn if every step exceeds the budget", () => {
     const loop = new Loop();
     let done = 0;
     for (let job = 0; job < 3; job++) {
@@ -57,7 +57,7 @@ describe("work that is too long for a turn", () => {
     expect(done).toBe(3);
   });
 
-  test("is done at once while the turn has time, and added when it has none", () => {
+  test("runs immediately while the turn has time, and is queued otherwise", () => {
     const loop = new Loop();
     expect(loop.work.isSpent).toBe(false);
     loop.now += turnBudgetMillis;
@@ -69,7 +69,7 @@ describe("work that is too long for a turn", () => {
     expect(loop.work.isEmpty).toBe(true);
   });
 
-  test("is spread over turns when very much comes in one of them, and all of it is done", () => {
+  test("is spread over turns when a lot arrives at once, and all of it completes", () => {
     const loop = new Loop();
     let done = 0;
     for (let count = 0; count < 1000; count++) {
@@ -84,7 +84,7 @@ describe("work that is too long for a turn", () => {
     expect(done).toBe(1000);
   });
 
-  test("gets its step before the end, however long that takes", () => {
+  test("gets one step per job from runAll, regardless of the budget", () => {
     const loop = new Loop();
     let done = 0;
     const step = (): boolean => {

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { VarintReader } from "../../../src/base/varint-reader.ts";
 import { VarintWriter } from "../../../src/base/varint-writer.ts";
 
-test("numbers of every length come back, up to the largest", () => {
+test("numbers of every length round-trip, up to the largest", () => {
   const numbers = [0, 1, 127, 128, 16_383, 16_384, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 53 - 1];
   const writer = new VarintWriter();
   for (const value of numbers) {
@@ -14,7 +14,7 @@ test("numbers of every length come back, up to the largest", () => {
   expect(reader.isBroken).toBe(false);
 });
 
-test("behind something that is missing every number is 0", () => {
+test("after truncated input every number reads as 0", () => {
   const reader = new VarintReader(Uint8Array.of(9, 5, 5));
   reader.range();
   expect(reader.isBroken).toBe(true);

@@ -78,7 +78,7 @@ function reasons(rig: Rig): readonly string[] {
 }
 
 describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
-  test("tells its listeners who came, who left and who was refused", () => {
+  test("notifies its listeners of connects, disconnects and rejections", () => {
     const rig = openRig(makeFabric, { accounts: [account("A", [user("u", "p")])] });
     const listening = new Listening();
     rig.broker.listen(listening);
@@ -104,7 +104,7 @@ describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
     expect(reasons(rig)).toEqual(["Kicked"]);
   });
 
-  test("asks one client to leave, if that client can be asked", () => {
+  test("asks one client to leave, if that client supports it", () => {
     const rig = openRig(makeFabric);
     const asked = connected(rig, { protocol: 1 });
     connected(rig);
@@ -118,7 +118,7 @@ describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
     expect(rig.broker.sendLameDuck(7)).toBe("no such client id");
   });
 
-  test("tells all who can hear it when INFO changes", () => {
+  test("sends a changed INFO to all clients that support it", () => {
     const rig = openRig(makeFabric);
     const [hearing, deaf] = [connected(rig, { protocol: 1 }), connected(rig)];
     hearing.say("PING\r\n");
@@ -132,7 +132,7 @@ describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
     expect(hearing.hear()).toContain('"ldm":true');
   });
 
-  test("ends everything when it stops, and no timer stays", () => {
+  test("closes everything when it stops, and leaves no timer", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig, { protocol: 1 });
     client.say("SUB a 1\r\nPUB a 1\r\nx\r\n");
@@ -145,7 +145,7 @@ describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
     expect(rig.time.armedCount).toBe(0);
   });
 
-  test("keeps as many closed connections as it is told, the latest", () => {
+  test("keeps the configured number of most recently closed connections", () => {
     const rig = openRig(makeFabric, { maxClosedClients: 3 });
     for (let count = 0; count < 5; count++) {
       connected(rig).socket.hangUp();
@@ -173,7 +173,7 @@ describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
     expect(rig.accounts.find("A")?.connections).toBe(1);
   });
 
-  test("has one voice of its own in each account", () => {
+  test("has one internal client per account", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     client.say("SUB news 1\r\n");
@@ -183,7 +183,7 @@ describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
     expect(client.hear()).toBe("MSG news 1 r 2\r\nhi\r\n");
   });
 
-  test("traces those who are connected when tracing is switched on", () => {
+  test("traces existing connections when tracing is switched on", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     client.say("PING\r\n");
@@ -199,7 +199,7 @@ describe.each(fabrics)("the broker over %s", (_name, makeFabric) => {
 });
 
 describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
-  test("closes who is no longer a user, or whose password is another", () => {
+  test("closes clients whose user was removed or whose password changed", () => {
     const users = [user("gone", "1"), user("other", "2"), user("same", "3")];
     const rig = openRig(makeFabric, { accounts: [account("A", users)] });
     const [gone, other, same] = users.map(({ name, password }) =>
@@ -212,7 +212,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(reasons(rig)).toEqual(["Authentication Failure", "Authentication Failure"]);
   });
 
-  test("closes who belongs to another account now, and closes accounts that are gone", () => {
+  test("closes clients whose user moved to another account, and closes removed accounts", () => {
     const rig = openRig(makeFabric, {
       accounts: [account("A", [user("u", "p")]), account("B", [user("v", "p")])],
     });
@@ -228,7 +228,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(rig.accounts.find("B")?.connections).toBe(1);
   });
 
-  test("takes away subscriptions that are no longer allowed, and tells the client", () => {
+  test("removes subscriptions that are no longer allowed, and tells the client", () => {
     const rig = openRig(makeFabric, {
       accounts: [account("A", [user("u", "p", subscribeOnly("a", "b", "c"))])],
     });
@@ -245,7 +245,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(rig.log.has('Removed sub "a" (sid "1") for User "u" - not authorized')).toBeTrue();
   });
 
-  test("filters what a wide subscription is sent from now on", () => {
+  test("filters later deliveries to a wildcard subscription", () => {
     const rig = openRig(makeFabric, { accounts: [account("A", [user("u", "p")])] });
     const client = connected(rig, { user: "u", pass: "p" });
     client.say("SUB > 1\r\n");
@@ -272,7 +272,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(client.say("PUB x 1\r\nx\r\nPING\r\n")).toBe("PONG\r\n");
   });
 
-  test("that begins to ask for authentication closes who gave none", () => {
+  test("that turns on authentication closes unauthenticated clients", () => {
     const rig = openRig(makeFabric);
     const [greeted, spoke] = [rig.client(), connected(rig)];
     reload(rig, { accounts: [account("A", [user("u", "p")])] });
@@ -281,7 +281,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(rig.client().info).toContain('"auth_required":true');
   });
 
-  test("with fewer connections allowed closes the latest", () => {
+  test("that lowers the connection limit closes the newest connections", () => {
     const rig = openRig(makeFabric);
     const [first, second] = [connected(rig), connected(rig)];
     reload(rig, { maxConnections: 1 });
@@ -289,7 +289,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(first.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("with fewer connections allowed to an account closes its latest", () => {
+  test("that lowers an account's connection limit closes its newest connections", () => {
     const ofA = account("A", [user("a", "p")]);
     const ofB = account("B", [user("b", "p")]);
     const rig = openRig(makeFabric, { accounts: [ofA, ofB] });
@@ -310,7 +310,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(rig.accounts.find("A")?.connections).toBe(1);
   });
 
-  test("with fewer subscriptions allowed to an account closes who has more", () => {
+  test("that lowers an account's subscription limit closes clients that exceed it", () => {
     const ofA = account("A", [user("u", "p")]);
     const limited = { ...ofA, limits: { ...noLimits, maxSubscriptions: 2 } };
     const rig = openRig(makeFabric, { accounts: [ofA] });
@@ -327,7 +327,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(within?.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("does not count what imports add to the subscriptions of a client", () => {
+  test("does not count shadow subscriptions towards a client's limit", () => {
     const exports = [stream("news.>")];
     const imports = [takesStream("E", "news.>", { prefix: "e" })];
     const limits = { ...noLimits, maxSubscriptions: 1 };
@@ -341,7 +341,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(client.hear()).toBe("MSG e.news.a 1 1\r\nx\r\n");
   });
 
-  test("that allows an account no subscription leaves nobody in it, nor lets anybody in", () => {
+  test("that allows an account no subscriptions closes its clients and rejects new ones", () => {
     const ofA = account("A", [user("u", "p")]);
     const rig = openRig(makeFabric, { accounts: [ofA] });
     const client = connected(rig, { user: "u", pass: "p" });
@@ -351,7 +351,7 @@ describe.each(fabrics)("a reload over %s", (_name, makeFabric) => {
     expect(rig.client().connect({ user: "u", pass: "p" })).toBe(told);
   });
 
-  test("changes limits for those who are connected", () => {
+  test("applies changed limits to existing connections", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     reload(rig, { maxPayload: 10, maxSubscriptions: 1 });

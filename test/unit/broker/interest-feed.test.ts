@@ -3,7 +3,7 @@ import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
 import { InterestFeed } from "../../../src/broker/interest-feed.ts";
 import { PlainFabric } from "../../reference/plain-fabric.ts";
 
-test("whoever needs long for what changed gets the rest in later turns", () => {
+test("a slow listener gets the remaining changes in later turns", () => {
   const fabric = new PlainFabric(1);
   const account = fabric.openAccount();
   let now = 0;

@@ -47,7 +47,7 @@ function openClient(makeFabric: () => Fabric): {
   return { client: new InternalClient(forwarder, fabric.openAccount()), fabric, time, forwarder };
 }
 
-describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
+describe.each(fabrics)("an internal client over %s", (_name, makeFabric) => {
   test("a subscriber is given whole messages, and may keep them", () => {
     const { client } = openClient(makeFabric);
     const stateWriter = new RemovalGuard();
@@ -63,7 +63,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
     expect(second?.body).toHaveLength(0);
   });
 
-  test("what a subscriber publishes is routed behind what it was given", () => {
+  test("a subscriber's own publishes are routed after the messages it is being given", () => {
     const { client } = openClient(makeFabric);
     const order: string[] = [];
     const note = (name: string): Subscriber => ({
@@ -112,7 +112,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
     expect(other.subjects).toEqual(["b"]);
   });
 
-  test("of a queue one member is given each message", () => {
+  test("each message goes to one member of a queue group", () => {
     const { client } = openClient(makeFabric);
     const members = [new RemovalGuard(), new RemovalGuard()];
     for (const member of members) {
@@ -142,7 +142,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
     expect(time.armedCount).toBe(0);
   });
 
-  test("a request that nobody hears or answers ends with null", () => {
+  test("a request without responders or without a response ends with null", () => {
     const { client, time } = openClient(makeFabric);
     const answers: (string | null)[] = [];
     const onReply = (reply: PassingMessage | null): void => {
@@ -171,7 +171,7 @@ describe.each(fabrics)("inside the server over %s", (_name, makeFabric) => {
     expect(answers).toBe(0);
   });
 
-  test("accounts do not hear each other", () => {
+  test("accounts are isolated from each other", () => {
     const { client, fabric, forwarder } = openClient(makeFabric);
     const other = new InternalClient(forwarder, fabric.openAccount());
     const stateWriter = new RemovalGuard();

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { LogThrottle } from "../../../src/broker/log-throttle.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";
 
-test("a statement is let through once a second, each for itself", () => {
+test("each distinct message is logged at most once a second", () => {
   const time = new SimulatedTime();
   const throttle = new LogThrottle(time);
   expect(throttle.allows("a")).toBeTrue();

@@ -53,7 +53,7 @@ const news = "MSG news.a 1 1\r\nx\r\n";
 const nobody = /^HMSG r 2 \d+ \d+\r\nNATS\/1.0 503/;
 
 describe.each(fabrics)("accounts that change at run time over %s", (_name, makeFabric) => {
-  test("take their clients along when they go, and what others imported", () => {
+  test("close their clients and end others' imports when they are removed", () => {
     const rig = openRig(makeFabric, { accounts: [exporter, importer] });
     const [a, b] = [connected(rig, "a"), connected(rig, "b")];
     b.say("SUB news.> 1\r\nSUB r 2\r\n");
@@ -67,7 +67,7 @@ describe.each(fabrics)("accounts that change at run time over %s", (_name, makeF
     expect(rig.broker.indexOf("A")).toBeUndefined();
   });
 
-  test("serve who imported from them when they come back", () => {
+  test("serve their importers again when they are added back", () => {
     const rig = openRig(makeFabric, { accounts: [exporter, importer] });
     const b = connected(rig, "b");
     b.say("SUB news.> 1\r\nSUB r 2\r\n");
@@ -83,7 +83,7 @@ describe.each(fabrics)("accounts that change at run time over %s", (_name, makeF
     expect(b.hear()).toBe("MSG r 2 1\r\n!\r\n");
   });
 
-  test("stop and begin to offer what others import, and keep everybody connected", () => {
+  test("add and remove exports without disconnecting clients", () => {
     const rig = openRig(makeFabric, { accounts: [exporter, importer] });
     const [a, b] = [connected(rig, "a"), connected(rig, "b")];
     b.say("SUB news.> 1\r\nSUB r 2\r\n");
@@ -97,7 +97,7 @@ describe.each(fabrics)("accounts that change at run time over %s", (_name, makeF
     expect(b.say("PUB ask r 1\r\n?\r\n")).toMatch(nobody);
   });
 
-  test("have other limits and mappings at once", () => {
+  test("apply new limits and mappings immediately", () => {
     const rig = openRig(makeFabric, { accounts: [exporter] });
     const [first, second] = [connected(rig, "a"), connected(rig, "a")];
     first.say("SUB to 1\r\n");
@@ -109,7 +109,7 @@ describe.each(fabrics)("accounts that change at run time over %s", (_name, makeF
     expect(first.say("PUB from 3\r\nxxx\r\n")).toBe("-ERR 'Maximum Payload Violation'\r\n");
   });
 
-  test("map and tell by the name that the cluster has by then", () => {
+  test("use the cluster's current name in mappings and request info", () => {
     const destinations = [{ destination: "to", weight: 100, cluster: "west" }];
     const shared = { ...takesService("A", "ask"), share: true };
     const rig = openRig(makeFabric, {

@@ -3,7 +3,7 @@ import { describeFabrics } from "../../contract/fabric/fabric-implementations.ts
 import { account, stream, takesStream } from "../accounts/account-options.ts";
 import { AccountTable } from "./account-table.ts";
 
-describeFabrics("streams of other accounts", ({ create }) => {
+describeFabrics("stream imports", ({ create }) => {
   function table(): AccountTable {
     return new AccountTable(create, [
       account("A", { exports: [stream(">")] }),
@@ -100,7 +100,7 @@ describeFabrics("streams of other accounts", ({ create }) => {
       });
     }
 
-    test("a queue group shares them as it shares its own", () => {
+    test("are shared by a queue group like local messages", () => {
       const accounts = table();
       const [a, one, other] = [accounts.client("A"), accounts.client("B"), accounts.client("B")];
       one.send("SUB p.> q 1");
@@ -113,7 +113,7 @@ describeFabrics("streams of other accounts", ({ create }) => {
       expect(Math.min(first, second)).toBeGreaterThan(0);
     });
 
-    test("come no more after UNSUB, and a limit counts them", () => {
+    test("stop after UNSUB, and count towards its limit", () => {
       const accounts = table();
       const [a, b] = [accounts.client("A"), accounts.client("B")];
       b.send("SUB p.foo.* 1", "UNSUB 1 2");
@@ -126,7 +126,7 @@ describeFabrics("streams of other accounts", ({ create }) => {
       expect(b.received()).toBe("");
     });
 
-    test("do not go back: what is published in B stays in B", () => {
+    test("flow one way: messages published in the importer stay there", () => {
       const accounts = table();
       const [a, b] = [accounts.client("A"), accounts.client("B")];
       a.send("SUB > 1");

@@ -48,8 +48,8 @@ function withUsers(...users: UserOptions[]): Partial<Options> {
 
 const violation = "-ERR 'Authorization Violation'\r\n";
 
-describe.each(fabrics)("clients behind websockets over %s", (_name, makeFabric) => {
-  test("are told of their own listener, and logged by their own kind", () => {
+describe.each(fabrics)("websocket clients over %s", (_name, makeFabric) => {
+  test("get the INFO of their own listener, and are logged as websocket clients", () => {
     const rig = openRig(makeFabric);
     const forWebsockets = { ...rig.serverInfo, host: "10.9.9.9", port: 8080 };
     rig.broker.applyServerInfo(rig.serverInfo, forWebsockets);
@@ -62,7 +62,7 @@ describe.each(fabrics)("clients behind websockets over %s", (_name, makeFabric) 
     expect(types).toEqual(["nats", "websocket"]);
   });
 
-  test("may bring credentials along, which CONNECT overrides", () => {
+  test("can bring credentials with the upgrade, which CONNECT overrides", () => {
     const rig = openRig(makeFabric, withUsers(user("ann"), user("bob")));
     const ann = cameBy({ user: "ann", password: "ann" });
     expect(rig.client("websocket", ann).connect()).toBe("");
@@ -73,7 +73,7 @@ describe.each(fabrics)("clients behind websockets over %s", (_name, makeFabric) 
     expect(users).toEqual(["ann", "bob"]);
   });
 
-  test("come as users that may come so", () => {
+  test("must be users that allow websocket connections", () => {
     const rig = openRig(
       makeFabric,
       withUsers(
@@ -89,7 +89,7 @@ describe.each(fabrics)("clients behind websockets over %s", (_name, makeFabric) 
     expect(rig.client().connect(std)).toBe("");
   });
 
-  test("obey the secrets of their block, and are told that they must authenticate", () => {
+  test("must use the credentials of their block, and are told that authentication is required", () => {
     const rig = openRig(
       makeFabric,
       withBlock({ user: "x", password: "y", authTimeoutMillis: 500 }),
@@ -105,7 +105,7 @@ describe.each(fabrics)("clients behind websockets over %s", (_name, makeFabric) 
     expect(silent.socket.endReason).toBe(closedReason.authenticationTimeout);
   });
 
-  test("without credentials are the block's user for that, even without CONNECT", () => {
+  test("without credentials are the block's no_auth_user, even without CONNECT", () => {
     const rig = openRig(makeFabric, withBlock({ noAuthUser: "web" }, withUsers(user("web"))));
     expect(rig.client("websocket").connect()).toBe("");
     expect(rig.client("websocket").say("PING\r\n")).toBe("PONG\r\n");
@@ -130,7 +130,7 @@ describe.each(fabrics)("clients behind websockets over %s", (_name, makeFabric) 
     expect(near.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("hear why they are closed", () => {
+  test("are told why they are closed", () => {
     const rig = openRig(makeFabric);
     const kicked = rig.client("websocket");
     kicked.connect();
@@ -139,7 +139,7 @@ describe.each(fabrics)("clients behind websockets over %s", (_name, makeFabric) 
     expect(kicked.socket.endReason).toBe(closedReason.kicked);
   });
 
-  test("whose frames break the rules end by a read error, which is logged", () => {
+  test("with invalid frames are closed with a read error, which is logged", () => {
     const rig = openRig(makeFabric);
     const near = rig.client("websocket");
     near.socket.hangUp(new NetworkError("EPROTO", "mask missing"));

@@ -15,11 +15,11 @@ function flagsOf(line: string): Flags {
 }
 
 describe("the command line", () => {
-  test("without words asks for a server with nothing changed", () => {
+  test("without arguments starts a server with the defaults", () => {
     expect(parse("")).toEqual({ kind: "serve", flags: { unsupported: [] } });
   });
 
-  test("takes one dash or two, a value behind a blank or an equals sign", () => {
+  test("accepts one or two dashes, and a value after a space or an equals sign", () => {
     for (const line of ["-p 4333", "--p 4333", "-p=4333", "--port=4333", "-port 4333"]) {
       expect(flagsOf(line).port, line).toBe(4333);
     }
@@ -40,12 +40,12 @@ describe("the command line", () => {
     expect(flagsOf("-p 1_000").port).toBe(1000);
   });
 
-  test("spreads the combined flags over their parts", () => {
+  test("expands combined flags into their parts", () => {
     expect(flagsOf("-DVV")).toMatchObject({ debug: true, trace: true, traceVerbose: true });
     expect(flagsOf("-DV=false")).toMatchObject({ debug: false, trace: false });
   });
 
-  test("does not take the word behind a boolean flag for its value", () => {
+  test("does not treat the argument after a boolean flag as its value", () => {
     expect(parse("-D false")).toEqual({
       kind: "refused",
       message: 'unrecognized command: "false"',
@@ -57,7 +57,7 @@ describe("the command line", () => {
     expect(parse("-- -D")).toMatchObject({ kind: "refused" });
   });
 
-  test("collects flags of features that are not built, unless they ask for nothing", () => {
+  test("collects flags of unsupported features, unless they leave the feature off", () => {
     expect(flagsOf("-s -r x --profile 6000")).toMatchObject({
       syslog: true,
       remoteSyslog: "x",
@@ -66,7 +66,7 @@ describe("the command line", () => {
     expect(flagsOf("-s=false --profile 0").unsupported).toEqual([]);
   });
 
-  test("says what is wrong with a flag, beginning with the words of Go, and what may have been meant", () => {
+  test("reports an invalid flag with Go's wording and a suggestion", () => {
     const port = "it takes a port from 0 to 65535, or -1 for a random free port";
     const cases: Record<string, string> = {
       "-x": "flag provided but not defined: -x (-h lists all flags)",
@@ -89,13 +89,13 @@ describe("the command line", () => {
     }
   });
 
-  test("knows the words version and help and no other", () => {
+  test("accepts only the words version and help", () => {
     expect(parse("version")).toEqual({ kind: "version" });
     expect(parse("-D HELP")).toEqual({ kind: "help" });
     expect(parse("serve")).toEqual({ kind: "refused", message: 'unrecognized command: "serve"' });
   });
 
-  test("puts version before help, and both before signals and checks", () => {
+  test("gives version precedence over help, and both over signals and checks", () => {
     expect(parse("-h -v -t")).toEqual({ kind: "version" });
     expect(parse("-t --help -sl ldm")).toEqual({ kind: "help" });
     expect(parse("-t -sl ldm=1")).toEqual({ kind: "signal", command: "ldm=1" });

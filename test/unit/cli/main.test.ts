@@ -31,7 +31,7 @@ function run(...args: string[]): { code: number; out: string; err: string } {
 }
 
 describe("the program", () => {
-  test("tells its version and its usage on stdout and is content", () => {
+  test("prints its version and usage on stdout and exits with 0", () => {
     for (const flag of ["-v", "--version", "version"]) {
       const { code, out, err } = run(flag);
       expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -49,7 +49,7 @@ describe("the program", () => {
     });
   });
 
-  test("says what a configuration is worth", () => {
+  test("checks and shows a configuration with the config commands", () => {
     expect(run("config", "check", "good.conf", "--strict")).toMatchObject({ code: 1 });
     expect(run("config", "check", "good.conf").code).toBe(0);
     const checked = run("config", "check", "accounts.conf", "--json");
@@ -79,7 +79,7 @@ describe("the program", () => {
     });
   });
 
-  test("fails on a file that is missing, broken, or says what it does not know", () => {
+  test("fails on a configuration file that is missing, malformed or has unknown keys", () => {
     expect(run("-c", "missing.conf")).toEqual({
       code: 1,
       out: "",
@@ -92,7 +92,7 @@ describe("the program", () => {
     expect(run("-c", "broken.conf").err).toStartWith("midge: Parse error on line 3: '");
   });
 
-  test("refuses what is not built yet, by file and by flag", () => {
+  test("rejects unsupported features, in the file and in flags", () => {
     const byFile = run("-c", "unbuilt.conf");
     expect(byFile.code).toBe(1);
     expect(byFile.err).toContain("unbuilt.conf:2:1");
@@ -113,14 +113,14 @@ describe("the program", () => {
     });
   });
 
-  test("names the place of a fault that shows only when accounts are joined", () => {
+  test("names the location of an error that appears only when accounts are linked", () => {
     // On the first line of a file the reference counts columns from 0.
     const expected = 'midge: accounts.conf:1:0: "Z" account not defined for stream import\n';
     expect(run("-t", "-c", "accounts.conf")).toMatchObject({ code: 1, err: expected });
     expect(run("-c", "accounts.conf")).toMatchObject({ code: 1, err: expected });
   });
 
-  test("fails with a fatal line when its address cannot be had", () => {
+  test("fails with a fatal line when it cannot bind its address", () => {
     const { code, err } = run("-a", "192.0.2.1", "-p", "-1");
     expect(code).toBe(1);
     expect(err).toContain('[FTL] Error listening on port: 192.0.2.1:0, "listen tcp 192.0.2.1:0');
@@ -133,7 +133,7 @@ describe("the program", () => {
     });
   });
 
-  test("stops on a fault of its own, and says what was thrown", () => {
+  test("stops on an internal error, and logs the exception", () => {
     const preloaded = join(directory, "fault.ts");
     const rows = ["throw fault;", "void Promise.reject(fault);"];
     for (const row of rows) {

@@ -59,7 +59,7 @@ function steer(): { server: RecordingServer; lines: string[]; raise: (name: stri
 }
 
 describe("a signal to this process", () => {
-  test("is named in the log and does what it stands for", () => {
+  test("is logged and triggers its action", () => {
     const { server, lines, raise } = steer();
     for (const name of ["SIGHUP", "SIGUSR1", "SIGUSR2", "SIGINT", "SIGTERM"]) {
       raise(name);
@@ -74,7 +74,7 @@ describe("a signal to this process", () => {
     ]);
   });
 
-  test("to terminate does not hurry a server that is already leaving", () => {
+  test("to terminate does not speed up a server that is already shutting down", () => {
     const { server, raise } = steer();
     server.isLameDuck = true;
     raise("SIGTERM");
@@ -129,7 +129,7 @@ describe("a signal to a running server", () => {
     expect(sent).toEqual(["12 SIGINT"]);
   });
 
-  test("finds the only running server, or all that a pattern names", () => {
+  test("finds the only running server, or all that match a pattern", () => {
     const one = tableOf({ others: () => [31] });
     sendSignal("ldm", one.table);
     expect(one.sent).toEqual(["31 SIGUSR2"]);
@@ -138,7 +138,7 @@ describe("a signal to a running server", () => {
     expect(many.sent).toEqual(["31 SIGUSR2", "32 SIGUSR2"]);
   });
 
-  test("is refused in the words of the reference", () => {
+  test("is rejected with nats-server's error texts", () => {
     const refusal = (request: string, parts: Partial<ProcessTable>): unknown => {
       const result = sendSignal(request, tableOf(parts).table);
       return result.ok ? null : result.refusal;

@@ -23,18 +23,18 @@ describe("the cluster on the command line", () => {
     expect(cluster?.routes.map(({ host, port }) => `${host}:${port}`)).toEqual(["b:2", "c:3"]);
   });
 
-  test("comes before the file, and leaves alone what it does not name", () => {
+  test("overrides the file, and leaves other settings alone", () => {
     const { cluster } = configured(file, { clusterListen: "nats://:7222" });
     expect(cluster?.listen).toEqual({ host: "0.0.0.0", port: 7222 });
     expect(cluster?.routes).toHaveLength(1);
     expect(configured(file, { connectRetries: 1 }).cluster?.login?.user).toBe("a");
   });
 
-  test("takes the login of the file back with the address", () => {
+  test("clears the file's credentials when it sets the address", () => {
     expect(configured(file, { clusterListen: "nats://:7222" }).cluster?.login).toBeNull();
   });
 
-  test("takes the file's word back with an empty text", () => {
+  test("clears the file's value with an empty string", () => {
     expect(configured(file, { clusterListen: "" }).cluster).toBeNull();
     expect(configured(file, { routes: "" }).cluster?.routes).toEqual([]);
   });

@@ -68,7 +68,7 @@ describe("the command line", () => {
     expect(configured("http: 8222", { httpPort: 0 }).http).toBeNull();
   });
 
-  test("takes a value back with an empty text", () => {
+  test("clears a value with an empty string", () => {
     expect(configured("log_file: f", { logFile: "" }).log.file).toBeNull();
     expect(configured("host: 127.0.0.1", { host: "" }).client.host).toBe("0.0.0.0");
   });
@@ -78,7 +78,7 @@ describe("the command line", () => {
     expect(configured("http: 127.0.0.1:8222", { host: "::1" }).http?.host).toBe("127.0.0.1");
   });
 
-  test("is refused for features that are not built", () => {
+  test("is rejected for unsupported features", () => {
     expect(messageOf(() => configured("port: 1", { unsupported: ["profile"] }))).toBe(
       'flag "-profile" is not supported yet',
     );

@@ -34,7 +34,7 @@ describe("options as a whole", () => {
     }
   });
 
-  test("must know the user for those without credentials, in whatever account", () => {
+  test("must define the no_auth_user, in any account", () => {
     const users = "users [{user: u}]";
     expect(configured(`authorization {${users}}\nno_auth_user: u`).noAuthUser).toBe("u");
     expect(configured(`accounts { A {${users}} }\nno_auth_user: u`).noAuthUser).toBe("u");
@@ -43,7 +43,7 @@ describe("options as a whole", () => {
     );
   });
 
-  test("made by hand must have valid subjects in permissions", () => {
+  test("that are built in code must have valid subjects in permissions", () => {
     const user = {
       name: "u",
       password: null,

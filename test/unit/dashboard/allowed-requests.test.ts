@@ -7,7 +7,7 @@ function from(headers: Headers, remoteAddress = "127.0.0.1"): Parameters<typeof 
   return { remoteAddress, header: (name) => headers[name] ?? "" };
 }
 
-describe("who may act", () => {
+describe("which requests may perform actions", () => {
   const json = { "content-type": "application/json", host: "box:8222" };
 
   test.each<[string, Headers, boolean]>([
@@ -33,7 +33,7 @@ describe("who may act", () => {
   });
 });
 
-describe("who may come without credentials", () => {
+describe("which requests are allowed without credentials", () => {
   test.each<[string, string, string, Headers, boolean]>([
     ["loopback", "127.0.0.1", "127.0.0.1", { host: "127.0.0.1:8222" }, true],
     ["a name of this machine", "0.0.0.0", "127.0.0.1", { host: "localhost:8222" }, true],

@@ -3,7 +3,7 @@ import { History } from "../../../src/dashboard/history.ts";
 import type { Timers } from "../../../src/ports/timers.ts";
 import { FakeView } from "../monitor/fake-view.ts";
 
-test("an hour is kept as samples of five seconds, with how late the event loop was at most", () => {
+test("an hour of history is kept as five-second samples with the maximum event loop delay", () => {
   let millis = 1_000_000;
   let beat = (): void => undefined;
   let isStopped = false;

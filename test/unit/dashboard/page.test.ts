@@ -10,7 +10,7 @@ function asked(header: string): { readonly header: () => string } {
   return { header: () => header };
 }
 
-describe("who gets the dashboard", () => {
+describe("which requests get the dashboard", () => {
   test.each([
     ["text/html,application/xhtml+xml,application/xml;q=0.9,image/avif,*/*;q=0.8", true],
     ["text/html", true],
@@ -29,7 +29,7 @@ describe("who gets the dashboard", () => {
 describe("the page", () => {
   const page = new DashboardPage(built, './a"b/', new BunCrypto(), new BunCompression());
 
-  test("names the way to the other pages, and its own script and style by their digests", () => {
+  test("includes the path to the endpoints, and allows its own script and style by their hashes", () => {
     const { body, headers } = page.answer(asked(""));
     const text = new TextDecoder().decode(body as Uint8Array);
     expect(text).toStartWith('<html data-root="./a&quot;b/">');

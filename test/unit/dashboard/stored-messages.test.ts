@@ -42,7 +42,7 @@ async function read(api: object, wanted: Partial<typeof plain>): Promise<readonl
 }
 
 describe("stored messages", () => {
-  test("are the latest below a sequence, whatever was removed", async () => {
+  test("are the latest ones below a sequence, skipping removed messages", async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uniqueArray(fc.integer({ min: 1, max: 300 }), { maxLength: 60 }),
@@ -57,7 +57,7 @@ describe("stored messages", () => {
     );
   });
 
-  test("cost one question each where they lie close together, and few behind a wide gap", async () => {
+  test("cost one request each when they are close together, and few across a wide gap", async () => {
     const dense = Array.from({ length: 100_000 }, (_, index) => index + 1);
     const near = apiOf(dense);
     expect(await read(near, { before: 100_001 })).toEqual([
@@ -71,7 +71,7 @@ describe("stored messages", () => {
     expect(far.reads).toBeLessThan(60);
   });
 
-  test("are cut when they are long, and say how long they are", async () => {
+  test("are truncated when long, and report their full length", async () => {
     const clock = { monotonicMillis: () => 0 };
     const data = "AAAA".repeat(100_000);
     const wanted = { ...plain, from: 1, count: 1 };

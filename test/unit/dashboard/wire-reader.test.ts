@@ -21,7 +21,7 @@ function read(reader: WireReader, chunk: Uint8Array): unknown[] {
   );
 }
 
-describe("what the server says", () => {
+describe("the server's output", () => {
   test.each([1, 2, 3, 7, 20, 1000])("is read from chunks of %d bytes", (length) => {
     const reader = new WireReader(100);
     const lines: unknown[] = [];
@@ -39,7 +39,7 @@ describe("what the server says", () => {
     ]);
   });
 
-  test("is refused when it is too long, before all of it came", () => {
+  test("is rejected when it is too long, before all of it has arrived", () => {
     expect(new WireReader(100).read(utf8Bytes("MSG a 1 101\r\n"))).toBeNull();
   });
 });

@@ -25,12 +25,12 @@ const known: readonly (readonly [CipherName, Uint8Array, Uint8Array, Uint8Array,
 ];
 
 describe.each(known)("the cipher %s", (cipher, key, nonce, bytes, sealed) => {
-  test("seals as others do, and opens that", () => {
+  test("encrypts like other implementations, and decrypts the result", () => {
     expect(ciphers.seal(cipher, key, nonce, bytes)).toEqual(sealed);
     expect(ciphers.open(cipher, key, nonce, sealed)).toEqual(bytes);
   });
 
-  test("opens nothing that was changed in a single bit", () => {
+  test("rejects ciphertext with a single changed bit", () => {
     for (let bit = 0; bit < sealed.length * 8; bit++) {
       const changed = sealed.slice();
       changed[bit >> 3] = (changed[bit >> 3] ?? 0) ^ (1 << (bit & 7));
@@ -40,7 +40,7 @@ describe.each(known)("the cipher %s", (cipher, key, nonce, bytes, sealed) => {
     expect(ciphers.open(cipher, key, nonce, new Uint8Array(0))).toBeNull();
   });
 
-  test("takes nothing and much", () => {
+  test("handles empty and large input", () => {
     for (const length of [0, 1, 1_000_000]) {
       const plain = new Uint8Array(length).fill(7);
       const made = ciphers.seal(cipher, key, nonce, plain);
@@ -50,7 +50,7 @@ describe.each(known)("the cipher %s", (cipher, key, nonce, bytes, sealed) => {
   });
 });
 
-test("the digest with a key is that of RFC 4231", () => {
+test("the HMAC matches the test vector of RFC 4231", () => {
   const digest = ciphers.hmacSha256(text("Jefe"), text("what do ya want for nothing?"));
   expect(Buffer.from(digest).toString("hex")).toBe(
     "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843",

@@ -10,20 +10,20 @@ const path = join(directory, ".lock");
 const { errno } = constants;
 afterAll(() => rmSync(directory, { recursive: true }));
 
-test("what another one holds is said to be held", () => {
+test("a lock that another owner holds is reported as held", () => {
   using first = new BunFileLock(path);
   expect(first.isExclusive).toBe(true);
   expect(() => new BunFileLock(path)).toThrow("held by another process");
 });
 
-test("a file system that knows no locks keeps nobody out, and says so", () => {
+test("a file system without locks blocks no one, and that is reported", () => {
   for (const code of [errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS]) {
     using lock = new BunFileLock(path, () => code);
     expect(lock.isExclusive).toBe(false);
   }
 });
 
-test("a call that was interrupted is made again, and another failure is told as it is", () => {
+test("an interrupted call is retried, and other failures are reported unchanged", () => {
   const codes = [errno.EINTR, 0];
   using lock = new BunFileLock(path, () => codes.shift() ?? 0);
   expect(lock.isExclusive).toBe(true);
@@ -31,7 +31,7 @@ test("a call that was interrupted is made again, and another failure is told as 
 });
 
 test.skipIf(process.platform !== "linux")(
-  "a folder that the file system cannot sync counts as synced",
+  "a directory that the file system cannot sync counts as synced",
   async () => {
     const disk = new BunDisk();
     disk.syncDirectoryNow("/proc");

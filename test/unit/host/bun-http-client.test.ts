@@ -34,7 +34,7 @@ function get(tls: TlsSettings | null, host = "localhost"): Promise<string> {
     );
 }
 
-test("a server is shown a certificate, and must have one that the authority signed, for its name", async () => {
+test("the client presents its certificate, and requires one signed by the CA for the server's name", async () => {
   expect(await get(known)).toBe("here");
   expect(await get(null)).toStartWith("failed: ");
   expect(await get({ ...known, certificate: null, key: null })).toStartWith("failed: ");

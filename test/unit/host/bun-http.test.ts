@@ -7,7 +7,7 @@ import type { HttpRequest } from "../../../src/ports/http.ts";
 const anyPort = { host: "127.0.0.1", port: 0, tls: null };
 
 describe("HTTP", () => {
-  test("hands over path, query and peer, and sends back what was answered", async () => {
+  test("passes path, query and peer to the handler, and sends its response", async () => {
     const seen: HttpRequest[] = [];
     using listener = new BunHttp().serve(anyPort, (request) => {
       seen.push(request);
@@ -32,7 +32,7 @@ describe("HTTP", () => {
     expect(first?.remoteAddress).toBe("127.0.0.1");
   });
 
-  test("a long answer is made in many turns, whole, and only as far as somebody reads it", async () => {
+  test("a long response is produced over many turns, intact, and only as fast as it is read", async () => {
     const line = `${"line ".repeat(100)}\u00e9\n`;
     let made = 0;
     let wanted = 3;
@@ -62,7 +62,7 @@ describe("HTTP", () => {
     expect((await fetch(url, { method: "HEAD" })).status).toBe(200);
   });
 
-  test("reaches a listener on every address by IPv4, and shows the peer so", async () => {
+  test("reaches a wildcard listener over IPv4, and reports the peer as IPv4", async () => {
     let remote = "";
     using listener = new BunHttp().serve({ ...anyPort, host: "0.0.0.0" }, (request) => {
       remote = request.remoteAddress;
@@ -73,7 +73,7 @@ describe("HTTP", () => {
     expect(remote).toBe("127.0.0.1");
   });
 
-  test("a taken port is refused with a code and in the system's words", () => {
+  test("a port in use is refused with a code and the system's message", () => {
     const answer = () => ({ status: 200, contentType: "text/plain", body: "" });
     using first = new BunHttp().serve(anyPort, answer);
     let failure: unknown;
@@ -92,11 +92,11 @@ describe("a request is answered", () => {
   const rows: readonly (readonly [string, string, string])[] = [
     ["without a host, as load balancers ask", "GET /healthz?a=1 HTTP/1.0\r\n", "/healthz a=1"],
     ["with an empty host", "GET /healthz HTTP/1.1\r\nHost:\r\n", "/healthz "],
-    ["with a host that is no part of a URL", "GET /a HTTP/1.1\r\nHost: a b\r\n", "/a "],
+    ["with a host that is not valid in a URL", "GET /a HTTP/1.1\r\nHost: a b\r\n", "/a "],
     ["with half an address as its host", "GET /a HTTP/1.1\r\nHost: [\r\n", "/a "],
-    ["with a port that is none", "GET /a HTTP/1.1\r\nHost: a:99999\r\n", "/a "],
+    ["with an invalid port", "GET /a HTTP/1.1\r\nHost: a:99999\r\n", "/a "],
     ["with a whole URL", "GET http://x/a?b HTTP/1.1\r\nHost: c\r\n", "/a b"],
-    ["with escapes that are none", "GET /%zz?%zz=% HTTP/1.1\r\nHost: a\r\n", "/%zz %zz=%"],
+    ["with invalid escapes", "GET /%zz?%zz=% HTTP/1.1\r\nHost: a\r\n", "/%zz %zz=%"],
     ["with escapes that are no text", "GET /%ff HTTP/1.0\r\n", "/%ff "],
     ["for no path at all", "CONNECT b:80 HTTP/1.1\r\nHost: b\r\n", "b:80 "],
   ];

@@ -45,7 +45,7 @@ test("memory in large pages is zero, keeps what is written, and can be given bac
   expect(bytes[1_250_000]).toBe(process.platform === "linux" ? 0 : 7);
 });
 
-test("garbage of any age is collected while the program goes on, also when no address is left for another memory", async () => {
+test("garbage of any age is collected while the program runs, even when no address space is left for another WASM memory", async () => {
   const program = Bun.spawn([process.execPath, join(import.meta.dir, "collecting.ts")], {
     env: usersEnvironment(),
   });

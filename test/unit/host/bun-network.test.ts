@@ -23,7 +23,7 @@ function refusal(host: string, port: number): NetworkError {
 }
 
 describe("listening", () => {
-  test("on every address is reached by IPv4 and shows such a peer without its IPv6 clothes", async () => {
+  test("on all addresses is reachable over IPv4, and reports the peer without the IPv6 prefix", async () => {
     const accepted = Promise.withResolvers<Socket>();
     const listener = new BunNetwork().listen({ host: "0.0.0.0", port: 0 }, (opened) => {
       accepted.resolve(opened);
@@ -42,7 +42,7 @@ describe("listening", () => {
     listener.stop();
   });
 
-  test("a peer that says nothing more is still told what it asked, and closed then", async () => {
+  test("a half-closed peer still gets its response, and is then closed", async () => {
     const network = new BunNetwork();
     const closed = Promise.withResolvers<Error | undefined>();
     const listener = network.listen({ host: "127.0.0.1", port: 0 }, (opened) => ({
@@ -76,7 +76,7 @@ describe("listening", () => {
     listener.stop();
   });
 
-  test("answers many who come together over several turns, and loses nothing that they say", async () => {
+  test("accepts a burst of connections over several turns, and loses none of their data", async () => {
     let turn = 0;
     const count = (): void => {
       turn++;
@@ -119,7 +119,7 @@ describe("listening", () => {
     listener.stop();
   });
 
-  test("on a name is on its IPv4 address, as the reference does", () => {
+  test("on a host name binds its IPv4 address, as nats-server does", () => {
     expect(ipv4OfName("localhost")).toBe("127.0.0.1");
     expect(["::1", "127.0.0.1", "0.0.0.0", "", "no-such-host.invalid"].map(ipv4OfName)).toEqual([
       null,
@@ -144,7 +144,7 @@ describe("listening", () => {
     });
   });
 
-  test("on a port that is none is refused", () => {
+  test("on an invalid port is refused", () => {
     expect(refusal("127.0.0.1", 70_000).message).toBe("listen tcp: address 70000: invalid port");
   });
 });
@@ -160,7 +160,7 @@ describe("dialling", () => {
     return promise;
   };
 
-  test("a name without address, or a port that is none, fails with what is wrong", async () => {
+  test("an unresolvable name or an invalid port fails with a descriptive error", async () => {
     expect(await dial("no-such-host.invalid", 4222)).toMatchObject({
       name: "NetworkError",
       code: "ENOTFOUND",
@@ -172,7 +172,7 @@ describe("dialling", () => {
     expect(failure.cause).toBeInstanceOf(Error);
   });
 
-  test("a listener that accepts nobody times out", async () => {
+  test("a listener that never accepts causes a timeout", async () => {
     using deaf = new DeafListener();
     const outcomes = await Promise.all([1, 2, 3, 4].map(() => dial("127.0.0.1", deaf.port, 200)));
     expect(outcomes.at(-1)).toMatchObject({
@@ -183,7 +183,7 @@ describe("dialling", () => {
 });
 
 describe("addresses", () => {
-  test("are shown as what they are", () => {
+  test("are formatted in their plain form", () => {
     expect(plainAddress("::ffff:10.0.0.1")).toBe("10.0.0.1");
     expect(plainAddress("::1")).toBe("::1");
     expect(plainAddress(undefined)).toBe("");
@@ -192,7 +192,7 @@ describe("addresses", () => {
   });
 });
 
-describe("what our code throws ends the process, also while the program's top-level await waits", () => {
+describe("an exception in our code ends the process, even during the program's top-level await", () => {
   const host = JSON.stringify(join(import.meta.dir, "../../../src/host/bun-host.ts"));
   const listen = (handlers: string): string => `
     const told = { data() {}, drain() {}, close() {}, ...${handlers} };
@@ -232,7 +232,7 @@ describe("what our code throws ends the process, also while the program's top-le
     expect(code).toBe(1);
   });
 
-  test("but for a program that listens for it", () => {
+  test("unless the program handles uncaughtException", () => {
     const listens = `process.on("uncaughtException", ({ message }) => {
       console.error("heard: " + message);
       setTimeout(() => process.exit(7), 10);

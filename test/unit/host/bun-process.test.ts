@@ -11,7 +11,7 @@ describe("the process", () => {
     expect(own.hostName.length).toBeGreaterThan(0);
   });
 
-  test("knows its memory as it was when the system has no file descriptor left to tell", () => {
+  test("reports its last known memory usage when no file descriptor is available", () => {
     const host = JSON.stringify(join(import.meta.dir, "../../../src/host/bun-process.ts"));
     const program = `
       import { openSync } from "node:fs";
@@ -27,11 +27,11 @@ import { BunProcess } from ${host};
     expect([done.exitCode, done.stderr.toString()]).toEqual([0, ""]);
   });
 
-  test("is called as its owner says while it runs from source", () => {
+  test("uses the given executable name when it runs from source", () => {
     expect(new BunProcess("midge").executableName).toBe("midge");
   });
 
-  test("measures processor time since the last question", () => {
+  test("measures CPU time since the last call", () => {
     const own = new BunProcess();
     // The kernel counts CPU time in ticks, so work until one has passed, however fast this machine is.
     const bytes = new Uint8Array(1 << 20);
@@ -45,7 +45,7 @@ import { BunProcess } from ${host};
     expect(own.cpuPercent()).toBeLessThan(10_000);
   });
 
-  test("reads its environment and finds no process of a name that nobody has", () => {
+  test("reads its environment, and finds no process for an unused name", () => {
     const own = new BunProcess();
     expect(own.environment("PATH")).toContain("/");
     expect(own.environment("MIDGE_NOT_SET")).toBeUndefined();

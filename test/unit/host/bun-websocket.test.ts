@@ -97,7 +97,7 @@ async function join(
 }
 
 describe("the upgrade", () => {
-  test("is judged by what the request says", async () => {
+  test("is decided from the request's contents", async () => {
     const { listener, seen } = serve();
     using peer = await RawWebsocket.request(
       listener.port,
@@ -122,7 +122,7 @@ describe("the upgrade", () => {
     expect(peer.head).not.toContain("sec-websocket-extensions");
   });
 
-  test("that is refused says so and opens no wire", async () => {
+  test("that is refused gets an error response and opens no connection", async () => {
     const { listener, kept } = serve({}, () => ({
       kind: "refused",
       status: 403,
@@ -136,7 +136,7 @@ describe("the upgrade", () => {
     expect(kept.wire).toBeNull();
   });
 
-  test("may have headers as long as the reference takes, and is told when they are longer", async () => {
+  test("may have headers as long as nats-server accepts, and gets an error for longer ones", async () => {
     const { listener, seen } = serve();
     const cookie = `a=${"x".repeat(1_000_000)}`;
     using peer = await RawWebsocket.request(listener.port, handshake({ cookie }));
@@ -149,7 +149,7 @@ describe("the upgrade", () => {
     expect(refused.head).toStartWith("http/1.1 431 request header fields too large\r\n");
   });
 
-  test("is answered with any text in its headers, but no more of them", async () => {
+  test("response can have any text in its headers, but cannot be made to add headers", async () => {
     const headers = { "x-a": "\u65e5", "x-b": "1\r\nx-c: 2" };
     const { listener } = serve({}, () => ({ kind: "accepted", headers, open: () => new Kept() }));
     using peer = await RawWebsocket.request(listener.port);
@@ -158,7 +158,7 @@ describe("the upgrade", () => {
     );
   });
 
-  test("comes byte by byte, with the first message right behind it", async () => {
+  test("can arrive byte by byte, with the first message right after it", async () => {
     const { listener, kept } = serve({}, (request) => ({
       kind: "accepted",
       headers: { "x-host": request.header("host") ?? "" },
@@ -174,7 +174,7 @@ describe("the upgrade", () => {
     expect(peer.head).toContain("x-host: 127.0.0.1\r\n");
   });
 
-  test("that is no HTTP is refused", async () => {
+  test("that is not HTTP is refused", async () => {
     const { listener, seen } = serve();
     const key = `sec-websocket-key: ${sampleKey}\r\n`;
     for (const text of [
@@ -189,20 +189,20 @@ describe("the upgrade", () => {
     expect(seen).toEqual([]);
   });
 
-  test("that does not come ends the connection", async () => {
+  test("that never arrives closes the connection", async () => {
     const { listener } = serve({ requestTimeoutMillis: 20 });
     using peer = await RawWebsocket.request(listener.port, "GET / HTTP/1.1\r\n");
     expect([peer.isClosed, peer.head]).toEqual([true, ""]);
   });
 
-  test("comes from an IPv4 peer behind the address of both families", async () => {
+  test("from an IPv4 peer on a dual-stack listener reports the IPv4 address", async () => {
     const { listener, seen } = serve({ host: "0.0.0.0" });
     expect(listener.host).toBe("0.0.0.0");
     using _peer = await RawWebsocket.request(listener.port);
     expect(seen[0]?.remoteAddress).toBe("127.0.0.1");
   });
 
-  test("at a port that is taken is refused with a code", () => {
+  test("listener on a port in use fails with a code", () => {
     const { listener } = serve();
     let failure: unknown;
     try {
@@ -218,7 +218,7 @@ describe("the upgrade", () => {
 });
 
 describe("messages", () => {
-  test("arrive in order, be they binary, text or in pieces", async () => {
+  test("arrive in order, whether binary, text or fragmented", async () => {
     const { kept, peer } = await join();
     peer.send(
       frame(opcode.binary, "binary"),
@@ -234,7 +234,7 @@ describe("messages", () => {
     peer[Symbol.dispose]();
   });
 
-  test("arrive while their frame is still coming, however long it says that it is", async () => {
+  test("are delivered while their frame is still arriving, whatever its declared length", async () => {
     const { kept, peer } = await join();
     const rest = "x".repeat(1_000_000);
     peer.send(frame(opcode.binary, "first", { announcedLength: 8 * 2 ** 40 }));
@@ -244,7 +244,7 @@ describe("messages", () => {
     peer[Symbol.dispose]();
   });
 
-  test("of text need not be UTF-8, as with the reference", async () => {
+  test("in text frames need not be UTF-8, as in nats-server", async () => {
     const { kept, peer } = await join();
     peer.send(frame(opcode.text, Buffer.from([0xff, 0xfe])));
     await waitUntil("the text", () => kept.heard.length === 1);
@@ -252,7 +252,7 @@ describe("messages", () => {
     peer[Symbol.dispose]();
   });
 
-  test("belong to the receiver", async () => {
+  test("can be kept by the receiver while later ones arrive", async () => {
     const { kept, peer } = await join();
     peer.say("first");
     await waitUntil("the first", () => kept.chunks.length === 1);
@@ -263,7 +263,7 @@ describe("messages", () => {
     peer[Symbol.dispose]();
   });
 
-  test("leave as binary frames, and the memory they came from is free at once", async () => {
+  test("are sent as binary frames, and their source memory can be reused immediately", async () => {
     const { kept, peer } = await join();
     const memory = Buffer.from("PING\r\n");
     kept.open.send(memory, false);
@@ -278,7 +278,7 @@ describe("messages", () => {
     peer[Symbol.dispose]();
   });
 
-  test("are compressed when both sides want that, each by itself", async () => {
+  test("are compressed individually when both sides enable it", async () => {
     const { kept, peer } = await join({ compresses: true });
     expect(peer.head).toContain("permessage-deflate");
     expect(peer.head).toContain("server_no_context_takeover");
@@ -294,7 +294,7 @@ describe("messages", () => {
     peer[Symbol.dispose]();
   });
 
-  test("that come compressed are read, also in pieces with others around them", async () => {
+  test("that arrive compressed are read, even when fragmented and mixed with others", async () => {
     const { kept, peer } = await join({ compresses: true });
     const text = "hello hello hello ".repeat(100);
     const packed = deflateRawSync(text, { finishFlush: constants.Z_SYNC_FLUSH }).subarray(0, -4);
@@ -311,11 +311,11 @@ describe("messages", () => {
   });
 
   const faults: readonly (readonly [string, Buffer, string])[] = [
-    ["that is none", Buffer.from("garbage!"), "1007"],
+    ["that is invalid", Buffer.from("garbage!"), "1007"],
     ["that comes out too long", deflateRawSync(Buffer.alloc(100_001)), "1009"],
     ["that is too long itself", Buffer.alloc(100_001), "1009"],
   ];
-  test.each(faults)("a compressed one %s ends the wire", async (_, packed, code) => {
+  test.each(faults)("a compressed message %s closes the connection", async (_, packed, code) => {
     const { kept, peer } = await join({ compresses: true });
     peer.send(frame(opcode.binary, packed, { reservedBits: 0x40 }));
     expect(await peer.untilClosed()).toStartWith(code);
@@ -323,7 +323,7 @@ describe("messages", () => {
     expect(kept.heard[0]).toStartWith("<close: the compressed message ");
   });
 
-  test("wait in the wire while the peer does not read, which is told when they have left", async () => {
+  test("are buffered while the peer does not read, and the sender is notified once they are sent", async () => {
     const { kept, peer } = await join();
     peer.stopReading();
     const block = new Uint8Array(1024 * 1024).fill(66);
@@ -355,12 +355,12 @@ describe("messages", () => {
   });
 });
 
-describe("frames that break the rules end the wire with a fault", () => {
+describe("invalid frames close the connection with an error", () => {
   const rows: readonly (readonly [string, readonly Buffer[], string])[] = [
     ["no mask", [frame(opcode.binary, "x", { isMasked: false })], "not masked"],
     ["a reserved bit", [frame(opcode.binary, "x", { reservedBits: 0x20 })], "reserved bit"],
     [
-      "compression nobody agreed on",
+      "compression that was not negotiated",
       [frame(opcode.binary, "x", { reservedBits: 0x40 })],
       "not negotiated",
     ],
@@ -395,22 +395,22 @@ describe("frames that break the rules end the wire with a fault", () => {
   });
 });
 
-describe("the end", () => {
-  test("of the peer is heard once, behind its last message", async () => {
+describe("a close", () => {
+  test("by the peer is reported once, after its last message", async () => {
     const { kept, peer } = await join();
     peer.send(frame(opcode.binary, "bye"), frame(opcode.close, Buffer.from([3, 232])));
     expect(await peer.untilClosed()).toBe("1000 ");
     expect(kept.heard).toEqual(["bye", "<close>"]);
   });
 
-  test("without a word is heard too", async () => {
+  test("without a close frame is reported too", async () => {
     const { kept, peer } = await join();
     peer[Symbol.dispose]();
     await waitUntil("the end", () => kept.heard.length === 1);
     expect(kept.heard).toEqual(["<close>"]);
   });
 
-  test("of ours is told with its reason behind what was sent", async () => {
+  test("by this side is sent with its reason after the pending data", async () => {
     const { kept, peer } = await join();
     kept.open.send(Buffer.from("last words"), false);
     kept.open.close(1008, "Authentication Failure");
@@ -428,7 +428,7 @@ describe("the end", () => {
     expect(kept.open.bufferedBytes).toBe(0);
   });
 
-  test("of the listener lets open wires live until it is disposed", async () => {
+  test("of the listener keeps open connections until it is disposed", async () => {
     const { kept, peer, listener } = await join();
     listener.stop();
     listener.stop();

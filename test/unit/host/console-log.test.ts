@@ -52,14 +52,14 @@ function logTo(out: string[], isColored = false): { log: ConsoleLog; clock: Step
   return { log: new ConsoleLog({ clock, disk, pid: 42, write, isColored }), clock };
 }
 
-describe("a log file that the disk does not take", () => {
-  test("loses its lines, and nobody else is bothered", () => {
+describe("a log file that cannot be written", () => {
+  test("loses its lines without affecting anything else", () => {
     const { log } = logTo([]);
     log.configure({ ...settings, file: "/dev/full" });
     log.notice("lost");
   });
 
-  test("is written on when it cannot be set aside or opened anew", () => {
+  test("stays in use when it cannot be rotated or reopened", () => {
     const { log } = logTo([]);
     const within = join(directory, "logs");
     const path = join(within, "log");
@@ -86,7 +86,7 @@ describe("the log", () => {
     expect(out).toEqual(["[42] 2026/11/22 21:45:52.349810 [INF] Server is ready\n"]);
   });
 
-  test("writes an object a line, with names that stay", () => {
+  test("writes one JSON object per line, with stable field names", () => {
     const out: string[] = [];
     const { log } = logTo(out, true);
     log.configure({ ...settings, format: "json", isDebug: true });
@@ -157,7 +157,7 @@ describe("the log", () => {
     expect(out[0]).toContain(` ${time.join(":")}:52.349810 `);
   });
 
-  test("keeps the microseconds in six digits when the second goes on", () => {
+  test("keeps six digits of microseconds when the second rolls over", () => {
     const out: string[] = [];
     const { log, clock } = logTo(out);
     log.configure(settings);
@@ -184,7 +184,7 @@ describe("the log", () => {
     expect(out).toEqual([]);
   });
 
-  test("opens its file anew after it was moved", () => {
+  test("reopens its file after it was moved", () => {
     const { log } = logTo([]);
     const file = join(directory, "a.log");
     expect(log.reopen()).toBe(false);
@@ -198,7 +198,7 @@ describe("the log", () => {
     expect(disk.readText(`${file}.1`)).toContain("still the old file");
   });
 
-  test("keeps its old place when the new file cannot be opened", () => {
+  test("keeps the old file when the new one cannot be opened", () => {
     const out: string[] = [];
     const { log } = logTo(out);
     log.configure({ ...settings, logTime: false });
@@ -210,7 +210,7 @@ describe("the log", () => {
     expect(out).toEqual(["[42] [INF] x\n"]);
   });
 
-  test("sets a file aside that grew too large and tells so in the new one", () => {
+  test("rotates a file that grew too large and notes that in the new one", () => {
     const { log } = logTo([]);
     const file = join(directory, "a.log");
     log.configure({ ...settings, logTime: false, file, sizeLimit: 40 });
@@ -226,7 +226,7 @@ describe("the log", () => {
     );
   });
 
-  test("keeps as many files as it was told, the current one counted", () => {
+  test("keeps the configured number of files, including the current one", () => {
     const { log, clock } = logTo([]);
     const file = join(directory, "a.log");
     disk.writeText(join(directory, "a.log.other"), "not a backup");
@@ -241,7 +241,7 @@ describe("the log", () => {
     expect(disk.readText(file)).toContain("Purged log file");
   });
 
-  test("sets a file aside at once that is too large from the start", () => {
+  test("immediately rotates a file that is already too large at startup", () => {
     const { log } = logTo([]);
     const file = join(directory, "a.log");
     disk.writeText(file, "x".repeat(100));

@@ -3,7 +3,7 @@ import { turnBudgetMillis } from "../../../src/base/turn-budget.ts";
 import { DueAction } from "../../../src/host/due-actions.ts";
 import { Loop } from "../base/loop.ts";
 
-test("what is due together is done in order, over as many turns as it takes", () => {
+test("actions that are due together run in order, over as many turns as needed", () => {
   const loop = new Loop();
   const done: number[] = [];
   const due = Array.from(

@@ -82,7 +82,7 @@ function peerOf(loop: Loop, chunks: number, bytesAMilli: number): Peer {
   return peer;
 }
 
-describe("sockets that give very much", () => {
+describe("sockets with a lot of input", () => {
   test("share the time of a turn, and lose nothing", () => {
     const loop = new Loop();
     const peers = Array.from({ length: 20 }, () => peerOf(loop, 30, 100_000));
@@ -95,7 +95,7 @@ describe("sockets that give very much", () => {
     expect(loop.longestMillis).toBeLessThanOrEqual(2 * (turnBudgetMillis + 10));
   });
 
-  test("do not keep those waiting that usually give little", () => {
+  test("do not delay sockets that usually have little input", () => {
     const loop = new Loop();
     loop.turn(Array.from({ length: 1000 }, () => peerOf(loop, 1, 10_000)));
     const steady = Array.from({ length: 10 }, () => peerOf(loop, 0, 10_000));
@@ -110,7 +110,7 @@ describe("sockets that give very much", () => {
     expect(steady.every(({ taken, isPaused }) => taken === 10_000 && !isPaused)).toBe(true);
   });
 
-  test("are read whole where it is quick, and in small pieces where each byte is much work", () => {
+  test("are read whole when that is quick, and in small pieces when each byte is expensive", () => {
     const loop = new Loop();
     const quick = peerOf(loop, 50, 1_000_000);
     const slow = peerOf(loop, 2, 2000);
@@ -128,7 +128,7 @@ describe("sockets that give very much", () => {
     expect(slow.inOrder).toBe(true);
   });
 
-  test("have the memory of each part given back, and then that of the whole", () => {
+  test("release the memory of each piece, and then that of the whole chunk", () => {
     const loop = new Loop();
     const taken: number[] = [];
     const reading = new FairReading(
@@ -157,7 +157,7 @@ describe("sockets that give very much", () => {
     expect(taken.reduce((sum, length) => sum + length)).toBe(900_000);
   });
 
-  test("are read whole when they give less, as long as that is quick", () => {
+  test("have smaller chunks read whole, as long as that is quick", () => {
     const loop = new Loop();
     let bytesAMilli = 5000;
     let taken = 0;
@@ -187,7 +187,7 @@ describe("sockets that give very much", () => {
     expect(taken - before).toBe(200_000);
   });
 
-  test("share the time of a turn also when each gives little, and there are many", () => {
+  test("share the time of a turn also when there are many with little input each", () => {
     const loop = new Loop();
     let taken = 0;
     const readings = Array.from(
@@ -215,7 +215,7 @@ describe("sockets that give very much", () => {
     expect(loop.longestMillis).toBeLessThanOrEqual(2 * (turnBudgetMillis + 2));
   });
 
-  test("give nothing while their receiver wants nothing", () => {
+  test("deliver nothing while their receiver is paused", () => {
     const loop = new Loop();
     const peer = peerOf(loop, 1, 1_000_000);
     loop.turn([peer]);
@@ -235,7 +235,7 @@ describe("sockets that give very much", () => {
     expect(peer.taken).toBe(chunkBytes);
   });
 
-  test("are read no faster than it is handed over, also when resumed while they stand in line", () => {
+  test("are read no faster than their data is delivered, even if resumed while queued", () => {
     const loop = new Loop();
     const peer = peerOf(loop, 500, 1_000_000);
     let maxAhead = 0;
@@ -254,7 +254,7 @@ describe("sockets that give very much", () => {
     expect(maxAhead).toBeLessThanOrEqual(chunkBytes);
   });
 
-  test("are heard to their end before the end itself, unless nobody wants the rest", () => {
+  test("deliver all their data before the close, unless the rest is not wanted", () => {
     for (const isDropped of [false, true]) {
       const loop = new Loop();
       const peer = peerOf(loop, 1, 1_000_000);

@@ -26,7 +26,7 @@ function rig(): { removal: FileRemoval; pending: (() => void)[] } {
   return { removal, pending };
 }
 
-test("large files lose their names at once, and their room one after the other", () => {
+test("large files are unlinked immediately, and their space is freed one file at a time", () => {
   const { removal, pending } = rig();
   const paths = ["a", "b", "c"].map((name) => fileOf(name, 2_000_000));
   for (const path of paths) {
@@ -42,7 +42,7 @@ test("large files lose their names at once, and their room one after the other",
   expect(closed).toBe(3);
 });
 
-test("a small file takes no detour", () => {
+test("a small file is removed directly", () => {
   const { removal, pending } = rig();
   const path = fileOf("small", 100);
   removal.remove(path);
@@ -50,7 +50,7 @@ test("a small file takes no detour", () => {
   expect(pending).toBeEmpty();
 });
 
-test("of so many that wait for their turn, the next is removed on the spot", () => {
+test("when the removal queue is full, the next file is removed immediately", () => {
   const { removal, pending } = rig();
   for (let count = 0; count < 1030; count++) {
     removal.remove(fileOf("one-of-many", 1_048_576));
@@ -63,7 +63,7 @@ test("of so many that wait for their turn, the next is removed on the spot", () 
   expect(closed).toBe(1025);
 });
 
-test("what is not there, and a folder, are refused in the words of the system", () => {
+test("a missing file and a directory fail with the system's errors", () => {
   const { removal } = rig();
   expect(() => removal.remove(join(directory, "missing"))).toThrow("ENOENT");
   expect(() => removal.remove(directory)).toThrow();

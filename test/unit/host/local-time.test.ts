@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { fixedOffset, localOffsetMinutes } from "../../../src/host/local-time.ts";
 
-test("a zone without summer time has the offset that its file ends with", () => {
+test("a zone without daylight saving time uses the offset at the end of its file", () => {
   expect(fixedOffset("UTC0")).toBe(0);
   expect(fixedOffset("JST-9")).toBe(540);
   expect(fixedOffset("IST-5:30")).toBe(330);
@@ -10,7 +10,7 @@ test("a zone without summer time has the offset that its file ends with", () => 
   expect(fixedOffset("MST7")).toBe(-420);
 });
 
-test("a zone with summer time, or what is no zone, is left to the engine", () => {
+test("a zone with daylight saving time, or an invalid zone, is left to the JavaScript engine", () => {
   expect(fixedOffset("CET-1CEST,M3.5.0,M10.5.0/3")).toBeNull();
   expect(fixedOffset("")).toBeNull();
 });

@@ -33,7 +33,7 @@ test("the limit of the process is known", () => {
 const printLimit =
   'import { OpenLimit } from "../../../src/host/open-limit.ts"; console.log(new OpenLimit().max)';
 
-test("who shares files closes one, and the open succeeds", () => {
+test("at the limit, a holder of open files closes one and the open succeeds", () => {
   const limit = new OpenLimit(100);
   const system = full();
   using _share = limit.share(0, () => {
@@ -44,7 +44,7 @@ test("who shares files closes one, and the open succeeds", () => {
   expect(system.tries()).toBe(2);
 });
 
-test("when nobody can close anything, the places that were kept are used, and then it fails", () => {
+test("if no file can be closed, the reserved descriptors are used, and then the open fails", () => {
   const limit = new OpenLimit(100);
   const system = full();
   using _share = limit.share(3, () => false);
@@ -52,7 +52,7 @@ test("when nobody can close anything, the places that were kept are used, and th
   expect(system.tries()).toBe(4);
 });
 
-test("another failure is not tried again", () => {
+test("other failures are not retried", () => {
   const limit = new OpenLimit(100);
   let asked = 0;
   using _share = limit.share(1, () => {

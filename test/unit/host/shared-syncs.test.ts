@@ -31,13 +31,13 @@ function end(running: Map<string, OnSynced>, name: string, failure: DiskError | 
 }
 
 describe("a shared sync", () => {
-  test("begins at once when none runs, for each key", () => {
+  test("starts immediately if none is running for its key", () => {
     const { want, running } = stage();
     expect([want("a", "one"), want("b", "two")]).toEqual([true, true]);
     expect([...running.keys()]).toEqual(["one", "two"]);
   });
 
-  test("is not the one that ran before it was wanted", () => {
+  test("is not satisfied by a sync that started before it was requested", () => {
     const { want, running, told } = stage();
     want("a", "one");
     expect([want("a", "two"), want("a", "three"), want("a", "four")]).toEqual([true, false, false]);
@@ -54,7 +54,7 @@ describe("a shared sync", () => {
     expect([...running.keys()]).toEqual(["six"]);
   });
 
-  test("tells all who waited for it of its failure, and nobody else", () => {
+  test("reports its failure only to the callers that waited for it", () => {
     const { want, running, told } = stage();
     for (const name of ["one", "two", "three"]) {
       want("a", name);

@@ -22,8 +22,8 @@ afterAll(() => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-describe("the log of this machine", () => {
-  test("gets lines with priority, time and program, also after it was started anew", () => {
+describe("local syslog", () => {
+  test("gets lines with priority, time and program, also after it restarts", () => {
     const path = join(directory, "log");
     const first = new DatagramReceiver(path);
     using syslog = new Syslog(null, names, [join(directory, "none"), path]);
@@ -37,7 +37,7 @@ describe("the log of this machine", () => {
     expect(second.next()).toBeNull();
   });
 
-  test("keeps nobody waiting when nobody reads", () => {
+  test("does not block when it is not being read", () => {
     const path = join(directory, "full");
     using receiver = new DatagramReceiver(path);
     using syslog = new Syslog(null, names, [path]);
@@ -47,12 +47,12 @@ describe("the log of this machine", () => {
     expect(receiver.next()).toContain("xxx");
   });
 
-  test("must be there", () => {
+  test("must exist", () => {
     expect(() => new Syslog(null, names, [join(directory, "none")])).toThrow(DiskError);
   });
 });
 
-describe("the log of another machine", () => {
+describe("remote syslog", () => {
   const line = /^<3>2026-12-0\dT\d\d:\d\d:09(?:Z|[-+]\d\d:\d\d) here midge\[42\]: it failed\n$/;
 
   test("gets datagrams", async () => {

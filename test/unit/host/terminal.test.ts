@@ -16,16 +16,16 @@ function answerFor(path: string): boolean {
 }
 
 describe("a terminal", () => {
-  test.skipIf(!existsSync(terminalMaker))("is known as one", () => {
+  test.skipIf(!existsSync(terminalMaker))("is detected", () => {
     expect(answerFor(terminalMaker)).toBeTrue();
   });
 
-  test("is neither a file nor the null device", () => {
+  test("is not detected for a file or the null device", () => {
     expect(answerFor(import.meta.path)).toBeFalse();
     expect(answerFor(devNull)).toBeFalse();
   });
 
-  test("is nothing that was closed", () => {
+  test("is not detected for a closed descriptor", () => {
     const descriptor = openSync(devNull, "r");
     closeSync(descriptor);
     expect(isTerminal(descriptor)).toBeFalse();

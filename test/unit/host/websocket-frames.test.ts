@@ -32,7 +32,7 @@ function numbers(seed: number): (bound: number) => number {
   };
 }
 
-test("what frames carry comes out whole, however they and their chunks are cut", () => {
+test("frame payloads arrive intact, however frames and chunks are split", () => {
   const lengths = [0, 1, 3, 63, 64, 65, 125, 126, 1024, 1025, 70_000];
   for (let seed = 1; seed <= 60; seed++) {
     const below = numbers(seed);
@@ -63,7 +63,7 @@ test("what frames carry comes out whole, however they and their chunks are cut",
   }
 });
 
-test("short messages of one chunk come in one piece", () => {
+test("short messages in one chunk are delivered together", () => {
   const gathered = new Gathered();
   const frames = Array.from({ length: 100 }, (_, at) =>
     frame(opcode.binary, `PUB a.${at} 0\r\n\r\n`),
@@ -75,7 +75,7 @@ test("short messages of one chunk come in one piece", () => {
   );
 });
 
-test("nothing is read behind a close frame or a fault, and all before them is", () => {
+test("everything before a close frame or an error is read, and nothing after it", () => {
   for (const [last, told] of [
     [frame(opcode.close, Buffer.from([3, 232])), "leave 03e8"],
     [frame(3, "x"), "1002 unknown frame opcode"],

@@ -9,7 +9,7 @@ test("an error without placeholders is a constant", () => {
   });
 });
 
-test("placeholders are filled in order, whatever stands in the values", () => {
+test("placeholders are filled in order, whatever the values contain", () => {
   expect(apiErrors.invalidJson("$& {err}").description).toBe("invalid JSON: $& {err}");
   expect(apiErrors.streamWrongLastSequence(18446744073709551615n).description).toBe(
     "wrong last sequence: 18446744073709551615",
@@ -19,14 +19,14 @@ test("placeholders are filled in order, whatever stands in the values", () => {
   );
 });
 
-test("every number from 10002 to 10228 is there once", () => {
+test("every error code from 10002 to 10228 is defined once", () => {
   const numbers = Object.values(apiErrors).map((entry) =>
     typeof entry === "object" ? entry.errCode : entry("", "").errCode,
   );
   expect(numbers).toEqual(Array.from({ length: 227 }, (_, index) => 10002 + index));
 });
 
-test("statuses are those clients know", () => {
+test("errors use only status codes that clients know", () => {
   expect(apiErrors.requiredApiLevel.code).toBe(412);
   expect(apiErrors.streamTooManyRequests.code).toBe(429);
   expect(apiErrors.notEnabledForAccount.code).toBe(503);

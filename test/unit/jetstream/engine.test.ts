@@ -14,7 +14,7 @@ function texts(messages: readonly { readonly body: Uint8Array }[]): readonly obj
 }
 
 describe("streams of an account", () => {
-  test("a stream is answered for when its description is durable, and takes messages before", () => {
+  test("a create request is answered once the configuration is durable, and the stream accepts messages before that", () => {
     const rig = new EngineRig().start();
     rig.stores.isHolding = true;
     const made = rig.create({});
@@ -26,7 +26,7 @@ describe("streams of an account", () => {
     expect(made).toMatchObject({ isDone: true, failure: null });
   });
 
-  test("who asks for the same while it is made gets the same, who asks for another is refused", () => {
+  test("during creation, an identical request gets the same stream and a different one is rejected", () => {
     const rig = new EngineRig().start();
     rig.stores.isHolding = true;
     const first = rig.create({});
@@ -39,7 +39,7 @@ describe("streams of an account", () => {
     expect(other.failure).toMatchObject({ errCode: 10058 });
   });
 
-  test("a description that cannot be written leaves no stream, and the name free", async () => {
+  test("a configuration that cannot be written leaves no stream and frees the name", async () => {
     const rig = new EngineRig().start();
     rig.stores.refusal = "the disk says no";
     const creation = rig.create({});
@@ -53,7 +53,7 @@ describe("streams of an account", () => {
     expect(rig.create({}).failure).toBeNull();
   });
 
-  test("no two streams have the same subjects, also not after an update", () => {
+  test("streams cannot have overlapping subjects, even after an update", () => {
     const rig = new EngineRig().start();
     rig.create({});
     expect(rig.create({ name: "T", subjects: ["s.1"] }).failure).toMatchObject({ errCode: 10065 });
@@ -64,7 +64,7 @@ describe("streams of an account", () => {
     expect(rig.update("T", { subjects: ["t.>", "s.*"] }).failure).toBeNull();
   });
 
-  test("what is kept for consumers from now on is kept for those that are there", () => {
+  test("switching to interest retention keeps only the messages that existing consumers need", () => {
     const rig = new EngineRig().start();
     for (const name of ["S", "T"]) {
       const subjects = [`${name}.>`];
@@ -81,7 +81,7 @@ describe("streams of an account", () => {
     expect(rig.stream("T").access.store.state.messages).toBe(1);
   });
 
-  test("while an update becomes durable nobody takes what either configuration needs", () => {
+  test("while an update is being persisted, the subjects of both configurations stay reserved", () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.stores.isHolding = true;
@@ -99,7 +99,7 @@ describe("streams of an account", () => {
     expect(rig.stream("S").access.config.subjects).toEqual(["u"]);
   });
 
-  test("a deleted stream's name is given again when its files are gone", async () => {
+  test("a deleted stream's name can be reused once its files are removed", async () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.client().publish("s.1", "x");
@@ -116,7 +116,7 @@ describe("streams of an account", () => {
     expect(rig.stream("S").access.store.state.messages).toBe(0);
   });
 
-  test("what happens to streams is announced to who listens", async () => {
+  test("stream events are published as advisories to subscribers", async () => {
     const rig = new EngineRig({ A: {} }, { domain: "hub" }).start();
     const heard = rig.heard("$JS.EVENT.ADVISORY.STREAM.>");
     rig.create({});
@@ -134,7 +134,7 @@ describe("streams of an account", () => {
   });
 });
 
-test("what is put into a bucket under the domain's name gets there", () => {
+test("a KV put with the domain prefix reaches the bucket", () => {
   const rig = new EngineRig({ A: {} }, { domain: "hub" }).start();
   rig.create({ name: "KV_B", subjects: ["$KV.B.>"] });
   const heard = rig.heard("answer");
@@ -145,7 +145,7 @@ test("what is put into a bucket under the domain's name gets there", () => {
 });
 
 describe("limits", () => {
-  test("an account has so many streams and no more", () => {
+  test("an account cannot exceed its maximum number of streams", () => {
     const rig = new EngineRig({ A: { maxStreams: 1 } }).start();
     rig.create({});
     const second = rig.create({ name: "T", subjects: ["t"] });
@@ -153,7 +153,7 @@ describe("limits", () => {
     expect(rig.create({}).failure).toBeNull();
   });
 
-  test("what streams may hold is reserved, in the account and in the server", () => {
+  test("a stream's max_bytes is reserved in the account and in the server", () => {
     const rig = new EngineRig({ A: { maxStorage: 1000 } }, { maxMemory: 2000 }).start();
     expect(rig.create({ maxBytes: 600 }).failure).toBeNull();
     const file = { name: "T", subjects: ["t"], maxBytes: 600 };
@@ -166,7 +166,7 @@ describe("limits", () => {
     expect(rig.engine.resources.reserved.file).toBe(1000);
   });
 
-  test("a publish beyond the account's bytes is refused, and gives way when something went", async () => {
+  test("a publish beyond the account's storage limit is rejected until space is freed", async () => {
     const rig = new EngineRig({ A: { maxStorage: 100 } }).start();
     rig.create({});
     const heard = rig.heard("answer");
@@ -187,7 +187,7 @@ describe("limits", () => {
     expect(rig.engine.resources.used.file).toBe(0);
   });
 
-  test("accounts that want more together than the server has do not start", () => {
+  test("startup fails if the accounts together reserve more than the server has", () => {
     const rig = new EngineRig(
       { A: { maxMemory: 600 }, B: { maxMemory: 600 } },
       { maxMemory: 1000 },
@@ -195,14 +195,14 @@ describe("limits", () => {
     expect(() => rig.start()).toThrow("insufficient memory resources available");
   });
 
-  test("an account without JetStream is told so", () => {
+  test("an account without JetStream gets an error", () => {
     const rig = new EngineRig({ A: null }).start();
     expect(rig.create({}).failure).toMatchObject({ errCode: 10039 });
   });
 });
 
 describe("consumers of a stream", () => {
-  test("are made, found again under the same configuration, and changed", () => {
+  test("can be created, created again with the same configuration, and updated", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const made = rig.addConsumer("S", {});
@@ -216,7 +216,7 @@ describe("consumers of a stream", () => {
     expect(missing.failure).toMatchObject({ errCode: 10149 });
   });
 
-  test("are no more than stream and account allow", () => {
+  test("cannot exceed the stream's and the account's maximum", () => {
     const rig = new EngineRig({ A: { maxConsumers: 1 } }).start();
     rig.create({});
     rig.addConsumer("S", {});
@@ -224,7 +224,7 @@ describe("consumers of a stream", () => {
     expect(second.failure).toMatchObject({ errCode: 10026 });
   });
 
-  test("are no more than the server's default, where neither stream nor account says how many", () => {
+  test("are limited by the server's default if neither stream nor account sets a maximum", () => {
     const rig = new EngineRig({ A: {} }, { defaultMaxConsumers: 1 }).start();
     rig.create({});
     rig.create({ name: "T", subjects: ["t.>"], maxConsumers: 2 });
@@ -235,7 +235,7 @@ describe("consumers of a stream", () => {
     expect(rig.addConsumer("T", second).failure).toBeNull();
   });
 
-  test("narrower limits of the stream are refused while a consumer exceeds them", () => {
+  test("prevent the stream's consumer limits from being lowered below their settings", () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.addConsumer("S", { maxAckPending: 500 });
@@ -246,7 +246,7 @@ describe("consumers of a stream", () => {
     });
   });
 
-  test("are made once by equal requests to create, but for ephemeral ones that say no lifetime", () => {
+  test("are created idempotently, except ephemeral ones without an inactive threshold", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const repeated = (config: Partial<ConsumerConfig>): number | undefined => {
@@ -260,7 +260,7 @@ describe("consumers of a stream", () => {
     expect(rig.addConsumer("S", { durable: "", name: "E" }).failure).toBeNull();
   });
 
-  test("an ephemeral one made durable keeps a threshold until an update says none again", () => {
+  test("an ephemeral consumer made durable keeps an inactive threshold until another update omits it", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const threshold = (config: Partial<ConsumerConfig>): bigint | undefined => {
@@ -275,7 +275,7 @@ describe("consumers of a stream", () => {
     expect(threshold({ durable: "E" })).toBe(0n);
   });
 
-  test("an ephemeral one goes when nobody used it", async () => {
+  test("an unused ephemeral consumer is deleted", async () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.addConsumer("S", { durable: "", name: "E", inactiveThresholdNanos: 1_000_000_000n });
@@ -287,7 +287,7 @@ describe("consumers of a stream", () => {
 });
 
 describe("after a restart", () => {
-  test("streams and durable consumers are there, what was in memory is not", async () => {
+  test("file streams and durable consumers are restored, and in-memory ones are not", async () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.create({ name: "M", subjects: ["m"], storage: "memory" });
@@ -305,7 +305,7 @@ describe("after a restart", () => {
     expect(rig.stream("S").access.store.state.messages).toBe(2);
   });
 
-  test("what cannot be read or is of a higher level stays, offline, and hides nobody", async () => {
+  test("an asset that is unreadable or needs a higher API level stays offline without affecting others", async () => {
     const rig = new EngineRig().start();
     rig.create({});
     const newer = { ...plainConfig, name: "N", metadata: { "_nats.req.level": "9" } };
@@ -350,8 +350,8 @@ describe("after a restart", () => {
   });
 });
 
-describe("accounts that change while it runs", () => {
-  test("what is being created in others is let alone", async () => {
+describe("account changes at run time", () => {
+  test("leave assets that are being created in other accounts untouched", async () => {
     const rig = new EngineRig({ A: {}, B: null }).start();
     const asked: (string | undefined)[] = [];
     const find = rig.stores.find.bind(rig.stores);
@@ -366,7 +366,7 @@ describe("accounts that change while it runs", () => {
     expect(asked).toEqual(["B"]);
   });
 
-  test("an account that comes back waits until its streams are closed", async () => {
+  test("an account that is added again waits until its old streams are closed", async () => {
     const rig = new EngineRig({ A: {} }).start();
     rig.create({});
     const before = rig.stream("S");
@@ -380,7 +380,7 @@ describe("accounts that change while it runs", () => {
     expect(before === rig.stream("S")).toBe(false);
   });
 
-  test("it is told who the accounts are when their turn comes", async () => {
+  test("a queued change reads the list of accounts when it runs", async () => {
     const rig = new EngineRig({ A: {} }).start();
     rig.create({});
     const on = rig.limits["A"] ?? null;
@@ -395,8 +395,8 @@ describe("accounts that change while it runs", () => {
   });
 });
 
-describe("a storage that fails", () => {
-  test("is told once, and healthy streams go on", () => {
+describe("a storage failure", () => {
+  test("is reported once, and healthy streams keep working", () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.create({ name: "T", subjects: ["t"] });
@@ -408,7 +408,7 @@ describe("a storage that fails", () => {
     expect(rig.outOfStorage).toBe(0);
   });
 
-  test("a quota that is used up stops its stream alone", () => {
+  test("an exhausted disk quota stops only the affected stream", () => {
     const rig = new EngineRig().start();
     rig.create({});
     rig.isStorageFull = false;
@@ -417,7 +417,7 @@ describe("a storage that fails", () => {
     expect(rig.outOfStorage).toBe(0);
   });
 
-  test("a consumer whose journal fails is told of as such, and its stream goes on", () => {
+  test("a consumer journal failure is reported as a consumer failure, and the stream keeps working", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const journals: StateJournal[] = [];
@@ -436,7 +436,7 @@ describe("a storage that fails", () => {
     expect(rig.stream("S").failure).toBeNull();
   });
 
-  test("a full disk ends JetStream, and the system account hears of it", () => {
+  test("a full disk disables JetStream and notifies the system account", () => {
     const rig = new EngineRig().start();
     rig.create({});
     const heard = rig.heard("$JS.EVENT.ADVISORY.SERVER.OUT_OF_STORAGE", "$SYS");

@@ -65,7 +65,7 @@ test.each(["", "$JS.M.x", "$JS.S.x", "$JS.APIS.x", "$JS.ACKS", "$JS.a.b.API", "J
   },
 );
 
-test("a consumer is neither made nor changed to deliver there", () => {
+test("a consumer cannot be created or updated to deliver to a reserved subject", () => {
   const rig = new Rig();
   expect(rig.askConsumer({ deliver_subject: deleteVictim })).toBe(10112);
   expect(rig.askConsumer({ deliver_subject: "to" })).toBe(0);
@@ -73,7 +73,7 @@ test("a consumer is neither made nor changed to deliver there", () => {
   expect(rig.deletions).toEqual([]);
 });
 
-test("a stored consumer stays, delivers nothing there, is told of once, and may be given another subject", async () => {
+test("a stored consumer with a reserved deliver subject delivers nothing, is logged once, and can be updated", async () => {
   const rig = new Rig();
   const times = { idleHeartbeatNanos: seconds(1), inactiveThresholdNanos: seconds(2) };
   await rig.store({ ...push, ...times, deliverSubject: deleteVictim });
@@ -96,25 +96,28 @@ test.each([
   ["r.>", "$JS.API.STREAM.DELETE.>", "r.V"],
   ["r.*.*", "{{wildcard(1)}}.API.STREAM.DELETE.{{wildcard(2)}}", "r.$JS.V"],
   ["r.*.*", "$JS.{{wildcard(1)}}.STREAM.DELETE.{{wildcard(2)}}", "r.API.V"],
-])("what is republished from %s to %s is stored alone, and told of once", (src, dest, subject) => {
-  const rig = new Rig();
-  const republish = { src, dest, headersOnly: false };
-  expect(rig.create({ name: "R", subjects: ["r.*", "r.*.*"], republish }).failure).toBeNull();
-  rig.publish(subject);
-  rig.publish(subject);
-  expect(rig.stream("R").access.store.state.messages).toBe(2);
-  expect(rig.deletions).toEqual([]);
-  expect(rig.warnings).toHaveLength(1);
-});
+])(
+  "a message to be republished from %s to %s is only stored, and one warning is logged",
+  (src, dest, subject) => {
+    const rig = new Rig();
+    const republish = { src, dest, headersOnly: false };
+    expect(rig.create({ name: "R", subjects: ["r.*", "r.*.*"], republish }).failure).toBeNull();
+    rig.publish(subject);
+    rig.publish(subject);
+    expect(rig.stream("R").access.store.state.messages).toBe(2);
+    expect(rig.deletions).toEqual([]);
+    expect(rig.warnings).toHaveLength(1);
+  },
+);
 
-test("dead letters are not asked for there, though a stream has the subject", () => {
+test("a reserved dead letter subject is rejected, even if a stream captures it", () => {
   const rig = new Rig();
   rig.create({ name: "E", subjects: ["$JS.EVENT.>"] });
   const metadata = { [letterKey]: "$JS.EVENT.x" };
   expect(rig.askConsumer({ ack_policy: "explicit", metadata })).toBe(10094);
 });
 
-test("dead letters of a stored consumer wait for another subject", async () => {
+test("a stored consumer's dead letters wait until its reserved subject is changed", async () => {
   const rig = new Rig();
   rig.create({ name: "E", subjects: ["$JS.EVENT.x", "dead"] });
   await rig.store({ metadata: { [letterKey]: "$JS.EVENT.x" } });
@@ -133,7 +136,7 @@ test.each([
   ["$JS.ACK.S.C", "O"],
   ["_R_", "O"],
   ["other", "O x"],
-])("a mirror asks nothing under the prefix %s for %p, also when it goes", (api, name) => {
+])("a mirror sends no request under the prefix %s for %p, even when it is deleted", (api, name) => {
   const rig = new Rig();
   const heard = rig.heard(`${api}.>`);
   expect(rig.ask("STREAM.CREATE.M", { name: "M", mirror: { name, external: { api } } })).toBe(0);

@@ -19,7 +19,7 @@ function certificateFor(alternativeNames: string): PeerCertificate {
   return { der: new Uint8Array(0), digest: "", publicKeyDigest: "", subject, alternativeNames };
 }
 
-describe("a server that comes in", () => {
+describe("an inbound server connection", () => {
   test("is not asked for a certificate unless that is configured", () => {
     expect(isKnownCertificate(null, { tls, tlsChecksKnownUrls: false, login }, urls)).toBeNull();
   });
@@ -32,13 +32,13 @@ describe("a server that comes in", () => {
     ["DNS:mesh.example", false],
     ["email:route@example.com", false],
     ["", false],
-  ])("with a certificate for %s is known by the addresses dialled here: %p", (names, known) => {
+  ])("with a certificate for %s matches a configured URL: %p", (names, known) => {
     const options = { tls, tlsChecksKnownUrls: true, login };
     expect(isKnownCertificate(certificateFor(names), options, urls)).toBe(known);
     expect(isKnownCertificate(null, options, urls)).toBe(false);
   });
 
-  test("may name the user that servers log in with", () => {
+  test("may have a certificate that names the configured user", () => {
     const options = { tls: { ...tls, mapsUsers: true }, tlsChecksKnownUrls: false, login };
     const { user } = login;
     expect(isKnownCertificate(certificateFor(`email:${user}`), options, [])).toBe(true);

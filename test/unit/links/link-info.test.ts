@@ -10,7 +10,7 @@ const bytes = (from: string): Uint8Array => new TextEncoder().encode(from);
 const text = (line: Uint8Array): string => new TextDecoder().decode(line);
 
 describe("INFO between servers", () => {
-  test("says what is not empty, and what is always there", () => {
+  test("includes non-empty and mandatory fields", () => {
     const info = { ...emptyLinkInfo, serverId: "N1", cluster: "c", routePoolSize: 3 };
     expect(text(linkInfoLine(info))).toBe(
       'INFO {"server_id":"N1","server_name":"","version":"","proto":0,"go":"","host":"","port":0,' +
@@ -18,7 +18,7 @@ describe("INFO between servers", () => {
     );
   });
 
-  test("is read as it was written", () => {
+  test("round-trips", () => {
     const lists = { allow: ["a"], deny: ["b.>"] };
     const info = {
       ...emptyLinkInfo,
@@ -39,13 +39,13 @@ describe("INFO between servers", () => {
     expect(readLinkInfo(bytes(json))).toEqual({ ok: false, refusal });
   });
 
-  test("that is no JSON is refused", () => {
+  test("that is not JSON is rejected", () => {
     expect(readLinkInfo(bytes("{")).ok).toBe(false);
   });
 });
 
 describe("CONNECT between servers", () => {
-  test("says more on routes than on leaf nodes", () => {
+  test("has more fields on routes than on leaf nodes", () => {
     const connect = { ...emptyLinkConnect, headers: true, name: "sb", cluster: "lc" };
     expect(text(linkConnectLine(connect, true))).toBe(
       'CONNECT {"headers":true,"name":"sb","cluster":"lc"}\r\n',

@@ -50,7 +50,7 @@ describe("accountz", () => {
     expect(accountz(view, "nope")).toEqual({ ok: false, refusal: "Account nope does not exist" });
   });
 
-  test("a plain account shows its numbers", () => {
+  test("an ordinary account shows its counters", () => {
     expect(pageOf("A")).toEqual({
       ...head,
       account_detail: {
@@ -68,7 +68,7 @@ describe("accountz", () => {
     });
   });
 
-  test("the system account says that it is, and what it offers to all", () => {
+  test("the system account is marked as such and shows its exports", () => {
     view.system = "$SYS";
     view.addAccount("$SYS");
     expect(pageOf("$SYS")).toMatchObject({
@@ -85,7 +85,7 @@ describe("accountz", () => {
     });
   });
 
-  test("what every account may ask the system account counts as imported", () => {
+  test("the system services available to every account are listed as imports", () => {
     view.system = "$SYS";
     expect(pageOf("A")).toMatchObject({
       account_detail: {
@@ -99,7 +99,7 @@ describe("accountz", () => {
     });
   });
 
-  test("with JetStream, its API seems to come from the system account", () => {
+  test("with JetStream, its API is listed as an import from the system account", () => {
     view.system = "$SYS";
     const own = { subject: "$JS.API.>", to: "$JS.API.>", account: "$SYS", share: true };
     const offer = { subject: "$JS.API.>", type: "service", response_type: "Singleton" };
@@ -113,7 +113,7 @@ describe("accountz", () => {
     });
   });
 
-  test("what an account offers, takes and maps is shown", () => {
+  test("an account's exports, imports and mappings are shown", () => {
     const detail = view.account("A");
     const offer: ServiceExport = {
       kind: "service",
@@ -262,18 +262,18 @@ describe("accstatz", () => {
     });
   });
 
-  test("shows all when the unused are wanted", () => {
+  test("shows all accounts when unused ones are requested", () => {
     expect(written(accstatz(view, { accounts: [], includesUnused: true }))).toMatchObject({
       account_statz: [count("$G", 0, 0), count("$SYS", 0, 40), count("A", 2, 4)],
     });
   });
 
-  test("shows the named ones that exist", () => {
+  test("shows the named accounts that exist", () => {
     const page = accstatz(view, { accounts: ["A", "none", "$G"], includesUnused: false });
     expect(written(page)).toMatchObject({ account_statz: [count("A", 2, 4)] });
   });
 
-  test("looks at an account when it is written: there may be very many", () => {
+  test("reads each account only when it is written out, since there may be very many", () => {
     const looked: string[] = [];
     const watched = Object.create(view, {
       accountTraffic: {

@@ -112,7 +112,7 @@ describe("one connection", () => {
     expect(pageOf({})).toEqual({ ...head, connections: [shown] });
   });
 
-  test("keeps the reference's order of keys", () => {
+  test("keeps nats-server's order of keys", () => {
     const page = pageOf({ auth: true, subscriptions: "names" });
     const [first = {}] = page["connections"] as readonly object[];
     expect(Object.keys(first)).toEqual([
@@ -138,7 +138,7 @@ describe("one connection", () => {
     });
   });
 
-  test("subs=detail tells of each subscription", () => {
+  test("subs=detail describes each subscription", () => {
     expect(pageOf({ subscriptions: "detail" })).toEqual({
       ...head,
       connections: [
@@ -153,7 +153,7 @@ describe("one connection", () => {
     });
   });
 
-  test("in the global account only the name tag names it", () => {
+  test("in the global account shows the account only as the name tag", () => {
     view.open = [connectionOf(1)];
     expect(pageOf({ auth: true }).connections).toEqual([
       {
@@ -178,7 +178,7 @@ describe("one connection", () => {
     ]);
   });
 
-  test("a closed one has its end, and its times are counted to it", () => {
+  test("that is closed has a stop time, and its durations end there", () => {
     const { startNanos, lastActivityNanos } = record;
     view.closed = [
       {
@@ -213,7 +213,7 @@ describe("one connection", () => {
   });
 });
 
-describe("orders", () => {
+describe("sorting", () => {
   beforeEach(() => {
     view.open = [
       connectionOf(3, {
@@ -269,22 +269,22 @@ describe("orders", () => {
     });
   }
 
-  test("equal ones come oldest first, whichever way the order goes", () => {
+  test("ties are listed oldest first, in either direction", () => {
     view.open = [connectionOf(9), connectionOf(8)];
     expect(listed({ sort: "subs" })).toEqual([8, 9]);
     expect(listed({ sort: "idle" })).toEqual([8, 9]);
   });
 
-  test("closed ones by stop, latest first, and by reason", () => {
+  test("closed connections by stop time, latest first, and by reason", () => {
     expect(listed({ sort: "stop", state: "closed" })).toEqual([5, 4, 6]);
     expect(listed({ sort: "reason", state: "closed" })).toEqual([4, 6, 5]);
   });
 
-  test("uptime of closed ones ends with them", () => {
+  test("the uptime of a closed connection ends when it closed", () => {
     expect(listed({ sort: "uptime", state: "any" })).toEqual([6, 4, 5, 3, 2, 1]);
   });
 
-  test("orders that do not exist, or not for open connections, are refused", () => {
+  test("an unknown sort option, or one that does not apply to open connections, is rejected", () => {
     expect(refusalOf({ sort: "x" })).toBe("invalid sorting option: x");
     expect(refusalOf({ sort: "stop" })).toBe("sort by stop only valid on closed connections");
     expect(refusalOf({ sort: "reason", state: "any" })).toBe(
@@ -298,7 +298,7 @@ describe("paging", () => {
     view.open = [1, 2, 3, 4, 5].map((id) => connectionOf(id));
   });
 
-  test("offset and limit cut the ordered list", () => {
+  test("offset and limit select a page of the sorted list", () => {
     expect(pageOf({ offset: 1, limit: 2 })).toMatchObject({
       num_connections: 2,
       total: 5,
@@ -316,7 +316,7 @@ describe("paging", () => {
     });
   });
 
-  test("negative numbers stand for the defaults", () => {
+  test("negative numbers select the defaults", () => {
     expect(pageOf({ offset: -3, limit: -1 })).toMatchObject({
       num_connections: 5,
       offset: 0,
@@ -366,7 +366,7 @@ describe("filters", () => {
     });
   });
 
-  test("by user: the total is of those that were asked for, on whatever page", () => {
+  test("by user: the total counts all matches, on any page", () => {
     expect(pageOf({ user: "a", state: "any", limit: 2 }).total).toBe(3);
     expect(pageOf({ user: "a", state: "any" })).toMatchObject({
       num_connections: 3,
@@ -375,7 +375,7 @@ describe("filters", () => {
     });
   });
 
-  test("by MQTT client, which is shown then", () => {
+  test("by MQTT client id, which is then shown", () => {
     expect(pageOf({ mqttClient: "m1", state: "any" }).connections).toMatchObject([
       { cid: 2, type: "mqtt", mqtt_client: "m1" },
       { cid: 4, mqtt_client: "m1" },
@@ -392,7 +392,7 @@ describe("filters", () => {
     expect(listed({ connectionId: 5, state: "any" })).toEqual([5]);
   });
 
-  test("an account does not find another's connection by its number", () => {
+  test("an account cannot find another account's connection by its id", () => {
     expect(listed({ connectionId: 3, account: "A" })).toEqual([]);
   });
 

@@ -10,7 +10,7 @@ function shownDirectory(storeDir: string | null, storeDirectory: string): string
   return formatStats(view)?.storeDirectory;
 }
 
-test("a folder that was configured from where the server stands is shown so", () => {
+test("a directory that was configured as a relative path is shown as relative", () => {
   const path = "/srv/somewhere/jetstream";
   expect(shownDirectory("js", path)).toBe("js/jetstream");
   expect(shownDirectory("./js//a/../b/", path)).toBe("js/b/jetstream");
@@ -18,7 +18,7 @@ test("a folder that was configured from where the server stands is shown so", ()
   expect(shownDirectory(".", path)).toBe("jetstream");
 });
 
-test("any other is shown as it is", () => {
+test("any other directory is shown unchanged", () => {
   expect(shownDirectory("/var/js", "/var/js/jetstream")).toBe("/var/js/jetstream");
   expect(shownDirectory(null, "/tmp/nats/jetstream")).toBe("/tmp/nats/jetstream");
   expect(shownDirectory("js", "")).toBe("");

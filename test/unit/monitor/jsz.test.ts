@@ -55,7 +55,7 @@ function page(view: FakeView, options: Partial<JszOptions>): unknown {
 }
 
 describe("/jsz", () => {
-  test("shows the configuration and the sums", () => {
+  test("shows the configuration and the totals", () => {
     expect(page(running().view, {})).toEqual({
       memory: 0,
       storage: 33,
@@ -89,7 +89,7 @@ describe("/jsz", () => {
     });
   });
 
-  test("goes as deep as it is asked to", () => {
+  test("includes the requested level of detail", () => {
     const { view } = running();
     expect(page(view, { accounts: true })).toMatchObject({
       account_details: [
@@ -132,7 +132,7 @@ describe("/jsz", () => {
     expect(names({ account: "nobody", streams: true })).toBeUndefined();
   });
 
-  test("of one account refuses those that are not there or have none", () => {
+  test("for one account rejects an unknown account or one without JetStream", () => {
     const { view } = running();
     const importsAndExports = {
       streamExports: [],
@@ -167,7 +167,7 @@ describe("/jsz", () => {
     expect(refusal("nobody")).toBe('account "nobody" not found');
   });
 
-  test("is part of the general page, which says nothing while it is off", () => {
+  test("is part of /varz, which omits the details while JetStream is off", () => {
     expect(varz(running().view, {})).toMatchObject({
       jetstream: { config: { max_memory: 1000 }, stats: { storage: 33 }, limits: {} },
     });
@@ -181,13 +181,13 @@ describe("/healthz with streams", () => {
     return [code, body.error ?? body.errors ?? body.status];
   };
 
-  test("is well when everything is served", () => {
+  test("is healthy when every asset is served", () => {
     const { view } = running();
     expect(ask(view)).toEqual([200, "ok"]);
     expect(ask(view, { account: "A", stream: "S", consumer: "C" })).toEqual([200, "ok"]);
   });
 
-  test("does not find what is not there", () => {
+  test("reports an unknown asset as not found", () => {
     const { view } = running();
     expect(ask(view, { account: "Z" })).toEqual([404, 'JetStream account "Z" not found']);
     expect(ask(view, { account: "OFF" })).toEqual([404, 'JetStream account "OFF" not found']);
@@ -207,7 +207,7 @@ describe("/healthz with streams", () => {
     ]);
   });
 
-  test("tells of storage that failed, of all of it with details", () => {
+  test("reports failed storage, and every failure with details", () => {
     const { view, rig } = running();
     rig.stream("S").access.store.onFailed("EIO: broken");
     const error = "JetStream stream 'A > S' write error: EIO: broken";
@@ -220,7 +220,7 @@ describe("/healthz with streams", () => {
     ]);
   });
 
-  test("waits for recovery, and for JetStream that should run", () => {
+  test("waits for recovery, and for JetStream if it is configured to run", () => {
     const { view } = running();
     const engine = view.streams;
     expect(engine).not.toBeNull();

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { LoopDelay } from "../../../src/monitor/loop-delay.ts";
 
-test("counts how much later than due the loop came round", () => {
+test("measures how late the event loop ran", () => {
   let now = 0;
   let beat = (): void => undefined;
   let isOver = false;

@@ -46,7 +46,7 @@ function value(families: Map<string, FamilyRead>, name: string): number | undefi
 }
 
 describe("/metrics", () => {
-  test("speaks OpenMetrics to who asks for it, and the classic format to others", () => {
+  test("returns OpenMetrics on request, and the classic format otherwise", () => {
     const asked = get("", openMetrics);
     expect(asked.contentType).toBe("application/openmetrics-text; version=1.0.0; charset=utf-8");
     expect(readMetrics(asked.body, true).get("process_cpu_seconds")).toMatchObject({
@@ -65,7 +65,7 @@ describe("/metrics", () => {
     }
   });
 
-  test("has the numbers of /varz by the names that dashboards ask for", () => {
+  test("exposes the /varz values under the names that dashboards use", () => {
     const families = read();
     expect(samples(families, "gnatsd_varz_connections")).toEqual([
       { name: "gnatsd_varz_connections", labels: { server_id: "eyes" }, value: 2 },
@@ -81,7 +81,7 @@ describe("/metrics", () => {
     expect(value(families, "gnatsd_healthz_status")).toBe(0);
   });
 
-  test("streams and consumers are told with their labels, as text that stays text", () => {
+  test("streams and consumers are reported with properly escaped labels", () => {
     rig.create({ maxBytes: 500 });
     rig.addConsumer("S", { description: 'of "one"\\\nline' });
     rig.client().publish("s.1", "x");
@@ -118,7 +118,7 @@ describe("/metrics", () => {
     expect(families.get("midge_stream_damaged_segments")?.type).toBe("counter");
   });
 
-  test("no more rows of a kind than the limit, and the rest is counted", () => {
+  test("rows of each kind are limited, and the omitted ones are counted", () => {
     for (let number = 0; number < 5; number++) {
       rig.create({ name: `S${number}`, subjects: [`s${number}`] });
     }
@@ -130,13 +130,13 @@ describe("/metrics", () => {
     expect(read("streams=0&consumers=0").has("jetstream_stream_last_seq")).toBe(false);
   });
 
-  test("figures of an account take no walk through its streams, of which there may be very many", () => {
+  test("account metrics do not iterate over the account's streams", () => {
     const walk = spyOn(rig.account(), "usage");
     expect(value(read(), "jetstream_account_max_memory")).toBe(100);
     expect(walk).not.toHaveBeenCalled();
   });
 
-  test("each client has rows only when they are asked for", () => {
+  test("per-client rows appear only on request", () => {
     view.open = [connectionOf(7, { name: "reader", pendingBytes: 30 })];
     expect(read().has("gnatsd_connz_pending_bytes")).toBe(false);
     expect(samples(read("connections=1"), "gnatsd_connz_pending_bytes")).toMatchObject([
@@ -189,7 +189,7 @@ describe("/metrics", () => {
     expect(second).toBe(1_000_000_000n);
   });
 
-  test("another prefix, as the exporter has it, and a refusal for what is none", () => {
+  test("the prefix can be changed to the exporter's, and an invalid one is rejected", () => {
     const families = read("prefix=nats");
     expect(value(families, "nats_varz_connections")).toBe(2);
     expect(value(families, "nats_server_total_streams")).toBe(0);

@@ -50,7 +50,7 @@ function get(target: string): Answer {
   return { ...answer, body: typeof body === "string" ? body : [...body].join("") };
 }
 
-describe("pages", () => {
+describe("monitoring endpoints", () => {
   const paths = [
     "/varz",
     "/connz",
@@ -77,14 +77,14 @@ describe("pages", () => {
     });
   }
 
-  test("pages are indented by two, health stands on one line", () => {
+  test("responses are indented by two spaces, and health is on one line", () => {
     expect(get("/leafz").body).toBe(
       `{\n  "server_id": "NID",\n  "now": "${nowText}",\n  "leafnodes": 0,\n  "leafs": []\n}`,
     );
     expect(get("/healthz").body).toBe('{"status":"ok"}');
   });
 
-  test("a leaf node without one of its hubs is unwell when asked, and tells no secrets", () => {
+  test("a leaf node that has lost one of its hubs is unhealthy on request, without revealing secrets", () => {
     const url = { scheme: "nats", host: "hub", port: 7422, user: "u", password: "secret" };
     view.missed = [{ ...defaultLeafnodeRemote, urls: [url], account: "A", credentialsFile: "/c" }];
     expect(get("/healthz").status).toBe(200);
@@ -94,7 +94,7 @@ describe("pages", () => {
     expect(JSON.parse(answer.body)).toEqual({ status: "unavailable", error });
   });
 
-  test("features that are not built are shown as switched off", () => {
+  test("unsupported features are shown as disabled", () => {
     expect(JSON.parse(get("/routez?subs=detail").body)).toEqual({
       server_id: "NID",
       server_name: "eyes",
@@ -134,7 +134,7 @@ describe("pages", () => {
     });
   });
 
-  test("the process shows its variables and its missing stacks", () => {
+  test("/debug/vars shows the process variables, and /stacksz responds", () => {
     expect(JSON.parse(get("/debug/vars").body)).toEqual({
       cmdline: ["midge"],
       memstats: { Alloc: 1_000_000, Sys: 1_000_000, HeapAlloc: 1_000_000 },
@@ -142,7 +142,7 @@ describe("pages", () => {
     expect(get("/stacksz").status).toBe(200);
   });
 
-  test("options reach the page", () => {
+  test("query options reach the endpoint", () => {
     view.open = [connectionOf(1), connectionOf(2, { user: "u" })];
     const page = JSON.parse(get("/connz?sort=start&offset=1&limit=7&auth=true&state=ALL").body);
     expect(page).toMatchObject({
@@ -157,7 +157,7 @@ describe("pages", () => {
   });
 });
 
-describe("refusals", () => {
+describe("errors", () => {
   const refused: readonly (readonly [string, string])[] = [
     ["/connz?sort=bad", "invalid sorting option: bad"],
     [
@@ -213,7 +213,7 @@ describe("refusals", () => {
     }
   });
 
-  test("untidy paths are sent to the tidy one, with their query", () => {
+  test("non-canonical paths are redirected to the canonical one, with their query", () => {
     expect(get("//varz")).toEqual({
       status: 301,
       contentType: "text/html; charset=utf-8",
@@ -228,7 +228,7 @@ describe("refusals", () => {
 });
 
 describe("JSONP", () => {
-  test("a callback wraps the page", () => {
+  test("a callback wraps the response", () => {
     expect(get("/healthz?callback=a.b$")).toMatchObject({
       status: 200,
       contentType: "application/javascript",
@@ -236,7 +236,7 @@ describe("JSONP", () => {
     });
   });
 
-  test("what is no name of a function is not called", () => {
+  test("a callback that is not a function name is not used", () => {
     expect(get("/healthz?callback=alert(1)//")).toMatchObject({
       contentType: "application/json",
       body: '{"status":"ok"}',
@@ -245,7 +245,7 @@ describe("JSONP", () => {
 });
 
 describe("health", () => {
-  test("questions about streams need an account, about consumers a stream", () => {
+  test("a stream check needs an account, and a consumer check needs a stream", () => {
     expect(get("/healthz?stream=x")).toMatchObject({
       status: 400,
       contentType: "application/json",
@@ -261,7 +261,7 @@ describe("health", () => {
     ]);
   });
 
-  test("a server that does not serve says why", () => {
+  test("a server that is not serving reports why", () => {
     view.problem = "startup did not complete";
     expect(get("/healthz")).toMatchObject({
       status: 500,
@@ -272,14 +272,14 @@ describe("health", () => {
     );
   });
 
-  test("the old option still works and is warned of", () => {
+  test("the deprecated option still works and causes a warning", () => {
     expect(get("/healthz?js-enabled=1").status).toBe(200);
     expect(warnings).toEqual(["Healthcheck: js-enabled deprecated, use js-enabled-only instead"]);
   });
 });
 
 describe("counting", () => {
-  test("each request counts under its page, the present one included", () => {
+  test("each request is counted under its endpoint, including the current one", () => {
     get("/");
     get("/subsz");
     get("/subscriptionsz");
@@ -293,7 +293,7 @@ describe("counting", () => {
     });
   });
 
-  test("connections and routes count only what could be read", () => {
+  test("/connz and /routez count only requests whose options could be parsed", () => {
     get("/connz?limit=x");
     get("/connz?sort=bad");
     get("/routez?subs=x");
@@ -303,7 +303,7 @@ describe("counting", () => {
 });
 
 describe("the base path", () => {
-  test("stands before every page and is the index itself", () => {
+  test("prefixes every endpoint and serves the index", () => {
     view.settings = { ...defaultOptions, httpBasePath: "mon/x/" };
     server = newServer();
     expect(get("/mon/x/varz").status).toBe(200);
@@ -318,12 +318,12 @@ describe("the base path", () => {
     });
   });
 
-  test("without one the index stands at the root", () => {
+  test("is optional: without it the index is at the root", () => {
     expect(get("/")).toMatchObject({ status: 200, contentType: "text/html; charset=utf-8" });
     expect(get("/").body).toContain('href="./connz"');
   });
 
-  test("the index links to every page, and to what explains them, in the order that tools know", () => {
+  test("the index links to every endpoint and its documentation, in the order that tools expect", () => {
     const links = get("/").body.matchAll(/href="([^"]+)"/g);
     expect(Array.from(links, ([, link]) => link)).toEqual([
       "./varz",
@@ -342,7 +342,7 @@ describe("the base path", () => {
     ]);
   });
 
-  test("names in the index cannot bring their own markup", () => {
+  test("names in the index cannot inject markup", () => {
     view.who = { ...view.who, name: '<script>"&' };
     expect(get("/").body).toContain("&lt;script&gt;&quot;&amp;");
   });

@@ -27,15 +27,15 @@ function render(page: PageName, body: object = {}, account: string | null = null
   return JSON.parse(JSON.stringify(reply));
 }
 
-describe("pages for the system account", () => {
-  test("the server in general knows the HTTP requests", () => {
+describe("monitoring requests from the system account", () => {
+  test("VARZ includes the HTTP request counts", () => {
     expect(render("VARZ")).toMatchObject({
       kind: "data",
       data: { server_name: "eyes", http_req_stats: { "/varz": 4 } },
     });
   });
 
-  test("connections by their options", () => {
+  test("connections are listed according to the options", () => {
     const options = {
       sort: "start",
       auth: true,
@@ -66,13 +66,13 @@ describe("pages for the system account", () => {
     );
   });
 
-  test("an account's connections are its own, whatever the options say", () => {
+  test("an account sees only its own connections, whatever the options say", () => {
     expect(render("CONNZ", { acc: "$G" }, "A")).toMatchObject({
       data: { total: 1, connections: [{ cid: 1 }] },
     });
   });
 
-  test("subscriptions of one account come with the list", () => {
+  test("subscriptions of one account include the list", () => {
     expect(render("SUBSZ", {})).toMatchObject({ data: { total: 0 } });
     expect(render("SUBSZ", { subscriptions: true, account: "A" })).toMatchObject({
       data: { total: 1 },
@@ -82,7 +82,7 @@ describe("pages for the system account", () => {
     });
   });
 
-  test("accounts by list, by name and in detail", () => {
+  test("accounts are listed, or shown in detail by name", () => {
     expect(render("ACCOUNTZ")).toMatchObject({ data: { accounts: ["$G", "A"] } });
     expect(render("ACCOUNTZ", { account: "A" })).toMatchObject({
       data: { account_detail: { account_name: "A" } },
@@ -94,7 +94,7 @@ describe("pages for the system account", () => {
     });
   });
 
-  test("statistics of accounts stay silent about the unused unless asked", () => {
+  test("account statistics omit unused accounts unless they are requested", () => {
     expect(render("STATZ", {}, "A")).toMatchObject({ data: { account_statz: [{ acc: "A" }] } });
     expect(render("STATZ", {}, "$G")).toEqual({ kind: "silent" });
     expect(render("STATZ", { include_unused: true }, "$G")).toMatchObject({
@@ -106,7 +106,7 @@ describe("pages for the system account", () => {
     });
   });
 
-  test("health tells its code in the body", () => {
+  test("health reports its status code in the body", () => {
     expect(render("HEALTHZ")).toEqual({ kind: "data", data: { status: "ok", status_code: 200 } });
     expect(render("HEALTHZ", { stream: "s" })).toEqual({
       kind: "data",
@@ -118,7 +118,7 @@ describe("pages for the system account", () => {
     });
   });
 
-  test("JetStream is off, of one account too, and leads nothing", () => {
+  test("without JetStream, it is reported as disabled for the server and for an account, with no leadership", () => {
     expect(render("JSZ")).toMatchObject({ data: { disabled: true } });
     expect(render("JSZ", {}, "A")).toEqual({
       kind: "refused",
@@ -147,7 +147,7 @@ describe("pages for the system account", () => {
     expect(render("EXPVARZ")).toMatchObject({ data: { cmdline: ["midge"] } });
   });
 
-  test("options of a wrong type are refused even where nothing depends on them", () => {
+  test("options of the wrong type are rejected even if they are unused", () => {
     for (const [page, options] of [
       ["ROUTEZ", { subscriptions: 1 }],
       ["GATEWAYZ", { accounts: 1 }],

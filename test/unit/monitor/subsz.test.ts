@@ -65,11 +65,11 @@ const queued = {
 };
 const foreign = { account: "B", account_tag: "B", subject: "bar", sid: "3", msgs: 0, cid: 6 };
 
-test("without the list only the figures are shown", () => {
+test("without the list only the statistics are shown", () => {
   expect(pageOf({})).toEqual(whole);
 });
 
-test("the list tells whose each subscription is", () => {
+test("the list shows the owner of each subscription", () => {
   expect(pageOf({ subscriptions: true })).toEqual({
     ...whole,
     total: 4,
@@ -77,7 +77,7 @@ test("the list tells whose each subscription is", () => {
   });
 });
 
-test("offset and limit cut the list", () => {
+test("offset and limit select a page of the list", () => {
   expect(pageOf({ subscriptions: true, offset: 1, limit: 2 })).toEqual({
     ...whole,
     total: 4,
@@ -87,11 +87,11 @@ test("offset and limit cut the list", () => {
   });
 });
 
-test("an empty cut leaves the list out", () => {
+test("an empty page omits the list", () => {
   expect(pageOf({ subscriptions: true, offset: 9 })).toEqual({ ...whole, total: 4, offset: 9 });
 });
 
-test("a test subject keeps those it would reach", () => {
+test("a test subject keeps only the subscriptions that it matches", () => {
   expect(pageOf({ subscriptions: true, test: "foo" })).toEqual({
     ...whole,
     total: 2,
@@ -99,7 +99,7 @@ test("a test subject keeps those it would reach", () => {
   });
 });
 
-test("one account alone, and none for an unknown one", () => {
+test("an account filter lists only that account, and nothing for an unknown one", () => {
   const none = {
     ...whole,
     num_subscriptions: 0,
@@ -120,7 +120,7 @@ test("one account alone, and none for an unknown one", () => {
   expect(pageOf({ subscriptions: true, account: "nobody" })).toEqual(none);
 });
 
-test("texts beyond ASCII are read as UTF-8", () => {
+test("non-ASCII text is read as UTF-8", () => {
   view.interests.set("A", [
     { ...subscriptionOf(byteTextOf("über"), "1", byteTextOf("ä")), account: "A", connectionId: 1 },
   ]);

@@ -4,7 +4,7 @@ import { varz } from "../../../src/monitor/pages/varz.ts";
 import { optionsOf } from "../config/loading.ts";
 import { FakeView } from "./fake-view.ts";
 
-test("links between servers show as they are configured, with the ports they have, without what is secret", () => {
+test("server links are shown as configured, with their actual ports and without secrets", () => {
   const view = new FakeView();
   view.who = { ...view.who, cluster: "c" };
   view.settings = applyFlags(

@@ -70,13 +70,13 @@ const plain = {
   disk_io_wait_stats: { waiters: 0, waits: 0, wait_time: 0, max_wait_time: 0 },
 };
 
-test("a server with defaults shows every member in the reference's order", () => {
+test("a server with defaults shows every field in nats-server's order", () => {
   const page = pageOf(new FakeView());
   expect(page).toEqual(plain);
   expect(Object.keys(page)).toEqual(Object.keys(plain));
 });
 
-test("what is configured shows", () => {
+test("configured values are shown", () => {
   const view = new FakeView();
   view.settings = {
     ...defaultOptions,
@@ -108,7 +108,7 @@ test("what is configured shows", () => {
   });
 });
 
-test("the listener of websockets shows, without what is secret", () => {
+test("the websocket listener is shown without secrets", () => {
   const view = new FakeView();
   view.settings = {
     ...defaultOptions,
@@ -132,7 +132,7 @@ test("the listener of websockets shows, without what is secret", () => {
   });
 });
 
-test("troubles are counted", () => {
+test("slow consumers, stale connections and stalled clients are counted", () => {
   const view = new FakeView();
   view.numbers = { ...view.numbers, slowConsumers: 3, staleConnections: 1, stalledClients: 5 };
   expect(pageOf(view)).toEqual({
@@ -151,7 +151,7 @@ test("the system account is named", () => {
   expect(pageOf(view)).toEqual({ ...plain, system_account: "$SYS" });
 });
 
-test("the share of the processor has one decimal", () => {
+test("CPU usage has one decimal", () => {
   const view = new FakeView();
   view.percent = 12.3456;
   expect(pageOf(view)).toEqual({ ...plain, cpu: 12.3 });

@@ -23,7 +23,7 @@ function handshake(name: string | null): number[] {
   return [1, 0, body.length >> 8, body.length & 255, ...body];
 }
 
-test("the name is found, in one record or several", () => {
+test("the server name is found, in one record or several", () => {
   const whole = handshake("a.Example");
   expect(serverNameIn(Uint8Array.from(record(whole)))).toBe("a.example");
   const parts = [...record(whole.slice(0, 2)), ...record(whole.slice(2))];
@@ -31,21 +31,21 @@ test("the name is found, in one record or several", () => {
   expect(serverNameIn(Uint8Array.from(record(handshake(null))))).toBeNull();
 });
 
-test("more is wanted until it is whole, whatever byte it is cut at", () => {
+test("more input is requested until the ClientHello is complete, wherever it is split", () => {
   const whole = Uint8Array.from(record(handshake("a.example")));
   for (let length = 0; length < whole.length; length++) {
     expect(serverNameIn(whole.subarray(0, length))).toBeUndefined();
   }
 });
 
-test("what is no hello names nobody", () => {
+test("input that is not a ClientHello yields no name", () => {
   expect(serverNameIn(Uint8Array.from(record([2, 0, 0, 1, 0])))).toBeNull();
   expect(serverNameIn(Uint8Array.from(record([1, 9, 0, 0, 0])))).toBeNull();
   expect(serverNameIn(Uint8Array.from([21, 3, 1, 0, 0]))).toBeNull();
   expect(serverNameIn(Uint8Array.from(record([1, 0, 0, 1, 0])))).toBeNull();
 });
 
-test("no bytes break it", () => {
+test("arbitrary bytes never cause an exception", () => {
   let seed = 7;
   const whole = record(handshake("a.example"));
   for (let round = 0; round < 2000; round++) {

@@ -31,7 +31,7 @@ describe("CONNECT", () => {
     expect(decoded('{"verbose":null,"name":null,"protocol":null}')).toEqual(connectDefaults);
   });
 
-  test("says all these things", () => {
+  test("sets every supported option", () => {
     const json = `{"echo":false,"verbose":false,"pedantic":false,"tls_required":true,"nkey":"U","jwt":"j","sig":"s",
       "auth_token":"t","user":"u","pass":"p","name":"n","lang":"ts","version":"1.2","protocol":1,"account":"a",
       "new_account":true,"headers":true,"no_responders":true,"remote_account":"r","proxy_sig":"x"}`;
@@ -59,7 +59,7 @@ describe("CONNECT", () => {
     });
   });
 
-  test("may name what nobody knows, and names in any case", () => {
+  test("may have unknown fields, and field names in any case", () => {
     expect(decoded('{"foo":{"a":[1,2]},"VERBOSE":false,"Pedantic":false}')).toMatchObject({
       verbose: false,
       pedantic: false,
@@ -68,13 +68,13 @@ describe("CONNECT", () => {
     expect(decoded('{"import":{"allow":["a"]},"export":null}')).toEqual(connectDefaults);
   });
 
-  test("changes only what it names when it comes again", () => {
+  test("changes only the fields that it names when it is repeated", () => {
     const first = decoded('{"verbose":false,"name":"a","headers":true}');
     expect(decoded('{"name":"b"}', first)).toEqual({ ...first, name: "b" });
     expect(decoded("null", first)).toEqual(first);
   });
 
-  test("may hold bytes and halves of characters that are no text", () => {
+  test("may contain invalid UTF-8 and lone surrogates", () => {
     const bytes = Uint8Array.of(...encoder.encode('{"name":"'), 0xff, ...encoder.encode('"}'));
     const result = decodeConnect(bytes);
     expect(result.ok && result.value.name).toBe("\ufffd");
@@ -143,12 +143,12 @@ describe("an authenticated CONNECT", () => {
     expect(connectError(decoded(json), true)?.text ?? null).toBe(text);
   });
 
-  test("may not want no-responders where the server has no headers", () => {
+  test("cannot request no_responders if the server has no header support", () => {
     const options = decoded('{"no_responders":true,"headers":true}');
     expect(connectError(options, false)?.reason).toBe("No Responders Requires Headers");
   });
 
-  test("is labelled by what it tells of its program", () => {
+  test("is labelled with the client details that it provides", () => {
     expect(clientLabel(decoded('{"version":"1.2","lang":"go","name":"n"}'))).toBe("v1.2:go:n");
     expect(clientLabel(decoded('{"lang":"go"}'))).toBe("go");
     expect(clientLabel(decoded("{}"))).toBe("");

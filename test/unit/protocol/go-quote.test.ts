@@ -29,7 +29,7 @@ test.each([
   [[0xf4, 0x90, 0x80, 0x80], '"\\xf4\\x90\\x80\\x80"'],
   [[0x61, 0x80, 0x62], '"a\\x80b"'],
   [[0xc3, 0xbc, 0xff], '"ü\\xff"'],
-])("bytes that are no text are quoted one by one: %p", (bytes, quoted) => {
+])("invalid UTF-8 bytes are quoted one by one: %p", (bytes, quoted) => {
   expect(goQuoteBytes(Uint8Array.from(bytes))).toBe(quoted);
 });
 

@@ -36,12 +36,12 @@ describe("a header block", () => {
     ]);
   });
 
-  test("does not take its first line or a value for a key", () => {
+  test("does not mistake its first line or a value for a key", () => {
     expect(headerValue(bytes("NATS/1.0: x\r\nV: A: 1\r\n\r\n"), "A")).toBeNull();
     expect(headerValue(bytes("NATS/1.0: x\r\n\r\n"), "NATS/1.0")).toBeNull();
   });
 
-  test("gets a line at its end", () => {
+  test("can have a line appended", () => {
     expect(text(withHeader(bytes("NATS/1.0\r\nA: 1\r\n\r\n"), "K", "v"))).toBe(
       "NATS/1.0\r\nA: 1\r\nK: v\r\n\r\n",
     );
@@ -49,7 +49,7 @@ describe("a header block", () => {
     expect(text(withHeader(bytes(""), "K", "v"))).toBe("NATS/1.0\r\nK: v\r\n\r\n");
   });
 
-  test("gets a line even when its end is missing", () => {
+  test("can have a line appended even when its terminator is missing", () => {
     expect(text(withHeader(bytes("NATS/1.0\r\nA: 1\r\n"), "K", "v"))).toBe(
       "NATS/1.0\r\nA: 1\r\nK: v\r\n\r\n",
     );
@@ -64,7 +64,7 @@ describe("a header block", () => {
     expect(headerEntries(made)).toEqual([["K", "a  X: 1"]]);
   });
 
-  test("loses all lines of a key", () => {
+  test("can have all lines of a key removed", () => {
     expect(text(withoutHeader(block, "A"))).toBe("NATS/1.0\r\nb:2\r\nAB: 4\r\nx\r\nE:\r\n\r\n");
     expect(withoutHeader(block, "none")).toBe(block);
     expect(text(withOnlyHeader(block, "A", "9"))).toBe(
@@ -72,7 +72,7 @@ describe("a header block", () => {
     );
   });
 
-  test("becomes empty when its last line goes, unless it has a status", () => {
+  test("becomes empty when its last line is removed, unless it has a status", () => {
     expect(withoutHeader(bytes("NATS/1.0\r\nA: 1\r\n\r\n"), "A").length).toBe(0);
     expect(text(withoutHeader(bytes("NATS/1.0 503\r\nA: 1\r\n\r\n"), "A"))).toBe(
       "NATS/1.0 503\r\n\r\n",
@@ -94,12 +94,12 @@ describe("a header block", () => {
     ["NATS/1.0 abc\r\n\r\n", 0, ""],
     ["HTTP/1.1 200 OK\r\n\r\n", 0, ""],
     ["", 0, ""],
-  ])("%p has a status", (raw, code, description) => {
+  ])("%p has its status parsed", (raw, code, description) => {
     expect(statusOf(bytes(raw))).toEqual({ code, description });
   });
 });
 
-test("lines of unwanted keys go, in one pass", () => {
+test("can have the lines of several keys removed in one pass", () => {
   const block = bytes("NATS/1.0\r\nA: 1\r\nNats-X: 2\r\nNo colon\r\nNats-Y: 3\r\nB: 4\r\n\r\n");
   const left = withoutHeaders(block, (key) => key.startsWith("Nats-"));
   expect(text(left)).toBe("NATS/1.0\r\nA: 1\r\nNo colon\r\nB: 4\r\n\r\n");

@@ -22,11 +22,11 @@ test.each([
   '{"password":"s3cret"}',
   '{"pass":"s3cret',
   "pass: s3cret",
-])("no form of writing shows it: %p", (json) => {
+])("a secret is hidden however it is written: %p", (json) => {
   expect(redactedConnect(json)).not.toContain("s3cret");
 });
 
-test("what is left is what the client said", () => {
+test("everything else is shown as the client sent it", () => {
   expect(redactedConnect('{ "verbose" : false, "lang":"go" }')).toBe(
     '{"verbose":false,"lang":"go"}',
   );

@@ -10,7 +10,7 @@ function line(said: Partial<ServerInfo>): string {
 
 describe("INFO", () => {
   // The expected lines are those that nats-server 2.15.1 wrote.
-  test("is written as the reference writes it", () => {
+  test("is written as nats-server writes it", () => {
     expect(
       line({
         serverId: id,
@@ -54,13 +54,13 @@ describe("INFO", () => {
     );
   });
 
-  test("always has the fields clients cannot do without", () => {
+  test("always has the fields that clients require", () => {
     expect(line({})).toBe(
       'INFO {"server_id":"","server_name":"","version":"","proto":1,"go":"","host":"","port":0,"headers":false,"max_payload":0} \r\n',
     );
   });
 
-  test("has every field in its place", () => {
+  test("has every field in the right order", () => {
     const json = line({
       gitCommit: "midge",
       authRequired: true,

@@ -43,7 +43,7 @@ describe("errors", () => {
     );
   });
 
-  test("quote what is not text", () => {
+  test("quote bytes that are not text", () => {
     const subject = Uint8Array.of(0x66, 0xff);
     expect(publishViolation(subject).text).toBe('Permissions Violation for Publish to "f\\xff"');
     expect(subscriptionViolation(subject, new Uint8Array(0)).text).toBe(
@@ -51,7 +51,7 @@ describe("errors", () => {
     );
   });
 
-  test("leave the connection open only for permissions and subjects", () => {
+  test("leave the connection open only for permission and subject errors", () => {
     const open = Object.values(violation).filter((told) => !told.closes);
     expect(open.map((told) => told.text).sort()).toEqual([
       "Failed Account Registration",
@@ -63,7 +63,7 @@ describe("errors", () => {
     expect(publishViolation("a").closes).toBe(false);
   });
 
-  test("that the reference only logs are not sent", () => {
+  test("that nats-server only logs are not sent", () => {
     const silent = Object.values(violation).filter((told) => !told.isSent);
     expect(silent).toEqual([violation.headersNotSupported, violation.badArguments]);
     expect(silent.every((told) => told.closes && told.reason === "Protocol Violation")).toBe(true);

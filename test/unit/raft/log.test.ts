@@ -21,21 +21,21 @@ function logOf(...terms: readonly number[]): RaftLog {
   return log;
 }
 
-test("a mark takes away what is before it, and keeps what follows it", () => {
+test("compacting to a snapshot index removes earlier entries and keeps later ones", () => {
   const log = logOf(1, 1, 2, 2);
   log.compactTo({ index: 2, term: 1, members: members(1) });
   expect([log.lastIndex, log.termAt(1), log.termAt(2), log.termAt(3)]).toEqual([4, -1, 1, 2]);
   expect(log.bytes).toBe(20);
 });
 
-test("a mark that the log does not know leaves nothing of it", () => {
+test("compacting to a snapshot that conflicts with the log discards the whole log", () => {
   const log = logOf(1, 1, 2, 2);
   log.compactTo({ index: 3, term: 3, members: members(1, 2) });
   expect([log.lastIndex, log.lastTerm, log.bytes]).toEqual([3, 3, 0]);
   expect(log.members).toEqual(members(1, 2));
 });
 
-test("members are in force as soon as they stand in the log, and go with their entry", () => {
+test("a membership change applies as soon as it is in the log, and is undone if its entry is truncated", () => {
   const log = logOf(1);
   const bytes = encodeMembers(members(1, 2, 3));
   log.append({ index: 2, term: 1, kind: entryKind.members, bytes });
@@ -54,7 +54,7 @@ test("a repaired entry is no longer damaged", () => {
   expect(log.damaged).toBe(0);
 });
 
-test("what is asked for is bounded by bytes, and one entry at least", () => {
+test("a read is bounded by bytes, but returns at least one entry", () => {
   const log = logOf(1, 1, 1, 1);
   expect(log.from(2, 15).map(({ index }) => index)).toEqual([2, 3]);
   expect(log.from(4, 1)).toHaveLength(1);

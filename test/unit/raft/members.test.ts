@@ -18,13 +18,13 @@ const among =
   (id: MemberId): boolean =>
     numbers.includes(Number(id));
 
-test("more than half of the voters decide, and learners do not", () => {
+test("a quorum is more than half of the voters, and learners do not count", () => {
   const members: Members = { voters: ids(1, 2, 3, 4), leaving: [], learners: ids(5, 6) };
   expect(isQuorum(members, among(1, 2, 3))).toBe(true);
   expect(isQuorum(members, among(1, 2, 5, 6))).toBe(false);
 });
 
-test("while voters change both majorities are needed", () => {
+test("a joint configuration needs a majority of both the old and the new voters", () => {
   const members: Members = { voters: ids(3, 4, 5), leaving: ids(1, 2, 3), learners: [] };
   expect(isQuorum(members, among(3, 4, 5))).toBe(false);
   expect(isQuorum(members, among(2, 3, 4))).toBe(true);
@@ -32,12 +32,12 @@ test("while voters change both majorities are needed", () => {
   expect(quorumIndex(members, (id) => indexes.get(id) ?? 0)).toBe(20);
 });
 
-test("without voters nobody decides", () => {
+test("without voters there is no quorum", () => {
   expect(isQuorum(noMembers, () => true)).toBe(false);
   expect(quorumIndex(noMembers, () => 9)).toBe(0);
 });
 
-test("where most are gone for good, so many decide as somebody said", () => {
+test("after a quorum is permanently lost, an operator can lower the quorum size", () => {
   const members: Members = { voters: ids(1, 2, 3), leaving: [], learners: [] };
   expect([isQuorum(members, among(1)), isQuorum(members, among(1), 1)]).toEqual([false, true]);
   expect(isQuorum(members, among(1), 2)).toBe(false);
@@ -45,7 +45,7 @@ test("where most are gone for good, so many decide as somebody said", () => {
   expect([quorumIndex(members, indexOf), quorumIndex(members, indexOf, 1)]).toEqual([0, 7]);
 });
 
-test("a group takes no more members than its log can name", () => {
+test("a group accepts no more members than its log can encode", () => {
   const [self = noMember] = ids(0);
   const node = new RaftNode(
     self,

@@ -12,7 +12,7 @@ import { signToken, type TestAccount, TestOperator } from "../../support/tokens.
 const issuedAt = 1_700_000_000;
 const crypto = new BunCrypto();
 
-describe("tokens that come from other servers", () => {
+describe("JWTs received from other servers", () => {
   let operator: TestOperator;
   let account: TestAccount;
   let time: SimulatedTime;
@@ -72,14 +72,14 @@ describe("tokens that come from other servers", () => {
   const tokenOf = (age: number, name = "A"): string =>
     account.token({}, { iat: issuedAt - age, name });
 
-  test("are taken when they are newer", async () => {
+  test("are accepted if they are newer", async () => {
     const [older, newer] = [tokenOf(10), tokenOf(0)];
     await merge(older, newer, older, newer, "damaged");
     expect(inForce).toEqual([older, newer]);
     expect(directory.fetch(account.id)).toBe(newer);
   });
 
-  test("of the same second are the same everywhere, whichever was first", async () => {
+  test("issued in the same second resolve to the same one in either order", async () => {
     const [one, two] = [tokenOf(0, "one"), tokenOf(0, "two")];
     await merge(one, two);
     const kept = directory.fetch(account.id);
@@ -88,7 +88,7 @@ describe("tokens that come from other servers", () => {
     expect(kept).toBe([one, two].sort()[1] ?? "");
   });
 
-  test("do not bring back at once what was deleted", async () => {
+  test("do not immediately restore a deleted account", async () => {
     const text = tokenOf(0);
     await merge(text);
     const subject = operator.keys.getPublicKey();
@@ -107,7 +107,7 @@ describe("tokens that come from other servers", () => {
     expect([await found, directory.fetch(account.id)]).toEqual([text, text]);
   });
 
-  test("never bring back what was deleted, where deletions are kept", async () => {
+  test("never restore a deleted account if deletions are kept", async () => {
     directory = openDirectory("renames");
     tokens = new JwtUpdates(targetOf(directory), { crypto, log: new SilentLog() });
     const parts = { subject: operator.keys.getPublicKey(), nats: { accounts: [account.id] } };
@@ -122,7 +122,7 @@ describe("tokens that come from other servers", () => {
     expect([await found, inForce]).toEqual([null, [tokenOf(0)]]);
   });
 
-  test("are not asked for where all are the same", async () => {
+  test("need no exchange between equal directories, which have equal digests", async () => {
     const other = openDirectory();
     const empty = directory.digest;
     const kept = [account, operator.account("B")].map((one) => [one.id, one.token()] as const);

@@ -54,8 +54,8 @@ async function connectionsOf({ monitorPort }: Server): Promise<unknown> {
   return count;
 }
 
-describe("two servers with a protocol of their own between them", () => {
-  test("pass messages on, count only clients, and part when one leaves", async () => {
+describe("two servers linked by a custom protocol", () => {
+  test("forward messages, count only clients, and disconnect when one leaves", async () => {
     const [near, far] = [await startServer(), await startServer()];
     const listener = listenForLines(near);
     await dial(far, listener.port);

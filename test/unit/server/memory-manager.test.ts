@@ -73,7 +73,7 @@ for (const { name, create } of wasmImplementationsFound) {
       stateWriter[Symbol.dispose]();
     });
 
-    test("has memory ready for a receiver that stops, and only under load", async () => {
+    test("pre-allocates memory for a stalled receiver, but only under load", async () => {
       const { time, stage, seen, stateWriter, receiver, publisher } = openScene(create);
       pass(publisher, receiver, 150);
       await time.run(250);
@@ -98,7 +98,7 @@ for (const { name, create } of wasmImplementationsFound) {
       stateWriter[Symbol.dispose]();
     });
 
-    test("has no more ready than passes in a quarter of a second", async () => {
+    test("pre-allocates no more than a quarter of a second of traffic", async () => {
       const { time, seen, stateWriter, receiver, publisher } = openScene(create);
       for (let rounds = 0; rounds < 8; rounds += 1) {
         pass(publisher, receiver, 20);
@@ -108,7 +108,7 @@ for (const { name, create } of wasmImplementationsFound) {
       stateWriter[Symbol.dispose]();
     });
 
-    test("does not take many small writes for load", async () => {
+    test("does not mistake many small writes for load", async () => {
       const { time, seen, stateWriter, receiver, publisher } = openScene(create);
       for (let rounds = 0; rounds < 1000; rounds += 1) {
         publisher.send(thousand.slice(0, 4 * (thousand.length / 1000)));

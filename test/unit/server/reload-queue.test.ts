@@ -104,7 +104,7 @@ let rig: Rig;
 afterEach(() => rig.server.stop());
 
 describe("a reload of very many accounts", () => {
-  test("is prepared over many turns, and then in force as a whole", async () => {
+  test("is prepared over many turns, and then applied atomically", async () => {
     rig = new Rig();
     const { server } = rig;
     const old = server.options;
@@ -119,7 +119,7 @@ describe("a reload of very many accounts", () => {
     expect(rig.reloaded).toBe(1);
   });
 
-  test("gives them their services little by little, and all have them in the end", async () => {
+  test("adds their service imports incrementally until all have them", async () => {
     rig = new Rig(services("old"));
     const { accounts, broker, reloads } = rig.server;
     const renewed = spyOn(broker.imports, "renew");
@@ -141,7 +141,7 @@ describe("a reload of very many accounts", () => {
     expect([takers("old"), takers("new")]).toEqual([0, 300]);
   });
 
-  test("is followed by one more for all who ask meanwhile, which reads anew", async () => {
+  test("is followed by one more reload for all requests made meanwhile, which reads the file again", async () => {
     rig = new Rig();
     const { reloads } = rig.server;
     rig.next = configuration("second");
@@ -155,7 +155,7 @@ describe("a reload of very many accounts", () => {
     expect(rig.server.options.accounts).toEqual(rig.next.accounts);
   });
 
-  test("begins anew when another is done at once meanwhile", async () => {
+  test("starts over when an immediate reload happens meanwhile", async () => {
     rig = new Rig();
     const { server } = rig;
     rig.next = configuration("second");
@@ -178,7 +178,7 @@ describe("a reload of very many accounts", () => {
     expect(rig.reloaded).toBe(0);
   });
 
-  test("is given up when the server stops", async () => {
+  test("is abandoned when the server stops", async () => {
     rig = new Rig();
     const { server } = rig;
     rig.next = configuration("second");

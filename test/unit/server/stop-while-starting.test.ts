@@ -32,7 +32,7 @@ function makeServer(storeDir: string, host?: Host): Server {
   return new Server({ ...defaultOptions, client: anyPort, jetStream }, host ?? slowHost());
 }
 
-test("a server that is stopped while it finds its streams again ends its start, too", async () => {
+test("a server that is stopped during stream recovery also ends its startup", async () => {
   const directory = mkdtempSync(join(tmpdir(), "midge-stop-"));
   try {
     const first = makeServer(directory);

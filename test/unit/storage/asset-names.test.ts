@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import fc from "fast-check";
 import { directoryName, nameOfDirectory } from "../../../src/storage/asset-names.ts";
 
-test("any name comes back from its folder, and two names never share one", () => {
+test("any name round-trips through its directory name, and two names never share a directory", () => {
   fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 40 }), (name) => {
       const directory = directoryName(name);
@@ -13,7 +13,7 @@ test("any name comes back from its folder, and two names never share one", () =>
   );
 });
 
-test("ordinary names stay as they are, others are written by number", () => {
+test("ordinary names are kept, and others are escaped numerically", () => {
   expect(directoryName("ORDERS_2-eu")).toBe("ORDERS_2-eu");
   expect(directoryName("$G")).toBe("$G");
   expect(directoryName("..")).toBe("%2E.");
@@ -22,7 +22,7 @@ test("ordinary names stay as they are, others are written by number", () => {
   expect(directoryName("100%")).toBe("100%25");
 });
 
-test("folders of somebody else have no name here", () => {
+test("foreign directories do not decode to a name", () => {
   for (const directory of [".gone-1", "a b", "%2e", "lost+found/"]) {
     expect(nameOfDirectory(directory)).toBeNull();
   }

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { ByDirectory, directoriesAbove } from "../../../src/storage/by-directory.ts";
 
-test("what lies in a folder is found, and goes with it", () => {
+test("entries are found by their directory, and removed with it", () => {
   const files = new ByDirectory<number>();
   const paths = ["a/s/S1/meta", "a/s/S1/consumers/c/meta", "a/s/S10/meta", "b/s/S1/meta"];
   for (const [index, path] of paths.entries()) {

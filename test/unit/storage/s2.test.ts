@@ -49,11 +49,11 @@ function written(bytes: Uint8Array, step: number): Uint8Array {
 }
 
 describe("a block of S2", () => {
-  test("made elsewhere is decoded", () => {
+  test("from another encoder is decoded", () => {
     expect(decodeS2(hex(madeElsewhere.block), 100_000)).toEqual(text(repeated));
   });
 
-  test("of any bytes decodes to them", () => {
+  test("of any bytes round-trips", () => {
     const encoder = new S2Encoder();
     fc.assert(
       fc.property(compressible, (bytes) => {
@@ -77,7 +77,7 @@ describe("a block of S2", () => {
     expect(encoder.encode(noise).length).toBeLessThan(noise.length + 1000);
   });
 
-  test("that was cut or changed is refused or decodes to something, and never does more", () => {
+  test("that is truncated or corrupted is rejected or decoded, and has no other effect", () => {
     const good = hex(madeElsewhere.block);
     for (let length = 0; length < good.length; length++) {
       expect(() => decodeS2(good.subarray(0, length), 100_000)).toThrow(S2Error);
@@ -97,14 +97,14 @@ describe("a block of S2", () => {
 });
 
 describe("a stream of S2", () => {
-  test("made elsewhere is read, however it is cut into pieces", () => {
+  test("from another encoder is read, however it is split", () => {
     for (const step of [1, 7, 1000]) {
       expect(readAll(hex(madeElsewhere.stream), step)).toEqual(text(repeated));
       expect(readAll(hex(madeElsewhere.short), step)).toEqual(text("short"));
     }
   });
 
-  test("comes back as it was written", () => {
+  test("round-trips", () => {
     const long = text(repeated.repeat(3));
     for (const step of [333, 65_536, 1_000_000]) {
       expect(readAll(written(long, step), 4096)).toEqual(long);
@@ -132,7 +132,7 @@ describe("a stream of S2", () => {
   });
 });
 
-test("the checksum of Castagnoli is the published one", () => {
+test("the Castagnoli checksum matches the published value", () => {
   expect(crc32c(text("123456789"))).toBe(0xe3069283);
   expect(crc32c(new Uint8Array(32))).toBe(0x8a9136aa);
   expect(crc32c(new Uint8Array(0))).toBe(0);

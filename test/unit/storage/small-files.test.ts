@@ -35,7 +35,7 @@ test("files that are replaced in one turn wait for one sync", async () => {
   expect(rig.deps.group.syncs - before).toBe(1);
 });
 
-test("a start after a loss of power writes those that are missing", async () => {
+test("a start after a power failure rewrites the missing files", async () => {
   const rig = storageRig();
   await replaceAll(rig, filesOf(rig), many);
   rig.disk.syncDirectoryNow("/");
@@ -47,7 +47,7 @@ test("a start after a loss of power writes those that are missing", async () => 
   expect(there()).toBe(many.length);
 });
 
-test("a long journal is written anew, when its files are synced", async () => {
+test("a long journal is rewritten once its files are synced", async () => {
   const rig = storageRig(0, { smallFilesBytes: 4000 });
   const files = filesOf(rig);
   const journalBytes = (): number =>
@@ -64,7 +64,7 @@ test("a long journal is written anew, when its files are synced", async () => {
   }
 });
 
-test("a sync that fails is told to those who wait for it, and to nobody after it", async () => {
+test("a failed sync is reported to its waiters, and not to later callers", async () => {
   const rig = storageRig();
   const files = filesOf(rig);
   await replaceAll(rig, files, ["a/kept"]);

@@ -115,7 +115,7 @@ describe("a set of patterns", () => {
     );
   });
 
-  test("refuses what is no pattern", () => {
+  test("rejects invalid patterns", () => {
     const set = new PatternSet<null>();
     expect(set.add("a..b", null)).toBe(false);
     expect(set.add("a.>.b", null)).toBe(false);

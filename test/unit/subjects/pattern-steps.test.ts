@@ -11,7 +11,7 @@ const subject = fc
   .map((tokens) => tokens.join("."));
 const pattern = subject.filter((text) => !text.slice(0, -1).includes(">"));
 
-test("many patterns match what one of them matches", () => {
+test("a set of patterns matches a subject if any one of them does", () => {
   fc.assert(
     fc.property(fc.array(pattern, { maxLength: 6 }), subject, (patterns, published) => {
       const steps = new PatternSteps(patterns);
@@ -23,7 +23,7 @@ test("many patterns match what one of them matches", () => {
   );
 });
 
-test("the one byte that leads on is named, where there is one", () => {
+test("the next expected byte is reported if there is only one", () => {
   const steps = new PatternSteps(["a.b", "a.c", "a.c.d"]);
   const [start = deadState] = steps.starts;
   expect(steps.starts).toHaveLength(1);
@@ -37,7 +37,7 @@ test("the one byte that leads on is named, where there is one", () => {
 });
 
 // Followed one by one, these would take minutes.
-test("a great many patterns are followed at once, with wildcards among them", () => {
+test("a very large number of patterns, including wildcards, is matched at once", () => {
   const numbers = Array.from({ length: 20_000 }, (_, number) => number);
   const steps = new PatternSteps(numbers.flatMap((number) => [`a.x.k${number}`, `a.*.w${number}`]));
   const found = numbers.filter((number) => {

@@ -8,7 +8,7 @@ const pattern = fc
   .tuple(fc.array(token, { minLength: 0, maxLength: 3 }), fc.constantFrom("a", "b", "*", ">"))
   .map(([tokens, last]) => [...tokens, last].join("."));
 
-test("patterns collide when some subject is wanted by both", () => {
+test("patterns collide when some subject matches both", () => {
   fc.assert(
     fc.property(fc.array(pattern, { maxLength: 4 }), pattern, (taken, wanted) => {
       const subjects = new PatternTree();
@@ -18,7 +18,7 @@ test("patterns collide when some subject is wanted by both", () => {
   );
 });
 
-test("what was removed collides no more, what was taken twice still does", () => {
+test("a removed pattern no longer collides, unless it was added twice", () => {
   const subjects = new PatternTree();
   subjects.add(["a.*", "b.>"]);
   subjects.add(["a.*"]);
@@ -31,7 +31,7 @@ test("what was removed collides no more, what was taken twice still does", () =>
 
 const patterns = fc.array(pattern, { maxLength: 5 });
 
-test("within a tree, pairs are found that share subjects, or of which one is inside the other", () => {
+test("pairs of patterns that overlap or contain each other are found within a tree", () => {
   fc.assert(
     fc.property(patterns, (all) => {
       const tree = new PatternTree(all);
@@ -57,7 +57,7 @@ test("the first pair that shares subjects is named", () => {
 });
 
 // Compared pair by pair, these would take minutes.
-test("a great many patterns are judged at once, with wildcards among them", () => {
+test("a very large number of patterns, including wildcards, is checked at once", () => {
   const numbers = Array.from({ length: 5_000 }, (_, number) => number);
   const apart = numbers.flatMap((number) => [`a.*.x${number}`, `a.k${number}.y`, `b${number}.>`]);
   const tree = new PatternTree(apart);
@@ -78,7 +78,7 @@ test("a subject may have any number of tokens", () => {
   expect(tree.collides([">"])).toBe(false);
 });
 
-test("the pattern for a subject is one that matches it, if there is any", () => {
+test("a lookup by subject returns a matching pattern, if there is one", () => {
   const subject = fc.array(fc.constantFrom("a", "b", "c"), { minLength: 1, maxLength: 4 });
   fc.assert(
     fc.property(fc.array(pattern, { maxLength: 5 }), subject, (taken, tokens) => {

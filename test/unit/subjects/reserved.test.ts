@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { isReservedForPublish, isReservedReply } from "../../../src/subjects/reserved.ts";
 
-test("replies of the server's own making cannot be asked for", () => {
+test("server-generated reply subjects are reserved", () => {
   expect(isReservedReply("_R_.abc")).toBe(true);
   expect(isReservedReply("_R_.")).toBe(true);
   expect(isReservedReply("$JS.ACK.s.c")).toBe(true);

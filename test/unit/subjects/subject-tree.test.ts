@@ -76,7 +76,7 @@ const patternText = fc
   });
 
 describe("a tree of subjects", () => {
-  test("knows with what all of them begin", () => {
+  test("knows the common prefix of all its subjects", () => {
     fc.assert(
       fc.property(
         fc.array(subjectText, { minLength: 1, maxLength: 6 }),
@@ -95,7 +95,7 @@ describe("a tree of subjects", () => {
     expect([new SubjectTree().allBegin("a"), treeOf("a").allBegin(null)]).toEqual([false, false]);
   });
 
-  test("can be walked on from any subject", () => {
+  test("can be walked starting from any subject", () => {
     fc.assert(
       fc.property(
         fc.array(subjectText, { maxLength: 60 }),
@@ -144,7 +144,7 @@ describe("a tree of subjects", () => {
     );
   });
 
-  test("matches what the rule of patterns says, each subject once and in order", () => {
+  test("matches according to the wildcard rules, each subject once and in order", () => {
     fc.assert(
       fc.property(
         fc.array(subjectText, { maxLength: 60 }),
@@ -160,7 +160,7 @@ describe("a tree of subjects", () => {
     );
   });
 
-  test("a subject may begin another", () => {
+  test("a subject may be a prefix of another", () => {
     const tree = treeOf("orders.1", "orders", "orders.12.new", "orders.12");
     expect(matching(tree, ">")).toEqual(["orders", "orders.1", "orders.12", "orders.12.new"]);
     expect(matching(tree, "orders.*")).toEqual(["orders.1", "orders.12"]);
@@ -171,7 +171,7 @@ describe("a tree of subjects", () => {
     expect(matching(tree, ">")).toEqual(["orders.1", "orders.12.new"]);
   });
 
-  test("numbers keep their 53 bits, and marks change nothing else", () => {
+  test("numbers keep their 53 bits, and stale flags change nothing else", () => {
     const tree = new SubjectTree();
     const handle = tree.insert("a.b");
     const max = Number.MAX_SAFE_INTEGER;
@@ -188,7 +188,7 @@ describe("a tree of subjects", () => {
     expect(tree.last(tree.find("a.b"))).toBe(max);
   });
 
-  test("is found by bytes within others", () => {
+  test("finds a subject given as a range of a larger buffer", () => {
     const tree = treeOf("abc.d", "abc.e");
     const bytes = new TextEncoder().encode("..abc.e..");
     expect(tree.findAt(bytes, 2, 5)).toBe(tree.find("abc.e"));
@@ -197,7 +197,7 @@ describe("a tree of subjects", () => {
     expect(tree.size).toBe(1);
   });
 
-  test("is not found where it lay before: when it moved, went, or all went", () => {
+  test("returns no stale result after a subject is moved or removed, or the tree is cleared", () => {
     const tree = treeOf("abc.d");
     tree.set(tree.find("abc.d"), 1, 7, 7);
     tree.insert("abc.dd");
@@ -228,7 +228,7 @@ describe("a tree of subjects", () => {
     expect(seen).toEqual(["a", "b", "a.1", "a.2"]);
   });
 
-  test("two hundred thousand subjects take less than 100 bytes each, and all of it comes back", () => {
+  test("two hundred thousand subjects take less than 100 bytes each, and all the memory is released", () => {
     const tree = new SubjectTree();
     const count = 200_000;
     for (let index = 0; index < count; index++) {

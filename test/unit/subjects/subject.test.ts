@@ -20,7 +20,7 @@ describe("a subject", () => {
     expect(isValidSubscription(subject)).toBe(false);
   });
 
-  test.each(["a b", "a.\t", "a\r", "\n", "a.b\f.c", " "])("has no blanks: %p", (subject) => {
+  test.each(["a b", "a.\t", "a\r", "\n", "a.b\f.c", " "])("has no whitespace: %p", (subject) => {
     expect(isValidSubject(subject)).toBe(false);
   });
 

@@ -30,7 +30,7 @@ describe("rules for subscribing", () => {
     expect(rules.maySubscribe(subject, queue)).toBe(may);
   });
 
-  test("do not let a wide tail through a narrow list, unlike the reference", () => {
+  test("do not let a > wildcard pass a narrower allow list, unlike nats-server", () => {
     expect(rules.maySubscribe("foo.>", "")).toBe(false);
     expect(new SubscribeRules(["*"], []).maySubscribe(">", "")).toBe(false);
   });
@@ -50,7 +50,7 @@ describe("rules for subscribing", () => {
     expect(new SubscribeRules([], ["a"]).maySubscribe("a", "")).toBe(false);
   });
 
-  test("filter deliveries where a wider subscription meets a denied subject", () => {
+  test("filter deliveries when a wildcard subscription overlaps a denied subject", () => {
     const denying = new SubscribeRules(null, ["foo.b", "bar.x q"]);
     expect(denying.maySubscribe("foo.*", "")).toBe(true);
     expect(denying.needsDenyFilter("foo.*", "")).toBe(true);

@@ -24,10 +24,13 @@ function refusalOf(source: string, destination: string): string {
 }
 
 describe("a subject transform", () => {
-  test.each([...transformVectors])("gives what the reference gives: %s to %s, %s", (...vector) => {
-    const [source, destination, subject, expected] = vector;
-    expect(transform(source, destination).apply(subject)).toBe(expected);
-  });
+  test.each([...transformVectors])(
+    "gives the same result as nats-server: %s to %s, %s",
+    (...vector) => {
+      const [source, destination, subject, expected] = vector;
+      expect(transform(source, destination).apply(subject)).toBe(expected);
+    },
+  );
 
   test("reorders wildcards, old and new style", () => {
     expect(transform("foo.*.*", "bar.$2.$1").apply("foo.a.b")).toBe("bar.b.a");
@@ -36,14 +39,14 @@ describe("a subject transform", () => {
     );
   });
 
-  test("carries the tail", () => {
+  test("carries over the tokens matched by >", () => {
     expect(transform("foo.>", "bar.>").apply("foo.a.b")).toBe("bar.a.b");
     expect(transform("foo.*.>", "bar.$1.x.>").apply("foo.a.b.c")).toBe("bar.a.x.b.c");
     expect(transform(">", "all.>").apply("a.b")).toBe("all.a.b");
     expect(transform("", ">").apply("foo")).toBe("foo");
   });
 
-  test("gives null for a subject its source does not match or that is no literal", () => {
+  test("returns null for a subject that does not match its source or is not literal", () => {
     expect(transform("foo.*", "bar.$1").apply("foo.a.b")).toBeNull();
     expect(transform("foo.*", "bar.$1").apply("fo.a")).toBeNull();
     expect(transform("foo.*", "bar.$1").apply("foo.*")).toBeNull();
@@ -55,7 +58,7 @@ describe("a subject transform", () => {
     expect(ends.apply("foo.abcde")).toBe("ab.cde.abcde.abcde");
   });
 
-  test("cuts at bytes", () => {
+  test("slices tokens by bytes", () => {
     expect(transform("f.*", "{{splitFromLeft(1,2)}}").apply("f.üa")).toBe("ü.a");
   });
 
@@ -63,7 +66,7 @@ describe("a subject transform", () => {
     expect(transform("f.*", "o.{{split(1,-)}}").apply("f.--a--b--")).toBe("o.a.b");
   });
 
-  test("asks the random numbers it is given", () => {
+  test("uses the random source that it is given", () => {
     const asked: number[] = [];
     const random = {
       below(bound: number): number {
@@ -76,7 +79,7 @@ describe("a subject transform", () => {
     expect(asked).toEqual([7, 3]);
   });
 
-  test("spreads random numbers evenly without being given any", () => {
+  test("spreads random numbers evenly with the default source", () => {
     const parsed = SubjectTransform.parse("f", "{{random(4)}}");
     const counts = new Map<string, number>();
     for (let round = 0; round < 4000; round++) {
@@ -97,7 +100,7 @@ describe("a subject transform", () => {
   });
 });
 
-describe("a mapping destination that cannot be", () => {
+describe("an invalid mapping destination", () => {
   test.each([
     ["a.*", "b.$2", "wildcard index out of range in $2: [2]"],
     ["a.*", "b.{{wildcard(2)}}", "wildcard index out of range in {{wildcard(2)}}: [2]"],
@@ -127,7 +130,7 @@ describe("a mapping destination that cannot be", () => {
     ["a.*", ".", "invalid transform"],
     ["a.*", "b c", "invalid transform"],
     ["a.*", "b.>.c", "invalid transform in c"],
-  ])("is refused as the reference refuses it: %s to %s", (source, destination, text) => {
+  ])("is rejected as nats-server rejects it: %s to %s", (source, destination, text) => {
     expect(refusalOf(source, destination)).toBe(`${invalid} ${text}`);
   });
 
@@ -179,13 +182,13 @@ describe("a reversible transform", () => {
     );
   });
 
-  test("goes back, even around three corners", () => {
+  test("is reversed correctly when three wildcards are rotated", () => {
     const forth = SubjectTransform.parseReversible("a.*.*.*.>", "b.$2.x.{{wildcard(3)}}.$1.>");
     const back = forth.ok ? forth.value.reversed() : null;
     expect(back?.apply("b.2.x.3.1.t.u")).toBe("a.1.2.3.t.u");
   });
 
-  test("goes back to where it came from, whatever the order", () => {
+  test("reverses to the original subject for any order of wildcards", () => {
     const order = fc.shuffledSubarray([1, 2, 3, 4], { minLength: 4, maxLength: 4 });
     fc.assert(
       fc.property(order, (wildcards) => {
@@ -197,7 +200,7 @@ describe("a reversible transform", () => {
     );
   });
 
-  test("has no way back from other functions", () => {
+  test("cannot be reversed if it uses other functions", () => {
     expect(transform("a.*", "b.{{partition(3,1)}}").reversed()).toBeNull();
   });
 });
@@ -212,7 +215,7 @@ describe("placeholders", () => {
   });
 });
 
-test("no destination and no subject make a transform fail", () => {
+test("arbitrary destinations and subjects never make a transform throw", () => {
   const token = fc.oneof(
     fc.constantFrom("*", ">", "$1", "{{partition(3,1)}}", "{{split(1,-)}}", "{{right(1,2)}}"),
     fc.string({ maxLength: 6 }),

@@ -43,7 +43,7 @@ class FakeStore implements ClaimsStore {
   }
 }
 
-describe("tokens that servers tell each other", () => {
+describe("JWTs exchanged between servers", () => {
   let rig: SystemRig;
   let store: FakeStore;
 
@@ -72,7 +72,7 @@ describe("tokens that servers tell each other", () => {
 
   const lookup = "$SYS.REQ.ACCOUNT.*.CLAIMS.LOOKUP";
 
-  test("one token is had from whoever knows it", async () => {
+  test("a single JWT is fetched from any server that has it", async () => {
     const exchange = open();
     answer(lookup, [""]);
     const heard = answer(lookup, ["b1\n"]);
@@ -80,14 +80,14 @@ describe("tokens that servers tell each other", () => {
     expect(heard).toEqual(["$SYS.REQ.ACCOUNT.B.CLAIMS.LOOKUP"]);
   });
 
-  test("when all say that they do not know it, nobody waits longer", async () => {
+  test("a lookup ends as soon as all servers answer that they do not have the JWT", async () => {
     const exchange = open();
     expect(await exchange.lookUp("B", 1000)).toBeNull();
     answer(lookup, [""]);
     expect(await exchange.lookUp("B", 1000)).toBeNull();
   });
 
-  test("who is silent is waited for until the time is over", async () => {
+  test("a silent server is waited for until the timeout", async () => {
     const exchange = open();
     answer(lookup, []);
     let found: string | null | undefined;
@@ -102,7 +102,7 @@ describe("tokens that servers tell each other", () => {
     expect(found).toBeNull();
   });
 
-  test("all tokens of another are asked for in the interval, and never those of one's own", () => {
+  test("all JWTs of another server are requested each interval, never from the server itself", () => {
     using _exchange = open();
     rig.time.advance(intervalMillis);
     expect(store.merged).toEqual([]);
@@ -114,7 +114,7 @@ describe("tokens that servers tell each other", () => {
     expect(store.merged.slice(0, 3)).toEqual(["A=a2", "B=b1", "C=c1"]);
   });
 
-  test("soon after a link stands they are asked for until somebody is there", () => {
+  test("after a link is established, JWTs are requested repeatedly until a server responds", () => {
     using exchange = open();
     exchange.catchUpSoon();
     rig.time.advance(200);
@@ -124,7 +124,7 @@ describe("tokens that servers tell each other", () => {
     expect([heard.length, store.merged]).toEqual([1, ["B=b1"]]);
   });
 
-  test("who has other tokens gets them all, who has the same gets none", () => {
+  test("a server with different JWTs is sent all of them, and one with the same JWTs is sent none", () => {
     using _exchange = open();
     const bodies: string[] = [];
     const deliver = (message: { bodyText(): string }): void => void bodies.push(message.bodyText());
@@ -135,7 +135,7 @@ describe("tokens that servers tell each other", () => {
     expect(bodies).toEqual(["A|a1", "", ""]);
   });
 
-  test("who keeps only some answers nobody", async () => {
+  test("a server that only caches JWTs answers no requests", async () => {
     const exchange = open(new FakeStore(false));
     exchange.catchUpSoon();
     rig.time.advance(intervalMillis);

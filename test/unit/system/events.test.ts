@@ -81,7 +81,7 @@ test("a connection is announced after its account's new count, on both subjects"
   });
 });
 
-test("a disconnection tells when, why, and how much was said", () => {
+test("a disconnect event has the time, the reason and the traffic counts", () => {
   const heard = rig.hear("$SYS.ACCOUNT.A.DISCONNECT");
   events.onDisconnected(closed);
   expect(heard.map(({ body }) => body)).toEqual([
@@ -95,7 +95,7 @@ test("a disconnection tells when, why, and how much was said", () => {
   ]);
 });
 
-test("a refused connection is announced to the operator, and its end to its account, without a count", () => {
+test("a rejected connection produces an auth error event and a disconnect event, but no count", () => {
   const heard = rig.hear("$SYS.>");
   const refused = { ...closed, account: "$G", reason: "Authentication Failure" };
   events.onAuthenticationFailed(refused, "Authentication Failure");
@@ -119,7 +119,7 @@ test("the global account's connections are announced, its counts are not", () =>
   expect(heard.map(({ subject }) => subject)).toEqual(["$SYS.ACCOUNT.$G.CONNECT"]);
 });
 
-test("events nobody hears are not numbered", () => {
+test("events without subscribers use no sequence number", () => {
   events.onConnected(closed);
   events.onDisconnected(closed);
   expect(rig.stamps.next().seq).toBe(1);
@@ -145,7 +145,7 @@ test("disposing the counts stops their repetition", () => {
   expect(rig.time.armedCount).toBe(0);
 });
 
-test("the end of the server is announced with its stamp alone", () => {
+test("lame duck and shutdown events contain only the server info", () => {
   const heard = rig.hear("$SYS.SERVER.>");
   events.announceLameDuck();
   events.announceShutdown();
@@ -166,7 +166,7 @@ test("every ordinary account may ask about itself", () => {
   ]);
 });
 
-test("names beyond ASCII stand in subjects as UTF-8", () => {
+test("non-ASCII names appear in subjects as UTF-8", () => {
   const heard = rig.hear("$SYS.>");
   events.onRefusedClosed({ ...closed, account: "Zoë" });
   expect(heard.map(({ subject, body }) => [subject, body.client])).toEqual([

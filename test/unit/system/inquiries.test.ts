@@ -17,8 +17,8 @@ function interest(subject: string, queue: string, connectionId: number): Interes
 
 const withoutToken = { userName: "", accountName: "", secondsLeft: 0 };
 
-describe("who am I", () => {
-  test("without permissions only the names are told", () => {
+describe("user info requests", () => {
+  test("without permissions only the names are returned", () => {
     rig.view.requesterDetails = { ...withoutToken, user: "b", permissions: null };
     expect(rig.askJson("$SYS.REQ.USER.B.INFO")).toEqual({
       server: stampOf(1),
@@ -26,14 +26,14 @@ describe("who am I", () => {
     });
   });
 
-  test("asked without an account, it is the system account", () => {
+  test("without an account the response describes the system account", () => {
     rig.view.requesterDetails = { ...withoutToken, user: "s", permissions: null };
     expect(rig.askJson("$SYS.REQ.USER.INFO")).toMatchObject({
       data: { user: "s", account: "$SYS", account_name: "$SYS" },
     });
   });
 
-  test("permissions are told as they are configured, times in nanoseconds", () => {
+  test("permissions are returned as configured, with times in nanoseconds", () => {
     rig.view.requesterDetails = {
       ...withoutToken,
       user: "a",
@@ -54,7 +54,7 @@ describe("who am I", () => {
     });
   });
 
-  test("asked through an import, the connection named by the server answers for itself", () => {
+  test("through an import, the response describes the connection named in the request info", () => {
     rig.view.byConnection.set(7, { ...withoutToken, user: "b", permissions: null });
     const info = headerBlock([["Nats-Request-Info", '{"acc":"B","id":7}']]);
     const answer = rig.ask("$SYS.REQ.USER.B.INFO", "", info);
@@ -63,7 +63,7 @@ describe("who am I", () => {
     });
   });
 
-  test("whoever cannot be told apart is refused", () => {
+  test("a requester that cannot be identified gets an error", () => {
     expect(rig.askJson("$SYS.REQ.USER.A.INFO")).toEqual({
       server: stampOf(1),
       error: { code: 400 },
@@ -71,13 +71,13 @@ describe("who am I", () => {
   });
 });
 
-describe("how many subscribers", () => {
+describe("subscriber count requests", () => {
   const bodyOf = (subject: string, body: string | object, headers?: Uint8Array): string | null => {
     const answer = rig.ask(subject, body, headers);
     return answer ? new TextDecoder().decode(answer.body) : null;
   };
 
-  test("clients are counted, the inside of the server is not", () => {
+  test("clients are counted, and internal subscribers are not", () => {
     rig.view.interest = [interest("foo", "", 1), interest(">", "q", 2), interest(">", "", 0)];
     expect(bodyOf("$SYS.DEBUG.SUBSCRIBERS", "foo")).toBe("2");
     expect(rig.view.asked).toEqual(["$SYS foo"]);
@@ -88,13 +88,13 @@ describe("how many subscribers", () => {
     expect(bodyOf("$SYS.DEBUG.SUBSCRIBERS", " foo q ")).toBe("1");
   });
 
-  test("a pattern counts what lies within it", () => {
+  test("a pattern counts the subscriptions that it covers", () => {
     rig.view.interest = [interest("foo.*", "", 1), interest("bar", "", 2), interest(">", "", 3)];
     expect(bodyOf("$SYS.DEBUG.SUBSCRIBERS", "foo.>")).toBe("1");
     expect(rig.view.asked).toEqual(["all of $SYS"]);
   });
 
-  test("the account of a shared request is asked about", () => {
+  test("an imported request counts in the requester's account", () => {
     const info = headerBlock([["Nats-Request-Info", '{"acc":"A"}']]);
     bodyOf("$SYS.DEBUG.SUBSCRIBERS", "foo", info);
     expect(rig.view.asked).toEqual(["A foo"]);
@@ -111,12 +111,12 @@ describe("how many subscribers", () => {
     expect(bodyOf(request, "{x")).toBeNull();
   });
 
-  test("an account without connections stays silent", () => {
+  test("an account without connections gets no response", () => {
     rig.view.accounts.set("A", trafficOf("A", 0));
     expect(bodyOf("$SYS.REQ.ACCOUNT.NSUBS", { acc: "A", subject: "foo" })).toBeNull();
   });
 
-  test("a queue that is no base64 counts nothing", () => {
+  test("a queue that is not valid base64 counts nothing", () => {
     rig.view.accounts.set("A", trafficOf("A", 1));
     rig.view.interest = [interest("foo", "q", 1)];
     expect(bodyOf("$SYS.REQ.ACCOUNT.NSUBS", { acc: "A", subject: "foo", queue: "§" })).toBeNull();

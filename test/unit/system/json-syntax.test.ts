@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { jsonSyntaxError } from "../../../src/system/json-syntax.ts";
 
-describe("the words of Go's decoder", () => {
+describe("the error messages of Go's decoder", () => {
   const faults: readonly (readonly [string, string])[] = [
     ["", "unexpected end of JSON input"],
     ["{", "unexpected end of JSON input"],
@@ -28,7 +28,7 @@ describe("the words of Go's decoder", () => {
     });
   }
 
-  test("what the runtime can parse has no fault, and the other way round", () => {
+  test("a text has no syntax error exactly when the runtime can parse it", () => {
     const texts = [
       '{"a":[1,-2.5e+3,true,false,null,"x\\u0041\\n"]}',
       " [ ] ",

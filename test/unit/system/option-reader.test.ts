@@ -20,7 +20,7 @@ describe("OptionReader", () => {
     }
   });
 
-  test("keys count in any case", () => {
+  test("keys are case-insensitive", () => {
     expect(reader('{"SuBject":"x"}').text("subject")).toBe("x");
   });
 
@@ -58,7 +58,7 @@ describe("OptionReader", () => {
     });
   }
 
-  test("the first refusal is kept", () => {
+  test("the first error is kept", () => {
     const options = reader('{"a":1,"b":2}');
     options.text("a");
     options.text("b");

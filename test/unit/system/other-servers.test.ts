@@ -44,7 +44,7 @@ describe("other servers", () => {
     statsz: {},
   });
 
-  test("are counted while they are heard of", () => {
+  test("are counted as long as their events arrive", () => {
     hear("$SYS.SERVER.N1.STATSZ", stats("N1", 1));
     hear("$SYS.SERVER.N1.STATSZ", stats("N1", 2));
     hear("$SYS.SERVER.N2.STATSZ", stats("N2", 5));
@@ -60,7 +60,7 @@ describe("other servers", () => {
     expect(others.count).toBe(0);
   });
 
-  test("tell how many connections an account has there, until they go", () => {
+  test("report an account's connection count until they leave", () => {
     const told = (conns: number, seq: number): object => ({
       server: { id: "N1", name: "n", seq },
       acc: "A",
@@ -76,14 +76,14 @@ describe("other servers", () => {
     expect(counted.at(-1)).toBe("A N1 0 0");
   });
 
-  test("are asked for an account", () => {
+  test("are asked for an account's connection count", () => {
     const heard = rig.hear("$SYS.REQ.ACCOUNT.*.CONNS");
     others.askFor("A");
     expect(heard).toMatchObject([{ subject: "$SYS.REQ.ACCOUNT.A.CONNS", body: { acc: "A" } }]);
   });
 
   test.each(["", "{", "[]", '{"server":3}', '{"server":{"id":4}}', "null"])(
-    "that say %j are let be",
+    "that send %j are ignored",
     (body) => {
       for (const subject of [
         "$SYS.SERVER.N1.STATSZ",

@@ -67,7 +67,7 @@ const serverPages: readonly PageName[] = [
   "RAFTZ",
 ];
 
-describe("requests for pages", () => {
+describe("monitoring requests", () => {
   for (const page of serverPages) {
     test(`${page} is answered for all servers and for this one`, () => {
       expect(rig.askJson(`$SYS.REQ.SERVER.PING.${page}`)).toEqual({
@@ -93,12 +93,12 @@ describe("requests for pages", () => {
     });
   }
 
-  test("account statistics of all accounts are asked for in the name of PING", () => {
+  test("statistics of all accounts are requested with PING as the account name", () => {
     rig.askJson("$SYS.REQ.ACCOUNT.PING.STATZ");
     expect(pages.rendered).toEqual([["STATZ", null, 0]]);
   });
 
-  test("a refusal of a page stands beside empty data", () => {
+  test("an error is returned together with empty data", () => {
     pages.reply = { kind: "refused", description: "no" };
     expect(rig.askJson("$SYS.REQ.SERVER.PING.CONNZ")).toEqual({
       server: stampOf(1),
@@ -107,7 +107,7 @@ describe("requests for pages", () => {
     });
   });
 
-  test("a long page is made over several turns", () => {
+  test("a long response is built over several turns", () => {
     const make = (member: number): number => {
       rig.loop.now += 1;
       return member;
@@ -124,7 +124,7 @@ describe("requests for pages", () => {
     expect(rig.loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 1);
   });
 
-  test("a silent page is not answered", () => {
+  test("an endpoint with nothing to report sends no response", () => {
     pages.reply = { kind: "silent" };
     expect(rig.askJson("$SYS.REQ.SERVER.PING.JSZ")).toBeNull();
   });
@@ -134,7 +134,7 @@ describe("requests for pages", () => {
     expect(pages.rendered).toEqual([]);
   });
 
-  test("a body that is no JSON is refused in the words of Go", () => {
+  test("a body that is not JSON is rejected with Go's error text", () => {
     expect(rig.askJson("$SYS.REQ.SERVER.PING.VARZ", "{x")).toEqual({
       server: stampOf(1),
       error: {
@@ -145,7 +145,7 @@ describe("requests for pages", () => {
     expect(pages.rendered).toEqual([]);
   });
 
-  test("an option of a wrong type is refused in the words of Go", () => {
+  test("an option of the wrong type is rejected with Go's error text", () => {
     expect(rig.askJson("$SYS.REQ.SERVER.PING.CONNZ", { limit: "x" })).toEqual({
       server: stampOf(1),
       error: {
@@ -156,7 +156,7 @@ describe("requests for pages", () => {
     });
   });
 
-  test("disposing ends all answers", () => {
+  test("disposing stops all responses", () => {
     requests[Symbol.dispose]();
     expect(rig.askJson("$SYS.REQ.SERVER.PING.VARZ")).toBeNull();
     expect(rig.askJson("$SYS.REQ.SERVER.PING")).toBeNull();
@@ -185,7 +185,7 @@ describe("filters", () => {
     });
   }
 
-  test("identity is told to everybody, without an envelope", () => {
+  test("an identity request is always answered, without an envelope", () => {
     const answer = rig.askJson("$SYS.REQ.SERVER.PING.IDZ", { server_name: "nope" });
     expect(answer).toEqual({ name: "ears", host: "127.0.0.1", id: "NID" });
   });
@@ -196,18 +196,18 @@ describe("compressed replies", () => {
     rig.ask("$SYS.REQ.SERVER.PING.VARZ", "", headerBlock([["Accept-Encoding", encoding]]));
   const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode(bytes);
 
-  test("gzip is spoken", () => {
+  test("gzip is supported", () => {
     const answer = ask("GZIP");
     expect(text(answer?.headers)).toBe("NATS/1.0\r\nContent-Encoding: gzip\r\n\r\n");
     const plain = Bun.gunzipSync(new Uint8Array(answer?.body ?? []));
     expect(JSON.parse(text(plain))).toEqual({ server: stampOf(1), data: { page: true } });
   });
 
-  test("gzip is taken where others are wanted too", () => {
+  test("gzip is chosen when other encodings are accepted too", () => {
     expect(text(ask("snappy, gzip")?.headers)).toContain("Content-Encoding: gzip");
   });
 
-  test("other encodings are told that the reply is plain", () => {
+  test("for other encodings the reply is marked as uncompressed", () => {
     const answer = ask("snappy");
     expect(text(answer?.headers)).toBe("NATS/1.0\r\nContent-Encoding: identity\r\n\r\n");
     expect(JSON.parse(text(answer?.body))).toEqual({ server: stampOf(1), data: { page: true } });
@@ -220,12 +220,12 @@ describe("compressed replies", () => {
 });
 
 describe("control", () => {
-  test("reload answers with the bare envelope when it went well", () => {
+  test("a successful reload is answered with the bare envelope", () => {
     expect(rig.askJson("$SYS.REQ.SERVER.NID.RELOAD")).toEqual({ server: stampOf(1) });
     expect(controls.done).toEqual(["reload"]);
   });
 
-  test("reload tells why it was refused", () => {
+  test("a rejected reload reports why", () => {
     controls.outcome = "bad file";
     expect(rig.askJson("$SYS.REQ.SERVER.NID.RELOAD")).toEqual({
       server: stampOf(1),
@@ -233,7 +233,7 @@ describe("control", () => {
     });
   });
 
-  test("a reload with a body that is no JSON does not happen", () => {
+  test("a reload request whose body is not JSON does not reload", () => {
     expect(rig.askJson("$SYS.REQ.SERVER.NID.RELOAD", "{z")).toMatchObject({ error: { code: 400 } });
     expect(controls.done).toEqual([]);
   });
@@ -244,7 +244,7 @@ describe("control", () => {
     expect(controls.done).toEqual(["kick 8", "lame duck 9"]);
   });
 
-  test("kicking nobody is refused", () => {
+  test("kicking an unknown connection is rejected", () => {
     controls.outcome = "no such client or leafnode id";
     expect(rig.askJson("$SYS.REQ.SERVER.NID.KICK", { cid: 99 })).toEqual({
       server: stampOf(1),
@@ -258,7 +258,7 @@ describe("control", () => {
     expect(controls.done).toEqual([]);
   });
 
-  test("control is only asked of one server", () => {
+  test("control requests must address a single server", () => {
     expect(rig.askJson("$SYS.REQ.SERVER.PING.KICK", { cid: 1 })).toBeNull();
     expect(rig.askJson("$SYS.REQ.SERVER.PING.RELOAD")).toBeNull();
   });
@@ -293,7 +293,7 @@ describe("statistics on demand", () => {
     });
   }
 
-  test("troubles are shown when there were some", () => {
+  test("problem counters are shown when they are not zero", () => {
     rig.view.now = { ...idle, slowConsumers: 2, staleConnections: 1, stalledClients: 4 };
     expect(rig.askJson("$SYS.REQ.SERVER.PING")).toEqual({
       server: stampOf(1),
@@ -348,7 +348,7 @@ describe("connection counts on demand", () => {
     });
   });
 
-  test("an idle, an unknown and a wrongly named account are passed over", () => {
+  test("an idle, an unknown and a wrongly named account get no response", () => {
     rig.view.accounts.set("A", trafficOf("A", 0));
     rig.view.accounts.set("B", trafficOf("B", 1));
     expect(rig.askJson("$SYS.REQ.ACCOUNT.A.CONNS")).toBeNull();
@@ -358,7 +358,7 @@ describe("connection counts on demand", () => {
   });
 });
 
-test("an account named beyond ASCII is asked about by its readable name", () => {
+test("an account with a non-ASCII name is requested by its readable name", () => {
   rig.askJson(byteTextOf("$SYS.REQ.ACCOUNT.Zoë.INFO"));
   expect(pages.rendered).toEqual([["INFO", "Zoë", 0]]);
 });

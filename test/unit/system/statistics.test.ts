@@ -15,13 +15,13 @@ function timesHeard(rig: SystemRig, millis: number): number[] {
   return times;
 }
 
-test("the first comes soon, the next at growing distances up to ten seconds", () => {
+test("the first report is sent soon, and later ones at growing intervals up to ten seconds", () => {
   expect(timesHeard(new SystemRig(), 46_000)).toEqual([
     250, 1250, 3250, 7250, 15_250, 25_250, 35_250, 45_250,
   ]);
 });
 
-test("nothing is sent while nobody listens", () => {
+test("nothing is sent without a subscriber", () => {
   const rig = new SystemRig();
   rig.statistics.start();
   rig.time.advance(8000);
@@ -38,7 +38,7 @@ test("disposing stops the timer", () => {
   expect(rig.time.armedCount).toBe(0);
 });
 
-test("a request without a reply subject is answered by a broadcast, however close to the last", () => {
+test("a request without a reply subject is answered by a broadcast, however recent the last one was", () => {
   const rig = new SystemRig();
   const heard = rig.hear(subject);
   const request = {

@@ -35,7 +35,7 @@ function watch(days: number | null): { files: Files; time: SimulatedTime; log: K
   return { files, time, log };
 }
 
-test("what was renewed on disk is taken over within a minute", () => {
+test("a certificate renewed on disk is loaded within a minute", () => {
   const { files, time, log } = watch(100);
   time.advance(minute);
   expect([files.looks, log.lines]).toEqual([1, []]);
@@ -44,7 +44,7 @@ test("what was renewed on disk is taken over within a minute", () => {
   expect(log.lines).toEqual(["INF Renewed TLS certificates are now in use"]);
 });
 
-test("what cannot be used is told once, and not while it may still be being written", () => {
+test("an unusable certificate is logged once, and not while it may still be being written", () => {
   const { files, time, log } = watch(100);
   files.error = "no";
   time.advance(minute);
@@ -59,7 +59,7 @@ test("what cannot be used is told once, and not while it may still be being writ
   expect(log.lines).toEqual([...told, ...told]);
 });
 
-test("a certificate that runs out is warned of every day", () => {
+test("an expiring certificate causes a daily warning", () => {
   const { time, log } = watch(15);
   expect(log.lines).toEqual([]);
   time.advance(day + minute);
@@ -70,7 +70,7 @@ test("a certificate that runs out is warned of every day", () => {
   expect(watch(-1).log.lines[0]).toStartWith("WRN A TLS certificate expired at ");
 });
 
-test("without certificates of its own a server still looks at those whom it trusts", () => {
+test("a server without its own certificates still checks its CA files", () => {
   const { files, time, log } = watch(null);
   time.advance(10 * minute);
   expect([files.looks, log.lines]).toEqual([10, []]);

@@ -86,15 +86,15 @@ function dial(port: number, security: DialSecurity, host = "127.0.0.1"): Promise
   return promise;
 }
 
-describe("TLS with servers that are dialled", () => {
-  test("a server is known by its address or its name", async () => {
+describe("TLS on outbound connections", () => {
+  test("a server is verified by its address or its name", async () => {
     const port = listen("member");
     const security = new DialSecurity(tls, () => terms, []);
     expect(await dial(port, security)).toBe("hello");
     expect(await dial(port, security, "localhost")).toBe("hello");
   });
 
-  test("one with a certificate for another name is refused, unless anybody will do", async () => {
+  test("a certificate for another name is rejected, unless verification is off", async () => {
     const port = listen("other");
     const security = new DialSecurity(tls, () => terms, []);
     expect(await dial(port, security)).toContain("127.0.0.1");
@@ -103,7 +103,7 @@ describe("TLS with servers that are dialled", () => {
     expect(await dial(port, trusting)).toBe("hello");
   });
 
-  test("an address that was learned may have the name that was configured", async () => {
+  test("a discovered address may present a certificate for a configured name", async () => {
     const security = new DialSecurity(tls, () => terms, [
       urlOf("127.0.0.1"),
       urlOf("other.example"),
@@ -115,7 +115,7 @@ describe("TLS with servers that are dialled", () => {
     expect(await dial(member, security)).toBe("hello");
   });
 
-  test("only pinned keys are taken, if there are any", async () => {
+  test("only pinned keys are accepted, if any are configured", async () => {
     const port = listen("member");
     const pinned = (owner: string): DialSecurity =>
       new DialSecurity(tls, () => ({ ...terms, pinnedKeys: [owner] }), []);

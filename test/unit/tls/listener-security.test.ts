@@ -50,7 +50,7 @@ function openSecurity(
   return { security, time, log };
 }
 
-test("so many handshakes may begin within a second, and who was turned away is counted", () => {
+test("handshakes per second are limited, and rejected connections are counted", () => {
   const { security, time, log } = openSecurity({ connectionRateLimit: 2 });
   const four = (): readonly boolean[] => [1, 2, 3, 4].map(() => security.mayBegin());
   expect(four()).toEqual([true, true, false, false]);
@@ -59,7 +59,7 @@ test("so many handshakes may begin within a second, and who was turned away is c
   expect(four()).toEqual([true, true, false, false]);
 });
 
-test("only a pinned key is let in, where there are any", () => {
+test("only pinned keys are accepted, if any are configured", () => {
   const outcomeOf = (pinnedKeys: readonly string[], key: string): string => {
     const { security } = openSecurity({ pinnedKeys }, key);
     const socket = new FakeSocket();
@@ -80,7 +80,7 @@ test("only a pinned key is let in, where there are any", () => {
   expect(outcomeOf(["b"], "")).toBe("certificate not pinned, ended: true");
 });
 
-test("switched off, it lets who has begun end the handshake", () => {
+test("a handshake that has started can finish after TLS is switched off", () => {
   const { security } = openSecurity({});
   expect([security.policy?.timeoutMillis, security.expiresAtMillis]).toEqual([2000, 5]);
   security.apply(null, false);

@@ -26,7 +26,7 @@ function writePair(name: string): void {
   }
 }
 
-test("certificates of routes that were renewed on disk are shown to who comes in, and to who is dialled", () => {
+test("route certificates renewed on disk are presented on inbound and outbound connections", () => {
   writePair("member");
   const certificates = [
     { certificate: join(directory, "pair.pem"), key: join(directory, "pair.key") },

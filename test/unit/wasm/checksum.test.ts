@@ -19,13 +19,13 @@ for (const path of [
   const checksum = new Checksum(new WebAssembly.Module(readFileSync(path)));
 
   describe(`the checksum (${basename(path)})`, () => {
-    test("of nothing and of known words is the published one", () => {
+    test("of empty input and of known strings matches the published values", () => {
       expect(checksum.of(new Uint8Array(0))).toBe(0xef46db3751d8e999n);
       expect(checksum.of(new TextEncoder().encode("a"))).toBe(0xd24ec4f1a98c6e5bn);
       expect(checksum.of(new TextEncoder().encode("abc"))).toBe(0x44bc2cf5ad770999n);
     });
 
-    test("of any bytes is the twin's", () => {
+    test("of any bytes matches the twin's", () => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 300 }), (bytes) => {
           expect(checksum.of(bytes)).toBe(plainChecksum(bytes));
@@ -56,7 +56,7 @@ for (const path of [
     const runs = fc.array(fc.uint8Array({ maxLength: 90 }), { maxLength: 12 }).map(runOf);
     const salts = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n });
 
-    test("of a run of records is the twin's, record by record", () => {
+    test("of a run of records matches the twin's, record by record", () => {
       fc.assert(
         fc.property(runs, salts, fc.nat(20), (run, salt, before) => {
           const mine = new Uint8Array(before + run.length + 3).fill(7);
@@ -71,7 +71,7 @@ for (const path of [
       );
     });
 
-    test("of what lies in its room is that of the same bytes elsewhere", () => {
+    test("of bytes in its own memory equals that of the same bytes elsewhere", () => {
       fc.assert(
         fc.property(runs, salts, fc.nat(20), (run, salt, before) => {
           const inside = checksum.room.subarray(4096, 4096 + before + run.length + 3).fill(7);
@@ -91,7 +91,7 @@ for (const path of [
       );
     });
 
-    test("reaches all of its room, and a window of other bytes", () => {
+    test("covers any length in its own memory, and one window at a time elsewhere", () => {
       const { room } = checksum;
       expect(checksum.reachIn(room)).toBe(Number.POSITIVE_INFINITY);
       expect(checksum.reachIn(new Uint8Array(1))).toBe(1024 * 1024);
@@ -99,7 +99,7 @@ for (const path of [
       expect(checksum.of(long)).toBe(Bun.hash.xxHash64(long.slice()));
     });
 
-    test("of a run that was changed is right up to the record that was hit, as the twin says", () => {
+    test("of a corrupted run is valid up to the damaged record, as in the twin", () => {
       fc.assert(
         fc.property(
           runs,

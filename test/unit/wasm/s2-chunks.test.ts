@@ -45,7 +45,7 @@ for (const path of [
   const chunks = new S2Chunks(new WebAssembly.Module(readFileSync(path)));
 
   describe(`chunks of S2 (${basename(path)})`, () => {
-    test("have the published sum of known bytes", () => {
+    test("have the published checksum for known bytes", () => {
       // CRC-32C of "123456789" is e3069283.
       const digits = new TextEncoder().encode("123456789");
       const masked = (((0xe3069283 >>> 15) | (0xe3069283 << 17)) + 0xa282ead8) >>> 0;
@@ -54,7 +54,7 @@ for (const path of [
       expect(new DataView(made.buffer).getUint32(4, true)).toBe(masked);
     });
 
-    test("are the twin's, byte by byte, and give back what they were made of", () => {
+    test("match the twin's byte for byte, and round-trip", () => {
       fc.assert(
         fc.property(texts, fc.nat(5), (bytes, before) => {
           const whole = Uint8Array.of(...Array.from({ length: before }, () => 7), ...bytes, 7);
@@ -81,7 +81,7 @@ for (const path of [
       );
     });
 
-    test("with a wrong byte anywhere are damaged, or the same", () => {
+    test("with a corrupted byte are either reported as damaged or decoded unchanged", () => {
       const text = new TextEncoder().encode(
         "one two one two one two three three three three.".repeat(4),
       );

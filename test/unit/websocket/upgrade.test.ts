@@ -86,7 +86,7 @@ describe("the handshake", () => {
 describe("origins", () => {
   const from = (origin: string, name = "origin"): Asked => ({ headers: { [name]: origin } });
 
-  test("count only where something is asked of them", () => {
+  test("are checked only if a rule is configured", () => {
     expect(verdictOn(from("http://evil.example"))).toBe("accepted");
   });
 
@@ -99,18 +99,18 @@ describe("origins", () => {
     ["http://other.example:8080", "403 origin not allowed: not same origin"],
     ["null", '403 origin not allowed: parse "null": invalid URI for request'],
   ];
-  test.each(sameRows)("the same one is wanted: %s", (origin, verdict) => {
+  test.each(sameRows)("with same_origin: %s", (origin, verdict) => {
     expect(verdictOn(from(origin), same)).toBe(verdict);
     expect(verdictOn(from(origin, "sec-websocket-origin"), same)).toBe(verdict);
   });
 
-  test("behind TLS the page must have come so too", () => {
+  test("on a TLS connection must be https too", () => {
     const tls = plainSession;
     expect(verdictOn({ ...from("https://nats.example:8080"), tls }, same)).toBe("accepted");
     expect(verdictOn({ ...from("http://nats.example:8080"), tls }, same)).toStartWith("403");
   });
 
-  test("a port that is not written is the scheme's own", () => {
+  test("without a port use the scheme's default port", () => {
     const asked = { headers: { host: "nats.example", origin: "http://nats.example:80" } };
     expect(verdictOn(asked, same)).toBe("accepted");
   });
@@ -125,7 +125,7 @@ describe("origins", () => {
     ["https://b.example", "403 origin not allowed: not in the allowed list"],
     ["http://nats.example:8080", "403 origin not allowed: not in the allowed list"],
   ];
-  test.each(listRows)("a list is given: %s", (origin, verdict) => {
+  test.each(listRows)("with allowed_origins: %s", (origin, verdict) => {
     expect(verdictOn(from(origin), listed)).toBe(verdict);
   });
 
@@ -137,7 +137,7 @@ describe("origins", () => {
     expect(verdictOn(asked, both)).toBe("accepted");
   });
 
-  test("who names none is no page, and passes", () => {
+  test("are not checked for a request without one, which is not from a web page", () => {
     expect(verdictOn({}, same)).toBe("accepted");
     expect(verdictOn({}, listed)).toBe("accepted");
   });
@@ -152,7 +152,7 @@ describe("cookies", () => {
     tokenCookie: "t",
   };
 
-  test("give credentials under the names of the configuration", () => {
+  test("provide credentials under the configured names", () => {
     const verdict = validateUpgrade(
       request({ headers: { cookie: 'theme=dark; u=ann; p="secret"; t=tok=en; j=eyJ.x.y' } }),
       rules,
@@ -162,7 +162,7 @@ describe("cookies", () => {
     });
   });
 
-  test("mean nothing where no name is configured, nor where none are sent", () => {
+  test("are ignored if no name is configured or none are sent", () => {
     const nothing = { jwt: "", user: "", password: "", token: "" };
     const cookie = "u=ann; p=secret; null=x";
     expect(validateUpgrade(request({ headers: { cookie } }), open)).toMatchObject({
@@ -171,11 +171,11 @@ describe("cookies", () => {
     expect(validateUpgrade(request({}), rules)).toMatchObject({ credentials: nothing });
   });
 
-  test("of one name: the last counts", () => {
+  test("with the same name: the last one wins", () => {
     expect(cookieValues("a=1; b=2; a=3").get("a")).toBe("3");
   });
 
-  test("without a value or a name are passed over", () => {
+  test("without a value or a name are skipped", () => {
     expect([...cookieValues("; =x; lonely; a=; b = c ;")]).toEqual([
       ["a", ""],
       ["b ", " c"],
@@ -183,25 +183,25 @@ describe("cookies", () => {
   });
 });
 
-describe("what else the request says of the client", () => {
+describe("other client details in the request", () => {
   const forwarded = (address: string): unknown => {
     const verdict = validateUpgrade(request({ headers: { "x-forwarded-for": address } }), open);
     return verdict.kind === "accepted" ? verdict.forwardedAddress : verdict;
   };
 
-  test("a proxy may tell one address", () => {
+  test("a proxy can forward one client address", () => {
     expect(forwarded("10.1.2.3")).toBe("10.1.2.3");
     expect(forwarded("fe80::1")).toBe("fe80::1");
     expect(forwarded("::ffff:10.1.2.3")).toBe("::ffff:10.1.2.3");
   });
 
-  test("anything else than one address is not taken", () => {
+  test("anything other than a single address is ignored", () => {
     for (const text of ["", "10.1.2.3, 10.4.5.6", "ann", "10.1.2.3:80", "1.2.3", "999.1.2.3"]) {
       expect(forwarded(text), text).toBe("");
     }
   });
 
-  test("browsers are known by their name", () => {
+  test("browsers are recognized by their user agent", () => {
     const isBrowser = (agent: string): unknown => {
       const verdict = validateUpgrade(request({ headers: { "user-agent": agent } }), open);
       return verdict.kind === "accepted" && verdict.isBrowser;

@@ -16,7 +16,7 @@ const rows: readonly (readonly [string, number])[] = [
   [closedReason.kicked, 1011],
 ];
 
-test.each(rows)("%j is told as %d", (reason, code) => {
+test.each(rows)("%j is sent as close code %d", (reason, code) => {
   expect(websocketCloseCode(reason)).toBe(code);
 });
 

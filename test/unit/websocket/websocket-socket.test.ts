@@ -80,7 +80,7 @@ describe("writing", () => {
     expect(wire.sent).toEqual([{ text: "PING", isWorthCompressing: false }]);
   });
 
-  test("cuts what is long, and finer for browsers", () => {
+  test("splits long writes, into smaller messages for browsers", () => {
     const plain = open();
     expect(plain.socket.write(block(150_000), 0, 150_000)).toBe(150_000);
     expect(sizes(plain.wire)).toEqual([65_536, 65_536, 18_928]);
@@ -89,14 +89,14 @@ describe("writing", () => {
     expect(sizes(browser.wire)).toEqual([4096, 4096, 1808]);
   });
 
-  test("would have only what is longer than 64 bytes compressed", () => {
+  test("marks only messages longer than 64 bytes for compression", () => {
     const { wire, socket } = open();
     socket.write(block(64), 0, 64);
     socket.write(block(65), 0, 65);
     expect(wire.sent.map((one) => one.isWorthCompressing)).toEqual([false, true]);
   });
 
-  test("takes no more once a message did not fit into the system", () => {
+  test("accepts no more data once the system could not take a message", () => {
     const { wire, socket } = open();
     wire.room = 70_000;
     expect(socket.write(block(300_000), 0, 300_000)).toBe(131_072);
@@ -104,7 +104,7 @@ describe("writing", () => {
     expect(sizes(wire)).toEqual([65_536, 65_536]);
   });
 
-  test("goes on when the system has taken all", () => {
+  test("resumes when the system has taken all pending data", () => {
     const { wire, socket, handlers } = open();
     wire.room = 0;
     expect(socket.write(block(10), 0, 10)).toBe(10);
@@ -115,7 +115,7 @@ describe("writing", () => {
     expect(socket.write(block(10), 0, 10)).toBe(10);
   });
 
-  test("to a socket that ends or has closed gives -1", () => {
+  test("to a closing or closed socket returns -1", () => {
     const ending = open();
     ending.socket.shutdown();
     expect(ending.socket.write(block(1), 0, 1)).toBe(-1);
@@ -143,8 +143,8 @@ describe("reading", () => {
   });
 });
 
-describe("the end", () => {
-  test("tells the peer why, by a number too", () => {
+describe("a close", () => {
+  test("sends the peer the reason and a close code", () => {
     const { wire, socket } = open();
     socket.shutdown("Kicked");
     expect(wire.told).toEqual(["close 4006 Kicked"]);
@@ -156,7 +156,7 @@ describe("the end", () => {
     expect(wire.told).toEqual(["close 4000 "]);
   });
 
-  test("is told once, and forced by the second call", () => {
+  test("is sent once, and forced by a later end()", () => {
     const { wire, socket } = open();
     socket.shutdown("Client Closed");
     socket.shutdown("Server Shutdown");
@@ -164,7 +164,7 @@ describe("the end", () => {
     expect(wire.told).toEqual(["close 4013 Client Closed", "terminate"]);
   });
 
-  test("is heard once, with the fault if there was one", () => {
+  test("is reported once, with the error if there was one", () => {
     const { socket, handlers } = open();
     socket.close(new Error("mask missing"));
     socket.close();
@@ -173,7 +173,7 @@ describe("the end", () => {
     expect(handlers.heard).toEqual(["<close: mask missing>"]);
   });
 
-  test("that came before the handlers were given is heard by them", () => {
+  test("that happened before the handlers were set is reported to them", () => {
     const socket = new WebsocketSocket(new ScriptedWire(), false, codeOf);
     const handlers = new Listening();
     socket.answer((opened) => {
@@ -184,7 +184,7 @@ describe("the end", () => {
     expect(handlers.heard).toEqual(["<close>"]);
   });
 
-  test("leaves nothing to do", () => {
+  test("makes later calls do nothing", () => {
     const { wire, socket } = open();
     socket.close();
     socket.shutdown("Client Closed");
@@ -194,7 +194,7 @@ describe("the end", () => {
   });
 });
 
-test("who the peer is comes from the wire", () => {
+test("the peer's address comes from the underlying connection", () => {
   const { socket } = open();
   expect([socket.kind, socket.remoteAddress, socket.remotePort]).toEqual([
     "websocket",

@@ -72,7 +72,7 @@ function pemOf(bytes: Uint8Array): string {
   return `-----BEGIN CERTIFICATE-----\n${lines.join("\n")}\n-----END CERTIFICATE-----\n`;
 }
 
-test("a service is told how the client came, in a request that the server signed", async () => {
+test("the service gets the client's connection details in a request signed by the server", async () => {
   expect(await askedOf(question)).toMatchObject({
     ok: true,
     value: {
@@ -90,7 +90,7 @@ test("a service is told how the client came, in a request that the server signed
   });
 });
 
-test("a certificate that was verified is told with those that vouch for it, and not by itself", async () => {
+test("a verified certificate is sent with its chain, and not separately", async () => {
   const authority = new Uint8Array(50).fill(8);
   const verified = { ...tls, verifiedChain: () => [der, authority] };
   const asked = await askedOf({ ...question, client: { ...client, tls: verified } });

@@ -31,7 +31,7 @@ const activation = (signer = other, kind = "service"): string =>
   signToken(signer, { kind: "activation", subject: id, nats: { subject: "price", kind } });
 
 describe("an account's claims", () => {
-  test("may have fields that nobody knows, which are named", () => {
+  test("may have unknown fields, which are reported", () => {
     const nats = { limits: { ...limits, planets: 9 }, colour: "red", exports: [news] };
     expect(claimed(nats)).toMatchObject({
       ok: true,
@@ -84,12 +84,12 @@ describe("an account's claims", () => {
     expect(claims.ok ? "taken" : claims.refusal).toMatch(refusal);
   });
 
-  test("may import what was granted", () => {
+  test("may import what an activation grants", () => {
     expect(claimed({ imports: [{ ...price, token: activation() }] })).toMatchObject({ ok: true });
   });
 });
 
-test("a user's claims may have fields that nobody knows, which are named", () => {
+test("a user's claims may have unknown fields, which are reported", () => {
   const claims = readUserClaims(
     tokenOf("user", createUser().getPublicKey(), { subs: -1, shoes: 2 }),
   );

@@ -47,11 +47,11 @@ test.each([
     "2026-01-05T12:00:00Z",
     2 * hour,
   ],
-] as const)("a user may stay so long: %s", (_, times, zone, now, seconds) => {
+] as const)("the remaining connection time is computed: %s", (_, times, zone, now, seconds) => {
   expect(allowedFor(times, zone, at(now))).toBe(seconds * 1000);
 });
 
-test("without times for ever", () => {
+test("without time ranges a user may stay connected indefinitely", () => {
   expect(allowedFor([], "", 0)).toBe(Number.POSITIVE_INFINITY);
 });
 

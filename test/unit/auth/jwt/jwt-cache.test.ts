@@ -15,7 +15,7 @@ function token(): Jwt {
   return decoded.value;
 }
 
-test("so many are remembered, the one longest unused goes first, and long ones never are", () => {
+test("the cache is bounded, evicts the least recently used JWT, and never holds long ones", () => {
   const recent = new JwtCache();
   const one = token();
   for (let index = 0; index < maxCachedJwts; index += 1) {

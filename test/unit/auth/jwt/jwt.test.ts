@@ -26,8 +26,8 @@ function formerToken(): string {
   return `${encode({ typ: "jwt", alg: "ed25519" })}.${body}.${signature}`;
 }
 
-describe("a token", () => {
-  test("of either version tells who signed it for whom", () => {
+describe("a JWT", () => {
+  test("of either version yields its issuer and subject", () => {
     for (const [text, version] of [
       [good, 2],
       [formerToken(), 1],
@@ -50,7 +50,7 @@ describe("a token", () => {
     expect(refusalOf("e".repeat(maxJwtBytes + 1))).toMatch(/exceeds/);
   });
 
-  test("is refused of a signer who may not sign its kind, and of a newer version", () => {
+  test("is rejected if its issuer may not sign its type, or if its version is newer", () => {
     expect(refusalOf(signToken(operator, { kind: "user", subject }))).toMatch(
       /not allowed to sign/,
     );
@@ -63,7 +63,7 @@ describe("a token", () => {
     );
   });
 
-  test("of any bytes is a refusal, never an exception", () => {
+  test("of arbitrary bytes is rejected without an exception", () => {
     const part = fc.oneof(
       fc.string(),
       fc.json().map((text) => Buffer.from(text).toString("base64url")),
@@ -78,7 +78,7 @@ describe("a token", () => {
     );
   });
 
-  test("with claims of any form is judged without an exception", () => {
+  test("with arbitrary claims is validated without an exception", () => {
     const names = fc.constantFrom(
       "imports",
       "exports",

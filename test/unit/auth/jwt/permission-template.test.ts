@@ -49,7 +49,7 @@ function publishing(allow: readonly string[], deny: readonly string[] = []): unk
 }
 
 describe("a template of permissions", () => {
-  test("takes what the tokens of the user and the account say", () => {
+  test("is filled from the user and account JWTs", () => {
     const allow = [
       "{{name()}}.{{subject()}}",
       "{{ account-name() }}.{{Account-Subject()}}",
@@ -69,11 +69,11 @@ describe("a template of permissions", () => {
     });
   });
 
-  test("that allows nothing after all denies everything", () => {
+  test("that expands to an empty allow list denies everything", () => {
     expect(publishing(["{{tag(none)}}.x"])).toEqual({ allow: [], deny: [">"] });
   });
 
-  test("is refused when something denied would be left out, or is not known, or is too much", () => {
+  test("is rejected if a deny entry would be dropped, an operation is unknown, or it expands too far", () => {
     expect(publishing([], ["{{tag(none)}}.x"])).toMatch(/generated invalid subject/);
     expect(publishing(["{{secret()}}"])).toMatch(/not defined/);
     expect(publishing(["{{tag(n)}}.{{tag(n)}}"])).toMatch(String(maxExpansion));

@@ -20,7 +20,7 @@ function opened(nats: Record<string, unknown>, more: Record<string, unknown> = {
 }
 
 describe("an operator", () => {
-  test("is believed itself, and by its signing keys", () => {
+  test("is trusted through its own key and its signing keys", () => {
     const trust = opened({ signing_keys: [signer.getPublicKey()] });
     expect(trust).toBeInstanceOf(Trust);
     if (trust instanceof Trust) {
@@ -31,7 +31,7 @@ describe("an operator", () => {
     }
   });
 
-  test("may want signing keys to be used, by itself and by its accounts", () => {
+  test("can require signing keys for itself and its accounts", () => {
     const keys = [signer.getPublicKey()];
     const trust = opened({ signing_keys: keys, strict_signing_key_usage: true });
     if (!(trust instanceof Trust)) {
@@ -41,7 +41,7 @@ describe("an operator", () => {
     expect(trust.isStrict(signer.getPublicKey())).toBe(true);
   });
 
-  test("that wants signing keys cannot make its own key one", () => {
+  test("that requires signing keys cannot list its own key as one", () => {
     const keys = [signer.getPublicKey(), operator.getPublicKey()];
     const trust = opened({ signing_keys: keys, strict_signing_key_usage: true });
     if (!(trust instanceof Trust)) {
@@ -50,7 +50,7 @@ describe("an operator", () => {
     expect(keys.map((key) => trust.trusts(key))).toEqual([true, false]);
   });
 
-  test("that has run out takes no other operator with it", () => {
+  test("that has expired does not affect other operators", () => {
     const { nowSeconds } = context;
     const operators = [operator, signer].map((keys, at) => {
       const more = { exp: nowSeconds + 10 * (at + 1) };
@@ -75,19 +75,22 @@ describe("an operator", () => {
     [{ system_account: account.getPublicKey() }, /system_account changed/],
     [{ account_server_url: "http://h" }, /account_server_url changed/],
     [{ assert_server_version: "3.0.0" }, /expected version/],
-  ] as const)("is renewed only where accounts rest on the same: %#", (change, outcome) => {
-    const nats = { signing_keys: [signer.getPublicKey()] };
-    const trust = opened(nats);
-    if (!(trust instanceof Trust)) {
-      throw new Error(trust);
-    }
-    const parts = { kind: "operator", subject: operator.getPublicKey() };
-    const token = signToken(operator, { ...parts, nats: { ...nats, ...change } });
-    const renewed = trust.renewed([token], context);
-    expect(renewed.ok ? "renewed" : renewed.refusal).toMatch(outcome);
-  });
+  ] as const)(
+    "can be renewed only if the settings that accounts rely on are unchanged: %#",
+    (change, outcome) => {
+      const nats = { signing_keys: [signer.getPublicKey()] };
+      const trust = opened(nats);
+      if (!(trust instanceof Trust)) {
+        throw new Error(trust);
+      }
+      const parts = { kind: "operator", subject: operator.getPublicKey() };
+      const token = signToken(operator, { ...parts, nats: { ...nats, ...change } });
+      const renewed = trust.renewed([token], context);
+      expect(renewed.ok ? "renewed" : renewed.refusal).toMatch(outcome);
+    },
+  );
 
-  test("says where its accounts are, and which is the system's", () => {
+  test("names its account server and its system account", () => {
     const system = account.getPublicKey();
     const url = "https://example.com/jwt/v1";
     const trust = opened({ system_account: system, account_server_url: url });
@@ -106,7 +109,7 @@ describe("an operator", () => {
     [{ assert_server_version: "2.x" }, /must be of the form/],
     [{ signing_keys: [account.getPublicKey()] }, /not an operator public key/],
     [{ system_account: operator.getPublicKey() }, /not an account public key/],
-  ] as const)("that says %j", (nats, refusal) => {
+  ] as const)("with the claims %j is validated", (nats, refusal) => {
     const trust = opened(nats);
     if (refusal === null) {
       expect(trust).toBeInstanceOf(Trust);
@@ -115,7 +118,7 @@ describe("an operator", () => {
     }
   });
 
-  test("is not believed when its token ran out", () => {
+  test("is not trusted after its JWT expires", () => {
     expect(opened({}, { exp: 1_600_000_000 })).toMatch(/expired/);
   });
 });

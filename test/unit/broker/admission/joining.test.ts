@@ -49,7 +49,7 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
     expect(client.hear() + client.say("PING\r\n")).toContain("Authorization Violation");
   });
 
-  test("is judged by the password of the new configuration", async () => {
+  test("is checked against the password of the new configuration", async () => {
     const rig = openRig(makeFabric, withUsers(user("h", slowHash)));
     const [former, renewed] = [judged(rig), rig.client()];
     renewed.connect({ user: "h", pass: "other" });
@@ -59,7 +59,7 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
     expect(renewed.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("is let in when the reload left its user alone", async () => {
+  test("is accepted if the reload did not change its user", async () => {
     const rig = openRig(makeFabric, withUsers(user("h", slowHash)));
     const client = judged(rig);
     reload(rig, user("h", slowHash), user("b", "b"));
@@ -75,7 +75,7 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
     expect(rig.broker.connections.openCount).toBe(0);
   });
 
-  test("has no more time for it than was left when the check began", () => {
+  test("has only the rest of the authentication timeout for the check", () => {
     const rig = openRig(makeFabric, withUsers(user("h", slowHash)));
     const client = rig.client();
     rig.time.advance(timeoutMillis - 100);
@@ -95,7 +95,7 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
     expect(client.hear()).toBe("-ERR 'Authentication Timeout'\r\n");
   });
 
-  test("is pinged as any other once it is in", async () => {
+  test("is pinged like any other client once it is accepted", async () => {
     const rig = openRig(makeFabric, withUsers(user("h", slowHash)));
     const client = judged(rig);
     await rig.crypto.finishBcrypt();
@@ -104,7 +104,7 @@ describe.each(fabrics)("a client whose password is being checked over %s", (_nam
   });
 });
 
-test("a client behind a proxy has the whole time to say who it is, and no more", () => {
+test("a client behind a proxy gets the full authentication timeout, and no more", () => {
   const make = fabrics[0]?.[1];
   const rig = openRig(make ?? expect.unreachable(), {
     ...withUsers(user("b", "b")),
@@ -146,7 +146,7 @@ async function settled(): Promise<void> {
 }
 
 describe("joining", () => {
-  test("goes from greeted by judging to joined", async () => {
+  test("moves from greeted through judging to joined", async () => {
     const joining = new Joining<string>();
     const inquiry = new PlayedInquiry();
     expect(joining.state).toBe("greeted");
@@ -159,14 +159,14 @@ describe("joining", () => {
     expect(joining.state).toBe("joined");
   });
 
-  test("gives an answer that is there at once, and is not judging then", () => {
+  test("returns a synchronous result without entering the judging state", () => {
     const joining = new Joining<string>();
     const onResult = (): never => expect.unreachable();
     expect(joining.ask({ ask: () => "yes", onResult, failed: onResult })).toBe("yes");
     expect(joining.state).toBe("greeted");
   });
 
-  test("asks again when told, tells whom it asked before, and hears only the last answer", async () => {
+  test("aborts the earlier check when asked again, and uses only the last result", async () => {
     const joining = new Joining<string>();
     const inquiry = new PlayedInquiry();
     joining.ask(inquiry);
@@ -180,7 +180,7 @@ describe("joining", () => {
     expect(inquiry.answers).toEqual(["new"]);
   });
 
-  test("hears nothing after the end, and says so to whom it asked", async () => {
+  test("aborts the check when it ends, and ignores a late result", async () => {
     const joining = new Joining<string>();
     const inquiry = new PlayedInquiry();
     joining.ask(inquiry);
@@ -191,7 +191,7 @@ describe("joining", () => {
     expect(inquiry.answers).toEqual([]);
   });
 
-  test("tells of a question that will never be answered", async () => {
+  test("reports a check that fails", async () => {
     const joining = new Joining<string>();
     const inquiry = new PlayedInquiry();
     joining.ask(inquiry);

@@ -16,8 +16,8 @@ function closing(parts: readonly number[]): { loop: Loop; left: number[]; slots:
   return { loop, left, slots: new ClosingSlots({ closeSlot }, loop.work) };
 }
 
-describe("slots of connections that are over", () => {
-  test("go at once, or by and by when they have very many subscriptions", () => {
+describe("slots of closed connections", () => {
+  test("are freed immediately, or incrementally if they have very many subscriptions", () => {
     const { loop, left, slots } = closing([1, 100, 3]);
     for (const slot of left.keys()) {
       slots.close(slot as SlotIndex);
@@ -28,7 +28,7 @@ describe("slots of connections that are over", () => {
     expect(loop.longestMillis).toBeLessThanOrEqual(turnBudgetMillis + 1);
   });
 
-  test("are gone when an account must be closed", () => {
+  test("are freed immediately when their account is closed", () => {
     const { loop, left, slots } = closing([100, 3]);
     slots.close(0 as SlotIndex);
     slots.close(1 as SlotIndex);

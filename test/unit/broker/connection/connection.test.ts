@@ -29,7 +29,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(listener.socket.writes).toBe(writes + 1);
   });
 
-  test("lets leave what the first of many messages led to before it takes the rest", () => {
+  test("flushes the responses to the first of many messages before it processes the rest", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     client.say("SUB re 1\r\n");
@@ -46,7 +46,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(client.socket.writes).toBeGreaterThan(writes + 1);
   });
 
-  test("waits for the next turn when its messages made work for all of this one", () => {
+  test("yields until the next turn once its messages have used up the turn's time", () => {
     const rig = openRig(makeFabric);
     const [client, other] = [connected(rig), connected(rig)];
     const inside = rig.broker.internals.of(1 as AccountIndex);
@@ -76,7 +76,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(longest).toBeLessThan(publishingBudgetMillis + 3);
   });
 
-  test("that is owed very much shares with others what leaves in a turn", () => {
+  test("with a large backlog shares the turn's write budget with other connections", () => {
     const rig = openRig(makeFabric);
     const receivers = Array.from({ length: 10 }, () => connected(rig));
     const endless = 2 ** 40;
@@ -110,7 +110,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(max).toBeLessThan(2 * maxWriteBytesPerTurn);
   });
 
-  test("whose receivers take everything is not held for what was written earlier in the turn", () => {
+  test("is not stalled by earlier writes in the turn if its receivers accept everything", () => {
     const rig = openRig(makeFabric);
     const receivers = Array.from({ length: 4 }, () => connected(rig));
     for (const receiver of receivers) {
@@ -135,7 +135,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(heard).toBe("MSG a 1 5\r\nhello\r\nPONG\r\n");
   });
 
-  test("goes on where a short write ended, and not before there is room", () => {
+  test("resumes after a short write once the socket has space", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     client.say("SUB a 1\r\n");
@@ -149,7 +149,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(rig.broker.slowConsumers.blockedCount).toBe(0);
   });
 
-  test("that the peer left is forgotten, with its subscriptions", () => {
+  test("that the peer closed is removed with its subscriptions", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig, { name: "n", lang: "ts", version: "1" });
     client.say("SUB a q 1\r\nUNSUB 1 5\r\nPUB a 2\r\nhi\r\n");
@@ -187,7 +187,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(reasons(rig)).toEqual(["Write Error"]);
   });
 
-  test("says its last words before FIN, and ends the socket a little later", () => {
+  test("sends its final error before FIN, and closes the socket a little later", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     expect(client.say("PING\r\nFOO\r\n")).toBe("PONG\r\n-ERR 'Unknown Protocol Operation'\r\n");
@@ -199,7 +199,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(reasons(rig)).toEqual(["Protocol Violation"]);
   });
 
-  test("says its last words behind what a full socket still waits for", () => {
+  test("sends its final error after the data still pending on a full socket", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     client.say("SUB a 1\r\n");
@@ -212,7 +212,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(client.socket.isShutDown).toBeTrue();
   });
 
-  test("does not wait for ever to say its last words", () => {
+  test("does not wait forever to send its final error", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     client.socket.room = 0;
@@ -223,7 +223,7 @@ describe.each(fabrics)("a connection over %s", (_name, makeFabric) => {
     expect(client.socket.isEnded).toBeTrue();
   });
 
-  test("reads on while it says goodbye, so that unread bytes do not reset it", () => {
+  test("keeps reading while it closes, so that unread bytes do not cause a reset", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig);
     client.socket.isPaused = false;

@@ -54,7 +54,7 @@ test("a later deadline replaces an earlier one, and an earlier one a later one",
   expect(due).toEqual(["late", "early"]);
 });
 
-test("what is cleared does not fall due, not even from within", () => {
+test("a cleared item does not fall due, even if it is cleared from a callback", () => {
   const due: string[] = [];
   const [one, other] = [item("one"), item("other")];
   const { time, wheel } = openWheel((fallen) => {
@@ -82,7 +82,7 @@ test("an item may set itself again when it falls due", () => {
   expect(count).toBe(10);
 });
 
-describe("thousands that are due together", () => {
+describe("thousands of items that are due together", () => {
   function playOut(itemMillis: number): {
     readonly due: number;
     readonly loop: Loop;
@@ -117,13 +117,13 @@ describe("thousands that are due together", () => {
     return { due, loop, max };
   }
 
-  test("share the time of a turn, and all have theirs", () => {
+  test("share each turn's time budget, and all eventually run", () => {
     const { due, loop } = playOut(0.1);
     expect(loop.longestMillis).toBeLessThan(turnBudgetMillis + 0.2);
     expect(due).toBe(999);
   });
 
-  test("are no more than a few hundred in a turn, however quick they are", () => {
+  test("run at most a few hundred per turn, however quick they are", () => {
     const { due, max } = playOut(0);
     expect(max).toBe(250);
     expect(due).toBe(999);

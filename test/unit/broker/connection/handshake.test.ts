@@ -47,7 +47,7 @@ function sayHello(client: FakeClient): void {
 }
 
 describe("a client that must speak TLS", () => {
-  test("is greeted once, in clear, and goes on encrypted", () => {
+  test("gets one plaintext INFO and then continues encrypted", () => {
     const rig = rigWith({});
     const client = rig.client();
     expect(client.info).toStartWith("INFO ");
@@ -64,14 +64,14 @@ describe("a client that must speak TLS", () => {
     });
   });
 
-  test("is closed when it speaks in clear, and nothing it says counts", () => {
+  test("is closed if it sends plaintext, and its input is ignored", () => {
     const rig = rigWith({});
     expect(rig.client().say("CONNECT {}\r\nPING\r\n")).toBe("");
     expect(closedReason(rig)).toBe("TLS Handshake Failure");
     expect(rig.log.has("tls: first record does not look like a TLS handshake")).toBe(true);
   });
 
-  test("has the time of the handshake to begin it, and what is left to end it", () => {
+  test("must both start and finish the handshake within the handshake timeout", () => {
     const rig = rigWith({});
     const silent = rig.client();
     rig.time.advance(1990);
@@ -84,7 +84,7 @@ describe("a client that must speak TLS", () => {
     expect(rig.security.handshakes).toMatchObject([{ timeoutMillis: 500 }]);
   });
 
-  test("begins to authenticate only behind the handshake", () => {
+  test("starts authentication only after the handshake", () => {
     const authorization = { token: "t", timeoutMillis: 1000 };
     const rig = rigWith(
       {},
@@ -102,7 +102,7 @@ describe("a client that must speak TLS", () => {
     expect(socket.take()).toContain("Authentication Timeout");
   });
 
-  test("whose handshake fails is closed for that reason, and one that leaves gives it up", () => {
+  test("is closed with that reason if its handshake fails, and cancels the handshake if it disconnects", () => {
     const rig = rigWith({});
     const failing = rig.client();
     sayHello(failing);
@@ -114,7 +114,7 @@ describe("a client that must speak TLS", () => {
     expect(rig.security.givenUp).toBe(1);
   });
 
-  test("is told to come later when too many begin", () => {
+  test("is turned away when too many handshakes start", () => {
     const rig = rigWith({});
     rig.security.left = 0;
     const client = rig.client();
@@ -124,7 +124,7 @@ describe("a client that must speak TLS", () => {
     );
   });
 
-  test("may need several chunks to say whom it means", () => {
+  test("may need several chunks to send its server name", () => {
     const rig = rigWith({});
     rig.security.enough = 8;
     const client = rig.client();
@@ -136,13 +136,13 @@ describe("a client that must speak TLS", () => {
     ]);
   });
 
-  test("inside the process there is no TLS, and none is announced", () => {
+  test("in-process connections use no TLS, and none is announced", () => {
     const client = rigWith({}).client("in-process");
     expect(client.info).not.toContain("tls");
     expect(client.say("CONNECT {}\r\nPING\r\n")).toContain("PONG\r\n");
   });
 
-  test("comes by a proxy, whose header is in clear", () => {
+  test("can connect through a proxy whose header is plaintext", () => {
     const rig = rigWith({}, { proxyProtocol: true });
     const client = rig.client();
     const header = bytesOf("PROXY TCP4 1.2.3.4 5.6.7.8 99 4222\r\n");
@@ -154,7 +154,7 @@ describe("a client that must speak TLS", () => {
   });
 });
 
-describe("where clients may speak in clear too", () => {
+describe("when plaintext clients are also allowed", () => {
   test("the first byte decides", () => {
     const rig = rigWith({ allowsPlain: true });
     expect(rig.client().say("CONNECT {}\r\nPING\r\n")).toContain("PONG\r\n");
@@ -162,7 +162,7 @@ describe("where clients may speak in clear too", () => {
     expect(sayOn(rig, agree(rig), "CONNECT {}\r\nPING\r\n")).toContain("PONG\r\n");
   });
 
-  test("a client that listens first stays", () => {
+  test("a client that stays silent past the handshake timeout is kept", () => {
     const rig = rigWith({ allowsPlain: true });
     const client = rig.client();
     rig.time.advance(2100);
@@ -170,8 +170,8 @@ describe("where clients may speak in clear too", () => {
   });
 });
 
-describe("where the handshake comes first", () => {
-  test("the greeting is behind it", () => {
+describe("with handshake_first", () => {
+  test("INFO is sent after the handshake", () => {
     const rig = rigWith({ isHandshakeFirst: true });
     const client = rig.client();
     expect(client.info).toBe("");
@@ -181,7 +181,7 @@ describe("where the handshake comes first", () => {
     expect(client.hear()).toBe("");
   });
 
-  test("a client that waits for the greeting is greeted in clear after the delay, if there is one", () => {
+  test("a client that waits for INFO gets it in plaintext after the fallback delay, if one is set", () => {
     const rig = rigWith({ isHandshakeFirst: true, fallbackMillis: 50 });
     const early = rig.client();
     sayHello(early);
@@ -194,7 +194,7 @@ describe("where the handshake comes first", () => {
     expect(agree(rig).take()).toBe("");
   });
 
-  test("nobody may speak in clear, unless greeted so", () => {
+  test("plaintext is accepted only after a plaintext INFO", () => {
     const policy = { isHandshakeFirst: true, allowsPlain: true };
     expect(rigWith(policy).client().say("CONNECT {}\r\nPING\r\n")).toBe("");
     const rig = rigWith({ ...policy, fallbackMillis: 50 });

@@ -27,7 +27,7 @@ describe.each(fabrics)("keepalive over %s", (_name, makeFabric) => {
     expect(roundTrip).toBeLessThan(600_000_000);
   });
 
-  test("takes the time from INFO to CONNECT as the first guess", () => {
+  test("uses the time from INFO to CONNECT as the first round-trip estimate", () => {
     const rig = openRig(makeFabric);
     const client = rig.client();
     rig.time.advance(12);
@@ -35,7 +35,7 @@ describe.each(fabrics)("keepalive over %s", (_name, makeFabric) => {
     expect(roundTripOf(rig)).toBe(12_000_000);
   });
 
-  test("pings a silent client in intervals, and ends one that never answers", () => {
+  test("pings a silent client at intervals, and closes one that never answers", () => {
     const rig = openRig(makeFabric, { pingIntervalMillis: 10_000, pingMax: 2 });
     const client = connected(rig);
     rig.time.advance(3000);
@@ -53,7 +53,7 @@ describe.each(fabrics)("keepalive over %s", (_name, makeFabric) => {
     expect(rig.log.has("Stale Client Connection - Closing")).toBeTrue();
   });
 
-  test("does not ping who speaks anyway", () => {
+  test("does not ping an active client", () => {
     const rig = openRig(makeFabric, { pingIntervalMillis: 10_000 });
     const client = connected(rig);
     rig.time.advance(3000);
@@ -66,7 +66,7 @@ describe.each(fabrics)("keepalive over %s", (_name, makeFabric) => {
     expect(rig.log.has("Delaying PING due to remote client data or ping")).toBeTrue();
   });
 
-  test("pings who never sent CONNECT too, after a whole interval", () => {
+  test("also pings a client that never sent CONNECT, after a full interval", () => {
     const rig = openRig(makeFabric, { pingIntervalMillis: 10_000 });
     const client = rig.client();
     rig.time.advance(9000);
@@ -90,7 +90,7 @@ describe.each(fabrics)("keepalive over %s", (_name, makeFabric) => {
     expect(pings).toBe(1);
   });
 
-  test("has one timer for any number of connections, and none for none", () => {
+  test("uses one timer for any number of connections, and none without connections", () => {
     const rig = openRig(makeFabric);
     const clients = Array.from({ length: 50 }, () => connected(rig));
     expect(rig.time.armedCount).toBe(1);

@@ -34,7 +34,7 @@ function readDripping(bytes: Uint8Array): ProxyRead {
   return read;
 }
 
-test("version 1 names address and port, and what lies behind is given back", () => {
+test("a version 1 header yields address and port, and the bytes after it are returned", () => {
   expect(readWhole(bytesOf("PROXY TCP4 192.0.2.7 127.0.0.1 50000 4222\r\nPING\r\n"))).toEqual({
     kind: "read",
     address: { host: "192.0.2.7", port: 50_000 },
@@ -46,7 +46,7 @@ test("version 1 names address and port, and what lies behind is given back", () 
   expect(readWhole(bytesOf("PROXY UNKNOWN\r\n"))).toMatchObject({ kind: "read", address: null });
 });
 
-test("version 1 that is none is refused", () => {
+test("an invalid version 1 header is rejected", () => {
   for (const [line, text] of [
     ["PROXY TCP4 192.0.2.7 127.0.0.1 50000\r\n", "invalid v1 format"],
     ["PROXY TCP4 ::1 ::1 50000 4222\r\n", "invalid address"],
@@ -72,7 +72,7 @@ test("version 2 names addresses of both families", () => {
   });
 });
 
-test("version 2 of the proxy itself names nobody, and more address bytes are passed over", () => {
+test("a version 2 LOCAL header names no client, and extra address bytes are skipped", () => {
   expect(readWhole(versionTwo(0x20, 0x00, [1, 2, 3]))).toMatchObject({ address: null });
   expect(readWhole(versionTwo(0x21, 0x01, []))).toMatchObject({ address: null });
   expect(readWhole(versionTwo(0x21, 0x11, [...ipFour, 9, 9]))).toMatchObject({
@@ -80,7 +80,7 @@ test("version 2 of the proxy itself names nobody, and more address bytes are pas
   });
 });
 
-test("version 2 that is none is refused", () => {
+test("an invalid version 2 header is rejected", () => {
   for (const bytes of [
     versionTwo(0x31, 0x11, ipFour),
     versionTwo(0x22, 0x11, ipFour),
@@ -93,7 +93,7 @@ test("version 2 that is none is refused", () => {
   }
 });
 
-test("who does not speak it is read as it is", () => {
+test("input without a PROXY header is passed through unchanged", () => {
   expect(readWhole(bytesOf("CONNECT {}\r\n"))).toEqual({
     kind: "read",
     address: null,
@@ -117,14 +117,14 @@ describe.each(fabrics)("a server behind proxies over %s", (_name, makeFabric) =>
     expect(opened?.connection.label).toBe("192.0.2.7:50000 - cid:1");
   });
 
-  test("expects none of connections inside the program, which no proxy reaches", () => {
+  test("expects no header on in-process connections", () => {
     const rig = openRig(makeFabric, { proxyProtocol: true });
     expect(rig.client("in-process").info).toContain('"client_ip":"127.0.0.1"');
     rig.time.advance(10_000);
     expect(rig.broker.connections.openCount).toBe(1);
   });
 
-  test("takes clients without one", () => {
+  test("accepts clients without a header", () => {
     const rig = openRig(makeFabric, { proxyProtocol: true });
     const client = rig.client();
     client.connect();
@@ -133,7 +133,7 @@ describe.each(fabrics)("a server behind proxies over %s", (_name, makeFabric) =>
     expect(rig.broker.connections.openCount).toBe(1);
   });
 
-  test("closes who sends a bad header, or none in time", () => {
+  test("closes clients whose header is invalid or late", () => {
     const rig = openRig(makeFabric, { proxyProtocol: true });
     rig.client().say("PROXY nonsense\r\n");
     const silent = new FakeSocket();

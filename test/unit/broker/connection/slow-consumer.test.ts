@@ -51,7 +51,7 @@ function publishUntilHeld({ publisher }: Scene, max: number): number {
 }
 
 describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
-  test("makes its publisher wait, and lets it go on when it has read", () => {
+  test("stalls its publisher until it has read", () => {
     const scene = openScene(makeFabric);
     const held = publishUntilHeld(scene, 100);
     expect(held).toBeGreaterThan(10);
@@ -66,7 +66,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.rig.broker.connections.openCount).toBe(3);
   });
 
-  test("that takes nothing at all slows nobody for long", () => {
+  test("that reads nothing stalls publishers only briefly", () => {
     const scene = openScene(makeFabric);
     publishUntilHeld(scene, 100);
     expect(scene.publisher.socket.isPaused).toBeTrue();
@@ -85,7 +85,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.healthy.socket.take().length).toBeGreaterThan(50 * body.length);
   });
 
-  test("is nobody who was offered nothing, since others had the turn", () => {
+  test("is not marked as stuck while its writes are only deferred in favour of others", () => {
     const { rig } = openScene(makeFabric);
     const { slowConsumers } = rig.broker;
     const receiver: Receiver = {
@@ -104,7 +104,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(blockedState.isStuck).toBeTrue();
   });
 
-  test("that is one of several is given up later", () => {
+  test("is marked as stuck later if it is one of several", () => {
     const scene = openScene(makeFabric);
     for (const other of [scene.rig.client(), scene.rig.client(), scene.rig.client()]) {
       other.connect();
@@ -121,7 +121,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(publishUntilHeld(scene, 50)).toBe(50);
   });
 
-  test("that takes nothing is offered what comes for it now and then, not each time", () => {
+  test("that reads nothing is retried periodically, not for every message", () => {
     const scene = openScene(makeFabric);
     publishUntilHeld(scene, 100);
     scene.rig.time.advance(2 * pauseMillis);
@@ -138,7 +138,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.slow.socket.room).toBe(0);
   });
 
-  test("that goes on reading slows its publishers again", () => {
+  test("that resumes reading stalls its publishers again", () => {
     const scene = openScene(makeFabric);
     publishUntilHeld(scene, 100);
     scene.rig.time.advance(untilStuck);
@@ -153,7 +153,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(publishUntilHeld(scene, 50)).toBeLessThan(5);
   });
 
-  test("slows them again also when only the probe sees it read", () => {
+  test("stalls its publishers again even if only the probe sees it read", () => {
     const scene = openScene(makeFabric);
     publishUntilHeld(scene, 100);
     scene.rig.time.advance(untilStuck);
@@ -165,7 +165,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(publishUntilHeld(scene, 50)).toBeLessThan(5);
   });
 
-  test("with slow but steady progress is never called stuck", () => {
+  test("with slow but steady progress is never marked as stuck", () => {
     const scene = openScene(makeFabric);
     let sent = 0;
     for (let round = 0; round < 20; round++) {
@@ -178,7 +178,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.rig.broker.connections.openCount).toBe(3);
   });
 
-  test("is not cut for a short pause, however little may wait", () => {
+  test("is not disconnected for a short pause, however small max_pending is", () => {
     const scene = openScene(makeFabric, { maxPending: 2 * 1024 * 1024 });
     publishUntilHeld(scene, 100);
     scene.rig.time.advance(2 * pauseMillis);
@@ -187,7 +187,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.slow.socket.isEnded).toBeFalse();
   });
 
-  test("that reads in gulps slows its publishers before it would be cut", () => {
+  test("that reads in bursts stalls its publishers before it would be disconnected", () => {
     const scene = openScene(makeFabric, { maxPending: 8 * 1024 * 1024 });
     // Every 40 ms it takes 14 messages at once, while 16 are sent little by little.
     for (let round = 0; round < 200; round++) {
@@ -203,7 +203,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.rig.broker.connections.openCount).toBe(3);
   });
 
-  test("is cut when more than max_pending waits", () => {
+  test("is disconnected when more than max_pending is buffered", () => {
     const scene = openScene(makeFabric, { maxPending: 2 * 1024 * 1024 });
     publishUntilHeld(scene, 100);
     scene.rig.time.advance(untilStuck);
@@ -217,7 +217,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.publisher.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("is cut when it takes nothing until the write deadline", () => {
+  test("is disconnected if it reads nothing until the write deadline", () => {
     const scene = openScene(makeFabric, { writeDeadlineMillis: 500 });
     scene.publisher.say(publish);
     scene.rig.time.advance(450);
@@ -230,7 +230,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.rig.log.has("Slow Consumer Detected: WriteDeadline of 500ms exceeded")).toBeTrue();
   });
 
-  test("that is cut frees who waited for it", () => {
+  test("that is disconnected releases the publishers that it stalled", () => {
     const scene = openScene(makeFabric);
     publishUntilHeld(scene, 100);
     scene.slow.socket.hangUp();
@@ -239,13 +239,13 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.publisher.say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("slows nobody where no_fast_producer_stall is set", () => {
+  test("stalls no publisher if no_fast_producer_stall is set", () => {
     const scene = openScene(makeFabric, { noFastProducerStall: true });
     expect(publishUntilHeld(scene, 60)).toBe(60);
     expect(scene.rig.broker.status().stalledClients).toBe(0);
   });
 
-  test("with write_timeout close must take what waits within the deadline, progress or not", () => {
+  test("with write_timeout close must read all pending data within the deadline, even if it makes progress", () => {
     const scene = openScene(makeFabric, { writeDeadlineMillis: 300, writeTimeout: "close" });
     scene.publisher.say(publish);
     for (let round = 0; round < 20 && !scene.slow.socket.isEnded; round++) {
@@ -255,7 +255,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.slow.socket.isEnded).toBeTrue();
   });
 
-  test("whose publisher leaves while it waits harms nobody", () => {
+  test("causes no harm when its stalled publisher disconnects", () => {
     const scene = openScene(makeFabric);
     publishUntilHeld(scene, 100);
     scene.publisher.socket.hangUp();
@@ -265,7 +265,7 @@ describe.each(fabrics)("a slow consumer over %s", (_name, makeFabric) => {
     expect(scene.rig.broker.slowConsumers.blockedCount).toBe(0);
   });
 
-  test("that publishes to itself is not held for ever", () => {
+  test("that publishes to itself is not stalled forever", () => {
     const rig = openRig(makeFabric);
     const client = rig.client();
     client.connect();

@@ -4,7 +4,7 @@ import { describeFabrics } from "../../../contract/fabric/fabric-implementations
 import { account, stream, takesStream } from "../../accounts/account-options.ts";
 import { AccountTable } from "../account-table.ts";
 
-describeFabrics("streams of other accounts, inside the server", ({ create }) => {
+describeFabrics("stream imports for internal subscribers", ({ create }) => {
   const exporting = account("A", { exports: [stream(">")] });
 
   function stage(): { readonly table: AccountTable; readonly internals: InternalClients } {
@@ -34,7 +34,7 @@ describeFabrics("streams of other accounts, inside the server", ({ create }) => 
     return found.index;
   }
 
-  test("a subscriber inside sees them under the importer's subjects, until it goes", () => {
+  test("an internal subscriber receives them under the importer's subjects until it unsubscribes", () => {
     const { table, internals } = stage();
     const seen: string[] = [];
     const subscription = internals.of(indexOf(table, "B") as never).subscribe(">", {
@@ -49,7 +49,7 @@ describeFabrics("streams of other accounts, inside the server", ({ create }) => 
     expect(table.fabric.hasInterest(indexOf(table, "A") as never, "foo.a")).toBe(false);
   });
 
-  test("the exporting account has interest where a subscriber inside imports", () => {
+  test("the exporting account has interest when an internal subscriber imports", () => {
     const { table, internals } = stage();
     const exporter = indexOf(table, "A") as never;
     const subscription = internals.of(indexOf(table, "B") as never).subscribe("same.a", {
@@ -60,7 +60,7 @@ describeFabrics("streams of other accounts, inside the server", ({ create }) => 
     subscription[Symbol.dispose]();
   });
 
-  test("a reload gives other shadow subscriptions", () => {
+  test("a reload replaces the shadow subscriptions", () => {
     const { table, internals } = stage();
     const seen: string[] = [];
     internals.of(indexOf(table, "B") as never).subscribe("foo.>", {

@@ -11,7 +11,7 @@ import {
 } from "../../accounts/account-options.ts";
 import { AccountTable, replyIn, withoutTokens } from "../account-table.ts";
 
-describeFabrics("services of other accounts", ({ create }) => {
+describeFabrics("service imports", ({ create }) => {
   const info = (requester: string): string =>
     `NATS/1.0\r\nNats-Request-Info: {"acc":"${requester}","rtt":1000}\r\n\r\n`;
 
@@ -31,7 +31,7 @@ describeFabrics("services of other accounts", ({ create }) => {
   }
 
   describe("a request into another account", () => {
-    test("arrives under the exported subject and is answered to its reply", () => {
+    test("arrives under the exported subject, and the response goes to its reply subject", () => {
       const table = tableOf();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.> 1");
@@ -63,7 +63,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("is refused with 503 when nobody listens there", () => {
+    test("gets a 503 if the exporting account has no subscriber", () => {
       const table = tableOf();
       const b = table.client("B");
       b.send("SUB inbox 5", "PUB b.x inbox 2", "hi");
@@ -73,7 +73,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("that somebody at home heard is not refused", () => {
+    test("gets no 503 if a subscriber in its own account received it", () => {
       const table = tableOf();
       const [b, other] = [table.client("B"), table.client("B")];
       other.send("SUB b.x 1");
@@ -82,7 +82,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(other.received()).toBe("MSG b.x 1 inbox 2\r\nhi\r\n");
     });
 
-    test("is not refused twice to who hears all subjects", () => {
+    test("gets at most one 503, even if the requester subscribes to all subjects", () => {
       const table = tableOf();
       const b = table.client("B");
       b.send("SUB > 5", "UNSUB 5", "SUB inbox.> 5", "PUB b.x inbox.1 2", "hi");
@@ -94,7 +94,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(all.received()).not.toContain("_R_");
     });
 
-    test("keeps its headers and gets one line more", () => {
+    test("keeps its headers and gains one more", () => {
       const table = tableOf();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -104,7 +104,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       );
     });
 
-    test("of a fast batch tells its own reply, which says what is sent", () => {
+    test("of a fast batch carries its original reply subject in the request info", () => {
       const table = tableOf();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -127,7 +127,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(got).toContain('{"acc":"B","rtt":1000}');
     });
 
-    test("tells who asks when the import shares it", () => {
+    test("identifies the requester if the import has share set", () => {
       const table = tableOf({}, { share: true });
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -176,7 +176,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(targets("s.>", "svc.>", "s.1.2", "s")).toEqual(["svc.1.2"]);
     });
 
-    test("wildcards may change places", () => {
+    test("wildcards can be reordered", () => {
       expect(targets("b.$2.$1", "a.*.*", "b.1.2")).toEqual(["a.2.1"]);
     });
 
@@ -188,7 +188,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(targets("x.*", "one", "x.1", "x.2")).toEqual(["one", "one"]);
     });
 
-    test("mappings hold on both sides", () => {
+    test("mappings apply on both sides", () => {
       const mapped = (source: string, destination: string): AccountOptions["mappings"] => [
         { source, destinations: [{ destination, weight: 100, cluster: null }] },
       ];
@@ -208,7 +208,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(b.received()).toBe("MSG inbox 5 3\r\nans\r\n");
     });
 
-    test("a mapping that loses the request refuses it", () => {
+    test("a request that a mapping drops gets a 503", () => {
       const destinations = [{ destination: "svc.x", weight: 0, cluster: null }];
       const table = new AccountTable(create, [
         account("A", {
@@ -237,7 +237,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       ]);
     }
 
-    test("carry the request, who asked and through whom, and the answer back", () => {
+    test("carry the request with the requester and the accounts it passed, and return the response", () => {
       const table = chain();
       const [a, c] = [table.client("A"), table.client("C")];
       a.send("SUB svc.x 1");
@@ -250,7 +250,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("say 503 with the subject that was asked first", () => {
+    test("return a 503 with the original subject", () => {
       const table = chain();
       const c = table.client("C");
       c.send("SUB inbox 5", "PUB c.x inbox 2", "hi");
@@ -260,7 +260,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("that reached somebody on the way do not fail", () => {
+    test("do not fail if the request reached a subscriber along the way", () => {
       const table = chain();
       const [b, c] = [table.client("B"), table.client("C")];
       b.send("SUB b.x 1");
@@ -284,7 +284,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       );
     });
 
-    test("one that nobody serves is refused, not repeated", () => {
+    test("an import without a responder gets a 503 and does not loop", () => {
       const table = new AccountTable(create, [
         account("A", { exports: [service("svc.self")], imports: [takesService("A", "svc.self")] }),
       ]);
@@ -320,13 +320,13 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(d.received()).toContain("svc.z");
     });
 
-    test("are refused once when nobody listens anywhere", () => {
+    test("give one 503 when no exporter has a subscriber", () => {
       const b = twice().client("B");
       b.send("SUB inbox 5", "PUB s.z inbox 0", "");
       expect(b.received().match(/503/g)?.length).toBe(1);
     });
 
-    test("are not refused when one is served", () => {
+    test("give no 503 when one exporter has a subscriber", () => {
       const table = twice();
       const [d, b] = [table.client("D"), table.client("B")];
       d.send("SUB svc.> 1");
@@ -336,7 +336,7 @@ describeFabrics("services of other accounts", ({ create }) => {
   });
 
   describe("the system's own services", () => {
-    test("are there for every account and name it", () => {
+    test("are available to every account and are told which account asks", () => {
       const table = new AccountTable(create, [account("B")]);
       table.imports.addSystemImport("B", "$SYS.REQ.USER.INFO", "$SYS.REQ.USER.B.INFO", true);
       const [system, b] = [table.client("$SYS"), table.client("B")];
@@ -349,7 +349,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(b.received()).toBe("MSG inbox 5 3\r\nans\r\n");
     });
 
-    test("learn the server's name though the rest is not shared", () => {
+    test("get the server's name even if the other details are not shared", () => {
       const table = new AccountTable(create, [account("B")]);
       table.imports.addSystemImport("B", "ping", "$SYS.PING", false);
       const [system, b] = [table.client("$SYS"), table.client("B")];
@@ -358,7 +358,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(system.received()).toContain('{"acc":"B","rtt":1000,"server":"S1"}');
     });
 
-    test("learn for whom the server itself asks, and through whom", () => {
+    test("are told the originating account and the accounts passed when the server itself asks", () => {
       const table = new AccountTable(create, [
         account("B", { exports: [service("ping")] }),
         account("C", { imports: [takesService("B", "ping", { to: "c.ping" })] }),
@@ -380,7 +380,7 @@ describeFabrics("services of other accounts", ({ create }) => {
   });
 
   describe("a reload", () => {
-    test("opens new imports, closes old ones and lets answers on their way arrive", () => {
+    test("adds new imports, removes old ones and still delivers in-flight responses", () => {
       const before = [
         account("A", { exports: [service("svc.>"), stream("st.>")] }),
         account("B", { imports: [takesService("A", "svc.x", { to: "b.x" })] }),
@@ -409,7 +409,7 @@ describeFabrics("services of other accounts", ({ create }) => {
       expect(withoutTokens(a.received())).toBe(request("1", "svc.y", "B", "yo"));
     });
 
-    test("brings what an exporter changed to those who import it, and keeps the system's imports", () => {
+    test("applies an exporter's changes to its importers, and keeps the system imports", () => {
       const importer = account("B", { imports: [takesService("A", "svc.x")] });
       const table = new AccountTable(create, [
         account("A", { exports: [service("svc.x", { thresholdMillis: 1000 })] }),

@@ -73,7 +73,7 @@ describeFabrics("latency of services", ({ create }) => {
       test(name, () => expect(triggers(headers)).toEqual(expected));
     }
 
-    test("by percent, chance decides before headers do", () => {
+    test("percentage sampling is tried first, and then trace headers", () => {
       const latency = { sampling: 30, subject: "l" };
       const none = (): Uint8Array => new Uint8Array(0);
       expect(sampled(latency, seededRandom(29), none)).toEqual({});
@@ -101,7 +101,7 @@ describeFabrics("latency of services", ({ create }) => {
     );
   });
 
-  describe("what becomes of a measured request", () => {
+  describe("the latency metric of a sampled request", () => {
     function measured(): AccountTable {
       return new AccountTable(create, [
         account("A", {
@@ -125,7 +125,7 @@ describeFabrics("latency of services", ({ create }) => {
       return JSON.parse(/\{"type".*\}/.exec(text)?.[0] ?? "null") as Metric;
     }
 
-    test("answered: who asked is told as far as shared, who answered in full", () => {
+    test("when answered, shows the requester as far as shared and the responder in full", () => {
       const table = measured();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB one 1", "SUB lat 2");
@@ -144,7 +144,7 @@ describeFabrics("latency of services", ({ create }) => {
       expect(b.received()).toBe("MSG inbox 5 3\r\nans\r\n");
     });
 
-    test("without a reply it was a bad request", () => {
+    test("reports a bad request if there was no reply subject", () => {
       const table = measured();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB one 1", "SUB lat 2");
@@ -152,7 +152,7 @@ describeFabrics("latency of services", ({ create }) => {
       expect(metricIn(a.received())).toMatchObject({ status: 400, description: "Bad Request" });
     });
 
-    test("nobody listened", () => {
+    test("reports that there were no responders", () => {
       const table = measured();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB lat 2");
@@ -163,7 +163,7 @@ describeFabrics("latency of services", ({ create }) => {
       });
     });
 
-    test("nobody answered in time", () => {
+    test("reports a response timeout", () => {
       const table = measured();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB one 1", "SUB lat 2");
@@ -173,7 +173,7 @@ describeFabrics("latency of services", ({ create }) => {
       expect(metricIn(a.received())).toMatchObject({ status: 504, description: "Service Timeout" });
     });
 
-    test("who asked has gone", () => {
+    test("reports that the requester disconnected", () => {
       const table = measured();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB one 1", "SUB lat 2");
@@ -187,7 +187,7 @@ describeFabrics("latency of services", ({ create }) => {
       });
     });
 
-    test("who asked stopped listening", () => {
+    test("reports that the requester unsubscribed", () => {
       const table = measured();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB one 1", "SUB lat 2");
@@ -197,7 +197,7 @@ describeFabrics("latency of services", ({ create }) => {
       expect(metricIn(a.received())).toMatchObject({ status: 408 });
     });
 
-    test("a round trip that is not known is asked for", () => {
+    test("triggers a measurement of an unknown round-trip time", () => {
       const table = measured();
       const [a, b] = [table.client("A"), table.client("B", { rtt: 0 })];
       a.send("SUB one 1");

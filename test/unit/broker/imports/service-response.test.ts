@@ -13,7 +13,7 @@ import {
 import { account, seededRandom, service, takesService } from "../../accounts/account-options.ts";
 import { AccountTable, replyIn, withoutTokens } from "../account-table.ts";
 
-describeFabrics("answers from other accounts", ({ create }) => {
+describeFabrics("responses from other accounts", ({ create }) => {
   function tableOf(exported: Parameters<typeof service>[1] = {}): AccountTable {
     return new AccountTable(create, [
       account("A", { exports: [service("svc.>", exported)] }),
@@ -21,8 +21,8 @@ describeFabrics("answers from other accounts", ({ create }) => {
     ]);
   }
 
-  describe("answers", () => {
-    test("of a streamed service come until an empty one", () => {
+  describe("responses", () => {
+    test("of a streamed service continue until an empty one", () => {
       const table = tableOf({ responseType: "stream" });
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -44,7 +44,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("of a streamed service go on after an empty one that wants a reply itself", () => {
+    test("of a streamed service continue after an empty one that has its own reply subject", () => {
       const table = tableOf({ responseType: "stream" });
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -54,7 +54,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(withoutTokens(b.received())).toBe("MSG inbox 5 _R_ 0\r\n\r\nMSG inbox 5 1\r\n2\r\n");
     });
 
-    test("of a direct get go on after an empty one, also through two accounts", () => {
+    test("of a direct get continue after an empty one, also through two accounts", () => {
       const streamed = { responseType: "stream" } as const;
       const table = new AccountTable(create, [
         account("A", { exports: [service("$JS.API.>", streamed)] }),
@@ -72,7 +72,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(b.received()).toBe("MSG inbox 5 0\r\n\r\nMSG inbox 5 1\r\n2\r\n");
     });
 
-    test("may ask back", () => {
+    test("can have their own reply subject", () => {
       const table = tableOf();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1", "SUB back 2");
@@ -84,7 +84,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(a.received()).toBe("MSG back 2 2\r\nyo\r\n");
     });
 
-    test("to a made-up subject reach nobody", () => {
+    test("to a made-up subject are not delivered", () => {
       const table = tableOf();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -111,7 +111,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(b.received()).toBe("");
     });
 
-    test("of a stream put the threshold off", () => {
+    test("of a chunked service restart the threshold", () => {
       const table = tableOf({ responseType: "chunked", thresholdMillis: 500 });
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -126,7 +126,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("are given up two minutes later when the export says nothing", () => {
+    test("expire after two minutes if the export sets no threshold", () => {
       const table = tableOf();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -137,7 +137,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("keep nobody awake once the server stops", () => {
+    test("leave no timer once the server stops", () => {
       const table = tableOf({ latency: { sampling: 100, subject: "lat" } });
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -146,7 +146,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(table.time.armedCount).toBe(0);
     });
 
-    test("are given up when who asked has gone", () => {
+    test("are abandoned when the requester disconnects", () => {
       const table = tableOf();
       const [a, b] = [table.client("A"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -155,7 +155,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(table.imports.services.pending.count).toBe(0);
     });
 
-    test("are kept when somebody else awaits them", () => {
+    test("are kept if another subscriber is waiting for them", () => {
       const table = tableOf();
       const [a, b, other] = [table.client("A"), table.client("B"), table.client("B")];
       a.send("SUB svc.x 1");
@@ -166,7 +166,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
       expect(other.received()).toBe("MSG inbox 5 3\r\nans\r\n");
     });
 
-    test("are given up when who asked stops listening, hop by hop", () => {
+    test("are abandoned at every hop when the requester unsubscribes", () => {
       const table = new AccountTable(create, [
         account("A", { exports: [service("svc.>")] }),
         account("B", {
@@ -185,7 +185,7 @@ describeFabrics("answers from other accounts", ({ create }) => {
   });
 });
 
-test("a flood of requests that nobody answers makes the oldest give way", () => {
+test("a flood of unanswered requests evicts the oldest", () => {
   const table = new AccountTable(plainImplementation.create, [account("A"), account("B")]);
   const [host, requester] = [table.registry.find("A"), table.registry.find("B")];
   if (host === null || requester === null) {

@@ -69,13 +69,13 @@ describe("shadows of a subscription", () => {
     });
   }
 
-  test("every import that overlaps gives one", () => {
+  test("every overlapping import gives one shadow", () => {
     const both = imports(takesStream("A", "a.>"), takesStream("A", "c", { to: "a.c" }));
     expect(shadowsFor("a.*", both).map(({ subject }) => subject)).toEqual(["a.*", "c"]);
   });
 });
 
-describe("what a shadow shows", () => {
+describe("the subject that a shadow delivers", () => {
   const shows: readonly (readonly [
     subject: string,
     show: string | null,

@@ -48,13 +48,13 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     );
   });
 
-  test("needs no CONNECT when nobody must authenticate, and is then verbose and pedantic", () => {
+  test("needs no CONNECT without authentication, and is then verbose and pedantic", () => {
     const client = openRig(makeFabric).client();
     expect(client.say("PUB foo 3\r\nabc\r\nPING\r\n")).toBe("+OK\r\nPONG\r\n");
     expect(client.say("PUB a.*.c 1\r\nx\r\n")).toBe("-ERR 'Invalid Publish Subject'\r\n+OK\r\n");
   });
 
-  test("with protocol 1 gets a second INFO behind the first PONG, once", () => {
+  test("with protocol 1 gets a second INFO once, after the first PONG", () => {
     const rig = openRig(makeFabric);
     const client = connected(rig, { protocol: 1 });
     const said = client.say("PING\r\n");
@@ -78,7 +78,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     ]);
   });
 
-  test("may not want 503 without headers", () => {
+  test("cannot enable no_responders without headers", () => {
     const client = openRig(makeFabric).client();
     expect(client.connect({ no_responders: true })).toBe(
       "-ERR 'no responders requires headers support'\r\n",
@@ -86,7 +86,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     expect(client.socket.isShutDown).toBeTrue();
   });
 
-  test("is closed without a word when CONNECT cannot be read", () => {
+  test("is closed without an error message if CONNECT cannot be parsed", () => {
     const rig = openRig(makeFabric);
     const client = rig.client();
     expect(client.say("CONNECT {bad}\r\nPING\r\n")).toBe("");
@@ -107,7 +107,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     expect(client.say("PUB foo 1\r\nx\r\nPING\r\n")).toBe("+OK\r\nPONG\r\n");
   });
 
-  test("is closed for what is no op, with the reference's words", () => {
+  test("is closed for an unknown op, with nats-server's error text", () => {
     const rig = openRig(makeFabric);
     const client = rig.client();
     expect(client.say("FOO\r\n")).toBe("-ERR 'Unknown Protocol Operation'\r\n");
@@ -116,7 +116,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     expect(rig.log.has("Client parser ERROR")).toBeTrue();
   });
 
-  test("is closed without a word for missing arguments", () => {
+  test("is closed without an error message for missing arguments", () => {
     for (const line of ["PUB foo\r\n", "PUB foo -1\r\n", "SUB foo\r\n", "HPUB foo 3 5\r\n"]) {
       const client = openRig(makeFabric).client();
       expect(client.say(line)).toBe("");
@@ -140,7 +140,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     expect([big.socket.isReset, long.socket.isReset]).toEqual([true, false]);
   });
 
-  test("may say +OK and INFO, which mean nothing, but not -ERR", () => {
+  test("may send +OK and INFO, which are ignored, but not -ERR", () => {
     const rig = openRig(makeFabric);
     const client = rig.client();
     expect(client.say("+OK\r\nINFO {}\r\nPING\r\n")).toBe("PONG\r\n");
@@ -149,7 +149,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     expect(rig.broker.connections.closed()[0]?.reason).toBe("Parse Error");
   });
 
-  test("is told of an invalid subject and stays", () => {
+  test("gets an error for an invalid subject and stays connected", () => {
     const client = connected(openRig(makeFabric), { pedantic: true });
     expect(client.say("SUB foo..bar 1\r\nPING\r\n")).toBe("-ERR 'Invalid Subject'\r\nPONG\r\n");
   });
@@ -171,7 +171,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     );
   });
 
-  test("beyond its subscriptions is told so and stays", () => {
+  test("gets an error beyond its subscription limit and stays connected", () => {
     const client = connected(openRig(makeFabric, { maxSubscriptions: 1 }));
     expect(client.say("SUB a 1\r\nSUB b 2\r\nPING\r\n")).toBe(
       "-ERR 'maximum subscriptions exceeded'\r\nPONG\r\n",
@@ -185,7 +185,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     );
   });
 
-  test("beyond max_connections is greeted, told and closed", () => {
+  test("beyond max_connections gets INFO and an error, and is closed", () => {
     const rig = openRig(makeFabric, { maxConnections: 1 });
     const first = rig.client();
     const second = rig.client();
@@ -196,7 +196,7 @@ describe.each(fabrics)("a client over %s", (_name, makeFabric) => {
     expect(rig.client().say("PING\r\n")).toBe("PONG\r\n");
   });
 
-  test("inside the process has no address in its record", () => {
+  test("that is in-process has no address in its record", () => {
     const rig = openRig(makeFabric);
     rig.client("in-process");
     const [opened] = rig.broker.connections.open;
@@ -231,7 +231,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     ]);
   });
 
-  test("must come within the time for it", () => {
+  test("must complete within the timeout", () => {
     const rig = openRig(makeFabric, withUsers);
     const client = rig.client();
     rig.time.advance(1900);
@@ -241,7 +241,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(rig.broker.connections.closed()[0]?.reason).toBe("Authentication Timeout");
   });
 
-  test("with bcrypt holds what the client said meanwhile", async () => {
+  test("with bcrypt holds the client's input until the check ends", async () => {
     const rig = openRig(makeFabric, withUsers);
     const client = rig.client();
     expect(client.connect({ user: "h", pass: slowPassword })).toBe("");
@@ -253,7 +253,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(client.socket.isPaused).toBeFalse();
   });
 
-  test("with bcrypt takes what stood behind CONNECT in the same chunk", async () => {
+  test("with bcrypt processes the input that followed CONNECT in the same chunk", async () => {
     const rig = openRig(makeFabric, withUsers);
     const client = rig.client();
     const connect = `CONNECT ${JSON.stringify({ user: "h", pass: slowPassword, verbose: false })}\r\n`;
@@ -270,7 +270,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(client.hear()).toBe("-ERR 'Authorization Violation'\r\n");
   });
 
-  test("that ends after the client left harms nobody", async () => {
+  test("that finishes after the client disconnected is harmless", async () => {
     const rig = openRig(makeFabric, withUsers);
     const client = rig.client();
     client.connect({ user: "h", pass: slowPassword });
@@ -279,7 +279,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(rig.broker.connections.openCount).toBe(0);
   });
 
-  test("is not needed for the no_auth_user, who may begin with anything", () => {
+  test("is not needed for the no_auth_user, which may start with any op", () => {
     const rig = openRig(makeFabric, { ...withUsers, noAuthUser: "b" });
     const client = rig.client();
     expect(client.info).not.toContain("auth_required");
@@ -287,7 +287,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(rig.client().say("XX\r\n")).toBe("-ERR 'Unknown Protocol Operation'\r\n");
   });
 
-  test("keeps who is connected when a second CONNECT names nobody", () => {
+  test("keeps the current identity when a second CONNECT has no credentials", () => {
     const rig = openRig(makeFabric, withUsers);
     const client = rig.client();
     client.connect({ user: "b", pass: "pb" });
@@ -295,7 +295,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(client.connect({ user: "b", pass: "bad" })).toBe("-ERR 'Authorization Violation'\r\n");
   });
 
-  test("gives permissions, with the reference's words for what they refuse", () => {
+  test("applies permissions, with nats-server's error texts", () => {
     const rig = openRig(makeFabric, withUsers);
     const client = rig.client();
     client.connect({ user: "a", pass: "pa" });
@@ -320,7 +320,7 @@ describe.each(fabrics)("authentication over %s", (_name, makeFabric) => {
     expect(rig.log.has('Publish Violation - Subject "x"')).toBeTrue();
   });
 
-  test("fails beyond the connections of the account", () => {
+  test("fails beyond the account's connection limit", () => {
     const user = { nkey: null, allowedConnectionTypes: [], permissions: null };
     const account = {
       name: "A",

@@ -31,7 +31,7 @@ function text(line: Uint8Array): string {
   return decoder.decode(line);
 }
 
-test("a line put together from its parts is the line that would be encoded whole", () => {
+test("an INFO line assembled from parts equals the line encoded as a whole", () => {
   const lines = new InfoLines(info, true);
   const whole = { ...info, clientId: 7, clientIp: "1.2.3.4" };
   expect(text(lines.greeting(personal))).toBe(text(infoLine(whole)));
@@ -43,7 +43,7 @@ test("a line put together from its parts is the line that would be encoded whole
   );
 });
 
-test("each kind says what it is for", () => {
+test("each kind of INFO has its own fields", () => {
   const lines = new InfoLines(info, false);
   expect(text(lines.greeting(personal))).not.toContain("auth_required");
   expect(text(lines.update(personal, 10))).toContain('"auth_required":true,"max_payload":10,');
@@ -54,14 +54,14 @@ test("each kind says what it is for", () => {
   expect(text(lines.connected(personal, 10, "SYS", true))).toContain('"acc_is_sys":true');
 });
 
-test("what changes is said from then on", () => {
+test("later INFO lines reflect changes", () => {
   const lines = new InfoLines(info, true);
   expect(text(lines.update(personal, 10))).toContain('"server_name":"s"');
   lines.replace({ ...info, serverName: "t" }, true);
   expect(text(lines.update(personal, 10))).toContain('"server_name":"t"');
 });
 
-test("a client hears of TLS what holds for its own connection", () => {
+test("a client's INFO has the TLS settings of its own connection", () => {
   const lines = new InfoLines({ ...info, tlsAvailable: true, tlsVerify: true }, true);
   const told = (tls: PersonalInfo["tls"]): readonly string[] =>
     text(lines.greeting({ ...personal, tls })).match(/"tls_\w+":\w+/g) ?? [];

@@ -25,13 +25,13 @@ describeFabrics("mapped publishes", ({ create }) => {
   }
 
   describe("a publish to a mapped subject", () => {
-    test("is delivered under the destination, its reply and body as they were", () => {
+    test("is delivered under the destination with its reply and body unchanged", () => {
       const a = mapped("orders.*", ["shard.{{partition(1,1)}}.$1", 100]).client("A");
       a.send("SUB > 1", "PUB orders.x r 2", "hi");
       expect(a.received()).toBe("MSG shard.0.x 1 r 2\r\nhi\r\n");
     });
 
-    test("is shared out by weight", () => {
+    test("is distributed by weight", () => {
       const a = mapped("a", ["b", 50]).client("A");
       a.send("SUB > 1");
       for (let i = 0; i < 100; i++) {
@@ -44,14 +44,14 @@ describeFabrics("mapped publishes", ({ create }) => {
       expect(moved).toBeLessThan(75);
     });
 
-    test("that is lost reaches nobody", () => {
+    test("that the mapping drops is not delivered", () => {
       const table = mapped("a", ["a", 0]);
       const a = table.client("A");
       a.send("SUB > 1", "PUB a 2", "hi");
       expect(a.received()).toBe("");
     });
 
-    test("names the subject that a denial speaks of", () => {
+    test("records the mapped subject for use in a permissions error", () => {
       const table = mapped("a", ["b", 100]);
       table.client("A").send("PUB a 0", "");
       expect(table.imports.lastMappedSubject).toBe("b");

@@ -10,7 +10,7 @@ const options: PermissionOptions = {
 };
 
 describe.each(fabrics)("permission sets over %s", (_name, makeFabric) => {
-  test("are shared by those who have the same, and closed behind the last", () => {
+  test("are shared by clients with equal permissions, and closed after the last one", () => {
     const sets = new PermissionSets(makeFabric());
     const [one, other] = [sets.acquire(options), sets.acquire(options)];
     expect(one).not.toBeNull();
@@ -23,7 +23,7 @@ describe.each(fabrics)("permission sets over %s", (_name, makeFabric) => {
     expect(sets.acquire(options)).not.toBe(other);
   });
 
-  test("are the same for options that say the same", () => {
+  test("are the same for equivalent options", () => {
     const sets = new PermissionSets(makeFabric());
     const [one, other] = [sets.acquire(options), sets.acquire(structuredClone(options))];
     expect(other).toBe(one);
@@ -32,7 +32,7 @@ describe.each(fabrics)("permission sets over %s", (_name, makeFabric) => {
     expect(sets.acquire(options)).toBe(other);
   });
 
-  test("do not exist for who may do everything", () => {
+  test("are not created for unrestricted clients", () => {
     const sets = new PermissionSets(makeFabric());
     expect(sets.acquire(null)).toBeNull();
     sets.release(null);

@@ -24,7 +24,7 @@ function traced(
   return log.lines.map((line) => line.replace("TRC 1.2.3.4:5 - cid:7 - ", ""));
 }
 
-test("ops and payloads of a client are shown in the reference's form", () => {
+test("a client's ops and payloads are traced in nats-server's format", () => {
   const text =
     'CONNECT {"name":"x"}\r\nSUB foo q 1\r\npub foo bar 5\r\nhello\r\nPUB foo 0\r\n\r\nUNSUB 1 2\r\nPING\r\nPONG\r\n' +
     "HPUB foo 12 14\r\nNATS/1.0\r\n\r\nab\r\n";
@@ -42,12 +42,12 @@ test("ops and payloads of a client are shown in the reference's form", () => {
   ]);
 });
 
-test("what is cut into single bytes reads the same", () => {
+test("input split into single bytes gives the same trace", () => {
   const text = "PUB foo 5\r\nhello\r\nPING\r\n";
   expect(traced([...text])).toEqual(traced([text]));
 });
 
-test("what the server says is shown too, but not INFO", () => {
+test("the server's output is traced too, except INFO", () => {
   expect(
     traced(
       [],
@@ -85,7 +85,7 @@ test("no secret of CONNECT is shown", () => {
   );
 });
 
-test("long payloads are cut where max_traced_msg_len says", () => {
+test("long payloads are truncated at max_traced_msg_len", () => {
   const limits = { ...noLimits, maxTracedMessageLength: 4 };
   expect(traced(["PUB a 6\r\nabcdef\r\n"], [], limits)[1]).toBe('<<- MSG_PAYLOAD: ["abcd..."]');
 });

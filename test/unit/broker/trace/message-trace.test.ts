@@ -111,7 +111,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     }
   }
 
-  test("tell who published and who heard it", () => {
+  test("report the publisher and the receivers", () => {
     const table = new Table();
     const [sender, listener] = [table.client("a"), table.client("a")];
     listener.say("SUB a.* 7\r\nSUB a.> q 8\r\n");
@@ -126,7 +126,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     ]);
   });
 
-  test("are whole JSON, as the reference writes it", () => {
+  test("produce the same JSON as nats-server", () => {
     const table = new Table();
     table.client("a").say(hpub("nobody", [dest, "X: <1>"]));
     expect(table.watcher.hear().replaceAll(/"ts":"[^"]*"/g, '"ts":""')).toBe(
@@ -137,7 +137,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     );
   });
 
-  test("only, leave the message undelivered and uncounted for who would have heard it", () => {
+  test("in trace-only mode are neither delivered to nor counted for their subscribers", () => {
     const table = new Table();
     const [sender, listener] = [table.client("a", { verbose: true }), table.client("a")];
     listener.say("SUB a.x 7\r\nSUB a.x q 8\r\nUNSUB 7 1\r\n");
@@ -172,7 +172,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     }
   });
 
-  test("tell why somebody did not hear it", () => {
+  test("report why a subscriber did not receive the message", () => {
     const table = new Table();
     const quiet = table.client("a", { echo: false });
     const denied = table.client("deaf");
@@ -192,7 +192,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     }
   });
 
-  test("tell of a subscription that ends with this message", () => {
+  test("report a subscription that ends with this message", () => {
     const table = new Table();
     const listener = table.client("a");
     listener.say("SUB a.x 1\r\nUNSUB 1 1\r\n");
@@ -204,7 +204,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     ]);
   });
 
-  test("tell that publishing is denied, and the client hears it too", () => {
+  test("report a denied publish, and the client gets the error too", () => {
     const table = new Table();
     const sender = table.client("limited");
     for (const lines of [[dest], [dest, only]]) {
@@ -223,7 +223,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     }
   });
 
-  test("tell of a mapping, and what is denied behind it", () => {
+  test("report a mapping, and a denial of the mapped subject", () => {
     const table = new Table();
     table.client("a").say(hpub("old.x", [dest]));
     const denied = table.client("limited").say(hpub("old.y", [dest]));
@@ -237,7 +237,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     ]);
   });
 
-  test("tell of a payload that is too large, as far as its headers are here", () => {
+  test("report an oversized payload if its headers have arrived", () => {
     const table = new Table();
     const block = `NATS/1.0\r\n${dest}\r\n\r\n`;
     const sender = table.client("a");
@@ -249,7 +249,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     ]);
   });
 
-  test("go where the client may publish, or the message goes nowhere", () => {
+  test("need a destination that the client may publish to, or the message is dropped", () => {
     const table = new Table();
     const listener = table.client("a");
     listener.say("SUB ok.x 1\r\nSUB other 2\r\n");
@@ -265,7 +265,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(table.rig.fabric.totals().inMessages).toBe(0);
   });
 
-  test("that can go nowhere leave the message as it is, unless only they were wanted", () => {
+  test("without a usable destination are delivered normally, unless they are trace-only", () => {
     const table = new Table();
     const listener = table.client("a");
     listener.say("SUB a.x 1\r\n");
@@ -277,7 +277,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(table.rig.log.has('Destination "a b" is not valid')).toBe(true);
   });
 
-  test("are switched off for all by an origin account, or were by the client", () => {
+  test("are disabled by an origin account header, or by the client", () => {
     const table = new Table();
     const listener = table.client("a");
     listener.say("SUB a.x 1\r\n");
@@ -292,7 +292,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(table.traces()).toEqual([]);
   });
 
-  test("are asked for by a sampled trace parent, where the account wants them", () => {
+  test("are triggered by a sampled traceparent if the account enables that", () => {
     const table = new Table();
     const [sender, stranger] = [table.client("a"), table.client("b")];
     stranger.say("SUB > 1\r\n");
@@ -303,7 +303,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(tracesIn(stranger.hear())).toEqual([]);
   });
 
-  test("are sampled as the account says, and what is left out is marked", () => {
+  test("are sampled at the account's rate, and unsampled messages are marked", () => {
     const [first, ...others] = tenants;
     const sampled = { ...first, messageTrace: { destination: "x", sampling: 40 } };
     const rig = openRig(makeFabric, { accounts: [sampled as AccountOptions, ...others] });
@@ -337,7 +337,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(table.rig.broker.imports.services.pending.count).toBe(1);
   });
 
-  test("do not follow one that does not", () => {
+  test("do not follow a request into an account that does not allow it", () => {
     const table = new Table();
     const [sender, server] = [table.client("a"), table.client("b")];
     sender.say("SUB inbox 9\r\n");
@@ -350,7 +350,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(table.traces()).toEqual([events, events]);
   });
 
-  test("follow a request through several accounts, and do not go round", () => {
+  test("follow a request through several accounts without looping", () => {
     const table = new Table();
     const [sender, between, server] = [table.client("a"), table.client("b"), table.client("c")];
     between.say("SUB later 1\r\n");
@@ -370,7 +370,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(server.hear().match(/HMSG/g)?.length).toBe(1);
   });
 
-  test("say nothing of a request that nobody hears, who is told", () => {
+  test("report no delivery for a request without responders, whose sender gets the 503", () => {
     const table = new Table();
     const sender = table.client("a");
     sender.say("SUB inbox 9\r\n");
@@ -392,7 +392,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(server.hear().match(/HMSG open\.one/g)?.length).toBe(2);
   });
 
-  test("tell of an answer as far as the account it leaves", () => {
+  test("report a response only within the account that it leaves", () => {
     const table = new Table();
     const [sender, server] = [table.client("a"), table.client("b")];
     sender.say("SUB inbox 9\r\n");
@@ -418,7 +418,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(table.rig.broker.imports.services.pending.count).toBe(0);
   });
 
-  test("tell of stream imports, and follow those that allow it", () => {
+  test("report stream imports, and follow those that allow it", () => {
     const table = new Table();
     const [sender, taker] = [table.client("a"), table.client("b")];
     taker.say("SUB in.* 1\r\nSUB free.* 2\r\nSUB free.one q 3\r\n");
@@ -440,7 +440,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(taker.hear().match(/HMSG/g)?.length).toBe(3);
   });
 
-  test("come packed when that is asked for and known", () => {
+  test("are compressed if a supported encoding is requested", () => {
     const table = new Table();
     const sender = table.client("a");
     sender.say(hpub("a.x", [dest, "Accept-Encoding: GZip"]));
@@ -452,7 +452,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     );
   });
 
-  test("are not sent where no server speaks for them; the message goes its way", () => {
+  test("produce no event without an account client, and the message is still delivered", () => {
     const table = new Table();
     table.rig.broker.traces.accountClient = null;
     const listener = table.client("a");
@@ -462,7 +462,7 @@ describe.each(fabrics)("traced messages over %s", (_name, makeFabric: () => Fabr
     expect(table.watcher.hear()).toBe("");
   });
 
-  test("are watched by their publisher like anything else", () => {
+  test("can be received by their own publisher like any other message", () => {
     const table = new Table();
     const sender = table.client("a");
     expect(tracesIn(sender.say(`SUB t 1\r\n${hpub("a.x", [dest])}PUB a.y 0\r\n\r\n`))).toHaveLength(

@@ -7,7 +7,7 @@ function requestOf(...lines: readonly string[]): ReturnType<typeof readTraceRequ
 }
 
 describe("the request for a trace", () => {
-  test("is a destination, with all headers as they are written", () => {
+  test("has a destination and all headers as they were written", () => {
     expect(requestOf("Nats-Trace-Dest:t.x", "A:  1 \t", "a: 2", "A:3", "Grüße: ü")).toEqual({
       destination: "t.x",
       isOnly: false,
@@ -18,7 +18,7 @@ describe("the request for a trace", () => {
     });
   });
 
-  test("shows headers in the order of their names, whatever the names", () => {
+  test("lists headers sorted by name, for any names", () => {
     const wanted = requestOf("b: 1", "__proto__: 2", "constructor: 3", "Nats-Trace-Dest: t");
     expect(JSON.stringify(wanted?.headers)).toBe(
       '{"Nats-Trace-Dest":["t"],"__proto__":["2"],"b":["1"],"constructor":["3"]}',
@@ -35,7 +35,7 @@ describe("the request for a trace", () => {
     ["Nats-Trace-Only: true"],
     ["no colon", "Nats-Trace-Dest: t"],
   ];
-  test.each(none.map((lines) => [lines]))("%j is none", (lines) => {
+  test.each(none.map((lines) => [lines]))("%j is not a trace request", (lines) => {
     expect(requestOf(...lines)).toBeNull();
   });
 
@@ -49,7 +49,7 @@ describe("the request for a trace", () => {
     expect(readTraceRequest(new Uint8Array(0))).toBeNull();
   });
 
-  test("may be for the trace only", () => {
+  test("can be trace-only", () => {
     for (const [value, isOnly] of [
       ["true", true],
       ["TRUE", true],
@@ -62,7 +62,7 @@ describe("the request for a trace", () => {
     }
   });
 
-  test("keeps what else it says", () => {
+  test("keeps the origin account and the accepted encodings", () => {
     const wanted = requestOf(
       "Nats-Trace-Dest: t",
       "Nats-Trace-Dest: u",
@@ -72,7 +72,7 @@ describe("the request for a trace", () => {
     expect(wanted).toMatchObject({ destination: "t", originAccount: "A", encodings: "gzip, br" });
   });
 
-  test("keeps bytes of a destination that are no UTF-8", () => {
+  test("keeps destination bytes that are not UTF-8", () => {
     const block = bytesOf("NATS/1.0\r\nNats-Trace-Dest: t?\r\n\r\n");
     block[block.indexOf(0x3f)] = 0xff;
     expect(readTraceRequest(block)?.destination).toBe("t\xff");
@@ -95,20 +95,20 @@ describe("a trace parent", () => {
     ["traceparent: 00-a-b-01-c", false],
     ["trace-parent: 00-a-b-01", false],
   ];
-  test.each(parents)("%s wants one: %p", (line, wants) => {
+  test.each(parents)("%s requests a trace: %p", (line, wants) => {
     const wanted = requestOf(line);
     expect(wanted !== null).toBe(wants);
     expect(wanted?.destination ?? null).toBeNull();
   });
 
-  test("never asks for the trace only, and gives way to a destination", () => {
+  test("never requests trace-only mode, and yields to Nats-Trace-Dest", () => {
     const parent = "traceparent: 00-a-b-01";
     expect(requestOf(parent, "Nats-Trace-Only: true")?.isOnly).toBe(false);
     expect(requestOf(parent, "Nats-Trace-Dest: t")?.destination).toBe("t");
     expect(requestOf(parent, "Nats-Trace-Dest: trace disabled")).toBeNull();
   });
 
-  test("of several one that is sampled is enough", () => {
+  test("needs only one of several values to be sampled", () => {
     expect(requestOf("traceparent: 00-a-b-00", "Traceparent: 00-a-b-01")).not.toBeNull();
   });
 });

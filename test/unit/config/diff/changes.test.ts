@@ -12,10 +12,10 @@ function kindsOf(before: string, after: string): readonly string[] {
   return changesBetween(configured(before), configured(after)).changes.map(({ kind }) => kind);
 }
 
-describe("blocks that stay until a restart", () => {
+describe("blocks that change only with a restart", () => {
   const websocket = "websocket { port: -1, no_tls: true, authorization { user: a, pass: secret } }";
 
-  test("refuse a change without showing what they hold", () => {
+  test("reject a change without revealing their contents", () => {
     const unsupportedIn = (before: string, after: string): readonly string[] =>
       changesBetween(configured(before), configured(after)).unsupported;
     expect(unsupportedIn(websocket, websocket.replace("secret", "other"))).toEqual([
@@ -26,14 +26,14 @@ describe("blocks that stay until a restart", () => {
     ]);
   });
 
-  test("keep the port they have where any will do", () => {
+  test("keep their current port if the new one is -1", () => {
     const fixed = websocket.replace("-1", "8080");
     expect(changed(fixed, websocket)).toEqual([]);
     expect(changed("leafnodes { port: 7422 }", "leafnodes { port: -1 }")).toEqual([]);
     expect(changesBetween(configured(websocket), configured(fixed)).unsupported).toHaveLength(1);
   });
 
-  test("may stand in another order", () => {
+  test("may be reordered", () => {
     const turned = "websocket { authorization { pass: secret, user: a }, no_tls: true, port: -1 }";
     expect(changed(websocket, turned)).toEqual([]);
   });
@@ -103,7 +103,7 @@ describe("changes between two configurations", () => {
       ["Reloaded: no_auth_user = a"],
     ],
   ];
-  test.each(texts)("from %j to %j are told", (before, after, expected) => {
+  test.each(texts)("from %j to %j are reported", (before, after, expected) => {
     expect(changed(before, after)).toEqual(expected);
   });
 
@@ -112,7 +112,7 @@ describe("changes between two configurations", () => {
     expect(changes).toEqual([{ kind: "pid-file", old: "a", text: "Reloaded: pid_file = b" }]);
   });
 
-  test("have a kind for whoever carries them out", () => {
+  test("have a kind that says how to apply them", () => {
     expect(kindsOf("debug: false", "debug: true, max_payload: 5, ping_max: 1")).toEqual([
       "log",
       "ping-max",
@@ -136,7 +136,7 @@ describe("changes between two configurations", () => {
     expect(unsupported).toContain(`config reload not supported for ${what}`);
   });
 
-  test("to any free port keep the port there is", () => {
+  test("to a random port keep the current port", () => {
     expect(changesBetween(configured("port: 1"), configured("port: -1")).unsupported).toEqual([]);
   });
 });

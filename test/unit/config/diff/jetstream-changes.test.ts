@@ -33,7 +33,7 @@ test.each([
   ["{ domain: a }", "{ domain: b }", "JetStreamDomain: old=a, new=b"],
   ["{ key: a }", "{ key: b }", "JetStreamKey"],
   ["{ max_concurrent_io: 5 }", "{ max_concurrent_io: 6 }", "JetStreamConcurrentIOs: old=5, new=6"],
-])("jetstream %s does not become %s", (before, after, what) => {
+])("jetstream %s cannot be reloaded to %s", (before, after, what) => {
   expect(refusals(`jetstream ${before}`, `jetstream ${after}`)).toEqual([
     `config reload not supported for ${what}`,
   ]);

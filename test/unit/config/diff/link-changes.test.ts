@@ -41,7 +41,7 @@ describe("changes of a cluster", () => {
     expect(kindsOf(cluster(before), cluster(after))).toEqual(kinds);
   });
 
-  test("tell which routes come and go", () => {
+  test("report added and removed routes", () => {
     const { changes } = changesBetween(
       read(cluster('routes: ["nats://a:1", "nats://b:1"]')),
       read(cluster('routes: ["nats://b:1", "nats://c:1"]')),
@@ -51,7 +51,7 @@ describe("changes of a cluster", () => {
     ]);
   });
 
-  test("need a restart where it listens elsewhere, unless any port will do", () => {
+  test("need a restart if the listen address changes, unless the new port is random", () => {
     expect(refusals("cluster { port: 1 }", "cluster { port: 2 }")).toEqual([
       "cluster port: old=1, new=2",
     ]);
@@ -80,7 +80,7 @@ describe("changes of leafnodes", () => {
     expect(kindsOf(remotes(before), remotes(after))).toEqual(kinds);
   });
 
-  test("of the listener are its TLS and compression", () => {
+  test("to the listener are limited to its TLS and compression", () => {
     const leaf = (block: string): string => `leafnodes { port: 7422, ${block} }`;
     expect(kindsOf(leaf(tls), leaf(otherTls))).toEqual(["leafnodes"]);
     expect(kindsOf(leaf(""), leaf("compression: off"))).toEqual(["leafnodes"]);
@@ -101,7 +101,7 @@ describe("changes of leafnodes", () => {
 describe("changes of a gateway", () => {
   const gateway = (block: string): string => `gateway { name: A, port: 7222, ${block} }`;
 
-  test("need a restart, but for certificates", () => {
+  test("need a restart, except for certificates", () => {
     expect(refusals("debug: false", gateway(""))).toEqual(["Gateway"]);
     expect(refusals(gateway(""), gateway("gateways: [{name: B, url: b}]"))).toEqual(["Gateway"]);
     expect(kindsOf(gateway(tls), gateway(otherTls))).toEqual(["gateway-tls"]);

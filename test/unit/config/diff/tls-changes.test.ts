@@ -10,12 +10,12 @@ function told(before: string, after: string): readonly (string | null)[] {
   return changes.map(({ text }) => text);
 }
 
-test("certificates are read again by every reload, and that is told", () => {
+test("every reload reads the certificates again and reports that", () => {
   expect(told(`tls { ${files} }`, `tls { ${files} }`)).toEqual(["Reloaded: tls = enabled"]);
   expect(told("", "")).toEqual([]);
 });
 
-test("what a tls block says may change while the server runs", () => {
+test("the settings of a tls block can be reloaded", () => {
   const key = "a".repeat(64);
   const block = `${files}, timeout: 4, pinned_certs: ["${key}"], handshake_first: "200ms"`;
   expect(told("", `tls { ${block} }\nallow_non_tls: true`)).toEqual([
@@ -33,7 +33,7 @@ test("what a tls block says may change while the server runs", () => {
   ]);
 });
 
-test("who is known by a certificate is judged again, on every listener", () => {
+test("certificate-authenticated clients are authenticated again, on every listener", () => {
   const websocket = (more: string): string => `websocket { port: 1, tls { ${files}, ${more} } }`;
   const text = "Reloaded: authorization by certificate";
   expect(told(`tls { ${files} }`, `tls { ${files}, verify_and_map: true }`)).toContain(text);

@@ -10,8 +10,8 @@ const old = optionsOf(`
     B { users: [{user: b, password: b}, {user: c, password: c}], exports: [{stream: "b.>"}] }
   }`);
 
-describe("options that are read again", () => {
-  test("say what they say, and are the old objects where those said it too", () => {
+describe("reloaded options", () => {
+  test("keep their values, and reuse the old objects that are unchanged", () => {
     const next = optionsOf(`
       accounts {
         A { users: [{user: a, password: a}], exports: [{stream: "a.>"}] }
@@ -32,7 +32,7 @@ describe("options that are read again", () => {
     expect(atOnce(sharingUnchanged(old, turned)).accounts).toEqual(turned.accounts);
   });
 
-  test("are compared in as many parts as there are accounts and users", () => {
+  test("are compared incrementally, one step per account and user", () => {
     const users = Array.from({ length: 300 }, (_, at) => `{user: u${at}, password: p}`);
     const long = optionsOf(`accounts { A { users: [${users.join("\n")}] } }`);
     const again = structuredClone(long);

@@ -14,9 +14,13 @@ const listener = "unit/links/link-listener";
 
 export const pointers: readonly Pointer[] = [
   ["debug trace", log, "leaves out debug and trace lines until they are switched on"],
-  ["log_format", log, "writes an object a line"],
-  ["logfile logfile_size_limit", log, "sets a file aside that grew too large"],
-  ["logfile_max_num", log, "keeps as many files as it was told"],
+  ["log_format", log, "writes one JSON object per line, with stable field names"],
+  [
+    "logfile logfile_size_limit",
+    log,
+    "rotates a file that grew too large and notes that in the new one",
+  ],
+  ["logfile_max_num", log, "keeps the configured number of files, including the current one"],
   ["logtime logtime_utc", log, "shows local time unless UTC is asked for"],
   [
     "trace_headers",
@@ -26,36 +30,40 @@ export const pointers: readonly Pointer[] = [
   [
     "max_traced_msg_len",
     "unit/broker/session/protocol-trace",
-    "long payloads are cut where max_traced_msg_len says",
+    "long payloads are truncated at max_traced_msg_len",
   ],
   [
     "max_pending",
     "unit/broker/connection/slow-consumer",
-    "is cut when more than max_pending waits",
+    "is disconnected when more than max_pending is buffered",
   ],
   [
     "no_fast_producer_stall",
     "unit/broker/connection/slow-consumer",
-    "slows nobody where no_fast_producer_stall is set",
+    "stalls no publisher if no_fast_producer_stall is set",
   ],
   [
     "write_timeout",
     "unit/broker/connection/slow-consumer",
-    "with write_timeout close must take what waits",
+    "with write_timeout close must read all pending data within the deadline",
   ],
   ["write_deadline", listener, "falls back to the top-level write_deadline"],
-  ["allow_non_tls", tls, "may speak in clear beside them where that is allowed"],
-  ["https https_port", tls, "the pages of the monitor are served over TLS"],
+  ["allow_non_tls", tls, "can coexist with plaintext clients if allow_non_tls is set"],
+  [
+    "https https_port",
+    tls,
+    "monitoring endpoints are served over TLS with the current certificate",
+  ],
   ["default_sentinel", "contract/admission/admission", "must prove a secret: default_sentinel"],
   [
     "resolver_tls",
     "acceptance/url-resolver",
-    "an account server is asked over TLS, as resolver_tls says",
+    "the account server is contacted over TLS according to resolver_tls",
   ],
   [
     "proxies.trusted: key",
     "acceptance/trusted-proxies",
-    "who must come through a trusted proxy comes in no other way",
+    "a user that requires a trusted proxy cannot connect any other way",
   ],
 
   [
@@ -66,45 +74,41 @@ export const pointers: readonly Pointer[] = [
   [
     "accounts.imports: allow_trace",
     "acceptance/tracing",
-    "tells its way through a mapping and into another account",
+    "reports its path through a mapping and into another account",
   ],
   [
     "accounts.msg_trace: sampling",
     "unit/broker/trace/message-trace",
-    "are sampled as the account says",
+    "are sampled at the account's rate, and unsampled messages are marked",
   ],
   [
     "authorization.auth_callout: issuer account auth_users",
     callout,
-    "lets in whom the service knows",
+    "accepts only the clients that the service approves",
   ],
-  ["authorization.auth_callout: xkey", callout, "is sealed for the service's xkey"],
+  ["authorization.auth_callout: xkey", callout, "is encrypted to the service's xkey"],
 
-  ["tls: cert_file key_file", tls, "takes over a renewed certificate"],
-  ["tls: verify", tls, "must have a certificate where one is wanted, of the right authority"],
+  ["tls: cert_file key_file", tls, "applies a renewed certificate"],
+  ["tls: verify", tls, "must present a certificate from the right CA if one is required"],
   [
     "tls: ca_file",
     "acceptance/url-resolver",
-    "an account server is asked over TLS, as resolver_tls says",
+    "the account server is contacted over TLS according to resolver_tls",
   ],
   ["tls: verify_and_map", tls, "are the users that their certificates name"],
-  ["tls: pinned_certs", tls, "may be asked for one of few keys"],
-  ["tls: handshake_first", tls, "may begin with the handshake, or wait"],
-  ["tls: timeout", tls, "handshakes that are none, or end half way, are closed in time"],
-  [
-    "tls: connection_rate_limit",
-    "unit/tls/listener-security",
-    "so many handshakes may begin within a second",
-  ],
+  ["tls: pinned_certs", tls, "can be restricted to pinned certificates"],
+  ["tls: handshake_first", tls, "can start with the handshake or wait for INFO: %s"],
+  ["tls: timeout", tls, "invalid or incomplete handshakes are closed in time"],
+  ["tls: connection_rate_limit", "unit/tls/listener-security", "handshakes per second are limited"],
   [
     "tls: verify_cert_and_check_known_urls",
     "unit/links/known-certificate",
-    "with a certificate for %s is known by the addresses",
+    "with a certificate for %s matches a configured URL: %p",
   ],
   [
     "tls.certs: cert_file key_file",
     tls,
-    "each client is shown the certificate of the server it means",
+    "each client gets the certificate for the server name it requested",
   ],
 
   ...["cluster", "gateway", "leafnodes"].flatMap((block): Pointer[] => [
@@ -120,35 +124,43 @@ export const pointers: readonly Pointer[] = [
     "with migration %p and a delay of",
   ],
 
+  ["jetstream: prev_key cipher", "acceptance/jetstream-encryption", "the key"],
   [
-    "jetstream: prev_key cipher",
-    "acceptance/jetstream-encryption",
-    "the key and the cipher may change",
+    "jetstream: extension_hint",
+    "simulation/leafnodes/extension",
+    "when extension_hint says not to extend",
   ],
-  ["jetstream: extension_hint", "simulation/leafnodes/extension", "when it is told not to extend"],
   ["jetstream: scrub_rate", "simulation/storage/scrubber", "a pass keeps to its rate"],
 
-  ["websocket: same_origin allowed_origins", websocket, "is decided by origin"],
-  ["websocket: compression", websocket, "speaks compressed when both sides want that"],
-  ["websocket: user_cookie pass_cookie", websocket, "may stand in cookies"],
-  ["websocket: token_cookie", websocket, "may be a token in a cookie"],
+  [
+    "websocket: same_origin allowed_origins",
+    websocket,
+    "is checked by origin, and a rejection is logged",
+  ],
+  ["websocket: compression", websocket, "uses compression when both sides enable it"],
+  [
+    "websocket: user_cookie pass_cookie",
+    websocket,
+    "can come from cookies, for fields that CONNECT omits",
+  ],
+  ["websocket: token_cookie", websocket, "can be a token in a cookie"],
   [
     "websocket: jwt_cookie",
     "acceptance/operator-mode",
-    "know the user of a websocket by the token in its cookie",
+    "identify a websocket user by the JWT in its cookie",
   ],
   ["websocket: no_auth_user", websocket, "is the block's no_auth_user without credentials"],
-  ["websocket: headers", websocket, "gets the headers of the configuration"],
-  ["websocket: ping_interval", websocket, "pings in the block's own interval"],
+  ["websocket: headers", websocket, "gets the configured response headers"],
+  ["websocket: ping_interval", websocket, "pings at the block's own interval"],
   [
     "websocket.authorization: user password",
     websocket,
-    "is asked by the block's own secrets if it has any",
+    "is checked against the websocket block's own credentials if it has any",
   ],
-  ["websocket.authorization: token", websocket, "may be a token in a cookie"],
+  ["websocket.authorization: token", websocket, "can be a token in a cookie"],
   [
     "websocket.authorization: timeout",
     "unit/broker/websocket-clients",
-    "obey the secrets of their block",
+    "must use the credentials of their block",
   ],
 ];

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { featureFlagLines } from "../../../../src/config/options/feature-flags.ts";
 
 /** The expected lines are those that nats-server logs. */
-test("flags that are set are told of at the start, unknown ones apart", () => {
+test("feature flags that are set are logged at startup, with unknown ones listed separately", () => {
   expect(featureFlagLines({})).toEqual([]);
   const flags = { js_snapshot_sources: false, js_ack_fc_v2: true, b: true, a: false };
   expect(featureFlagLines(flags)).toEqual([

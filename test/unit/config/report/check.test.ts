@@ -15,7 +15,7 @@ function diagnosticsFor(
 const quiet = "listen: 127.0.0.1:4222\n";
 
 describe("errors", () => {
-  test("all are told at once, with their places and what may be meant", () => {
+  test("are all reported at once, with their locations and suggestions", () => {
     const text = `${quiet}max_payload: 100MB
 prot: 4333
 write_timeout: clos
@@ -31,12 +31,12 @@ accounts { A { users: [{ user: a, pasword: x }] }
     ]);
   });
 
-  test("a rule is not asked about what could not be read", () => {
+  test("do not cascade: a rule is skipped if its input could not be read", () => {
     const text = `${quiet}no_auth_user: a\naccounts { A { users: [{ user: [a] }] } }`;
     expect(diagnosticsFor(text)).toEqual(['t.conf:3:26: error: "user" takes a string, got a list']);
   });
 
-  test("a text that is no configuration is told by its line, an included file by its name", () => {
+  test("in the syntax are reported by line, and those in an included file by its name", () => {
     expect(diagnosticsFor("port: 1\nlisten: [\n")).toEqual([
       expect.stringMatching(/^t\.conf:3: error: Parse error on line 3: /),
     ]);
@@ -49,7 +49,7 @@ accounts { A { users: [{ user: a, pasword: x }] }
   });
 });
 
-describe("what was hardly meant", () => {
+describe("warnings about likely mistakes", () => {
   const doubts: readonly (readonly [text: string, doubt: string])[] = [
     ["port: 4222", "any client that can reach port 4222 has full access"],
     [`${quiet}http: "0.0.0.0:8222"`, "the monitoring port is exposed without authentication"],
@@ -91,7 +91,7 @@ describe("what was hardly meant", () => {
     });
   }
 
-  test("says nothing of a configuration that is as it should be", () => {
+  test("are not given for a sound configuration", () => {
     const text = `${quiet}http: localhost:8222
 jetstream { store_dir: "/var/lib/midge" }
 accounts { A { users: [{ user: a, password: $2a$04$abcdefghijklmnopqrstuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuuu

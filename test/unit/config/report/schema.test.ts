@@ -38,7 +38,7 @@ describe("the schema of configurations", () => {
     expect(at("ping_interval")).toMatchObject({ type: ["integer", "string"] });
   });
 
-  test("goes into blocks and lists, and describes equal ones once", () => {
+  test("covers nested blocks and lists, and describes identical ones once", () => {
     expect(at("cluster", "tls", "cert_file").description).toBe("a string");
     expect(at("cluster", "tls")).toEqual(at("gateway", "tls"));
     const { items } =

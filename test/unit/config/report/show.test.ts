@@ -14,7 +14,7 @@ function shown(text: string, flags: Flags = {}): ReadonlyMap<string, string> {
   return new Map(values.map(({ key, value, from }) => [key, `${value} # ${from}`]));
 }
 
-test("every value has where it comes from", () => {
+test("every value is shown with its source", () => {
   const values = shown("ping_interval: $PING\nport: 4333\ninclude users.conf\nmax_pending: 2MB", {
     port: 4555,
     jetStream: true,
@@ -40,7 +40,7 @@ leafnodes { remotes: [{ url: "nats://l:geheim@h:7422", account: A }] }`;
   expect(values.get("accounts.A.users[0].password")).toBe("[hidden] # users.conf:1");
 });
 
-test("what cannot be in force is refused", () => {
+test("an invalid configuration is rejected", () => {
   expect(() => shown("max_payload: 100MB")).toThrow("cannot be higher than max_pending");
   expect(() => shown("prot: 1")).toThrow("unknown field");
 });

@@ -14,7 +14,7 @@ function validationError(text: string): string {
 }
 
 describe("the accounts block", () => {
-  test("may only list names", () => {
+  test("can be a plain list of names", () => {
     expect(optionsOf("accounts: [A, B]").accounts.map(({ name }) => name)).toEqual(["A", "B"]);
     expect(errorOf("accounts: [A, A]")).toBe("t.conf:1:14: Duplicate Account Entry: A");
     expect(errorOf('accounts: ["$G"]')).toBe('t.conf:1:12: "$G" is a Reserved Account');
@@ -38,7 +38,7 @@ describe("the accounts block", () => {
     expect(accountOf("{}")?.limits.maxPayload).toBe(-1);
   });
 
-  test("passes over entries that only give their value to variables", () => {
+  test("skips entries that only define variables", () => {
     const { accounts } = optionsOf("accounts { V: 1, A { limits { max_conn: $V } } }");
     expect(accounts.map(({ name, limits }) => [name, limits.maxConnections])).toEqual([["A", 1]]);
   });
@@ -57,7 +57,7 @@ describe("the accounts block", () => {
     expect(validationError(text)).toBe(reason);
   });
 
-  test("keeps names of users unique over all accounts and the authorization block", () => {
+  test("requires user names to be unique across all accounts and the authorization block", () => {
     const users = "users [{user: u}]";
     expect(errorOf(`accounts { A {${users}}, B {${users}} }`)).toBe(
       't.conf:1:37: Duplicate user "u" detected',
@@ -70,7 +70,7 @@ describe("the accounts block", () => {
     );
   });
 
-  test("has no users beside a single user or a token", () => {
+  test("cannot have users together with a single user or a token", () => {
     const accounts = "accounts { A {users [{user: u}]} }";
     expect(errorOf(`authorization { user: a }\n${accounts}`)).toBe(
       "t.conf:2:15: Can not have a single user/pass and accounts",
@@ -222,7 +222,7 @@ describe("imports", () => {
     expect(accountOf(`{ imports: [${text}] }`)?.imports as unknown).toEqual([expected]);
   });
 
-  test("of one service under one subject stand once for each account", () => {
+  test("of services may share a subject only if they come from different accounts", () => {
     const one = "{service: {account: B, subject: r}, to: x}";
     expect(
       validationError(`{ imports: [${one}, {service: {account: B, subject: q}, to: x}] }`),
@@ -260,7 +260,7 @@ describe("imports", () => {
   });
 });
 
-describe("the trace of messages", () => {
+describe("message tracing", () => {
   const read: readonly (readonly [string, unknown])[] = [
     ["msg_trace: t.x", { destination: "t.x", sampling: 100 }],
     ["trace_dest { dest: t, sampling: 10 }", { destination: "t", sampling: 10 }],
@@ -287,7 +287,7 @@ describe("the trace of messages", () => {
     expect(validationError(`{ msg_trace: ${text} }`)).toBe(reason);
   });
 
-  test("sampled without a destination is a doubt, no fault", () => {
+  test("sampling without a destination is a warning, not an error", () => {
     expect(load("accounts { A { msg_trace { sampling: 5 } } }").warnings).toEqual([
       "t.conf:1:15: Trace destination sampling ignored since no destination was set",
     ]);

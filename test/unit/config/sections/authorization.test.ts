@@ -46,7 +46,7 @@ describe("the authorization block", () => {
     expect(authorization.timeoutMillis).toBe(millis);
   });
 
-  test("an empty secret is allowed, and said", () => {
+  test("an empty secret is allowed, with a warning", () => {
     expect(load('authorization { token: "" }').warnings).toEqual([
       't.conf:1:16: "token" is empty: it does not restrict access',
     ]);

@@ -21,12 +21,12 @@ describe("the cluster block", () => {
     });
   });
 
-  test("is off without a port, whatever else it says", () => {
+  test("is disabled without a port, whatever else it sets", () => {
     expect(configured("cluster {}").cluster).toBeNull();
     expect(configured('cluster { host: a, routes: ["nats://a:1"] }').cluster).toBeNull();
   });
 
-  test("listens where it is told", () => {
+  test("listens on the configured address", () => {
     const free = { host: "127.0.0.1", port: 0 };
     expect(configured('cluster { listen: "127.0.0.1:-1" }').cluster?.listen).toEqual(free);
     expect(configured("cluster { net: 127.0.0.1, port: -1 }").cluster?.listen).toEqual(free);
@@ -82,7 +82,7 @@ describe("the cluster block", () => {
     expect(clusterOf(block)).toEqual({ ...plain, ...change });
   });
 
-  test("wants the certificate of every server, and shows its own", () => {
+  test("requires a certificate from every server, and presents its own", () => {
     const tls = clusterOf("tls { cert_file: c, key_file: k, ca_file: a, insecure: true }")?.tls;
     expect(tls).toMatchObject({
       certificates: [{ certificate: "c", key: "k" }],
@@ -155,7 +155,7 @@ describe("the cluster block", () => {
     expect(warnings[0]).not.toContain("secret");
   });
 
-  test("permissions of its own come before those of its authorization", () => {
+  test("its own permissions override those of its authorization block", () => {
     const login = "authorization { user: a, password: b, permissions { import: a } }";
     expect(clusterOf(login)?.permissions?.import.allow).toEqual(["a"]);
     const own = clusterOf(`permissions { import: b }, ${login}`);
@@ -174,7 +174,7 @@ describe("the cluster block", () => {
     expect(messageOf(() => clusterOf(block))).toBe(reason);
   });
 
-  test("does not count as read before the command line was", () => {
+  test("keeps its settings without a listener, since the command line may add one", () => {
     expect(optionsOf("cluster { pool_size: 5 }").cluster).toMatchObject({
       listen: null,
       poolSize: 5,

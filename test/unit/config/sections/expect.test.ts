@@ -33,7 +33,7 @@ describe("a key that takes text", () => {
     });
   });
 
-  test("wants quotes where a comment may have cut the text short", () => {
+  test("requires quotes if a comment may have truncated the text", () => {
     expect(errorOf("authorization { token: 1.5#x\n}")).toBe(
       't.conf:1:16: "token" takes a string (quote it if it contains a comment marker), got a number',
     );
@@ -41,7 +41,7 @@ describe("a key that takes text", () => {
 });
 
 describe("a key that takes a duration", () => {
-  test("takes the minutes of 2m, which is a size elsewhere", () => {
+  test("reads 2m as minutes, although it is a size elsewhere", () => {
     const { options, warnings } = load("ping_interval: 2m\nmax_payload: 2m");
     expect(warnings).toEqual([]);
     expect(options).toMatchObject({ pingIntervalMillis: 120_000, maxPayload: 2_000_000 });
@@ -49,7 +49,7 @@ describe("a key that takes a duration", () => {
 });
 
 describe("a key that takes a number", () => {
-  test("takes a whole one in every form that programs write to JSON", () => {
+  test("accepts an integer in every form that programs write to JSON", () => {
     for (const text of ["2097152", "2097152.0", "2.097152e+06", "2.097152E6", "2097152e0"]) {
       expect(optionsOf(`{"max_payload": ${text}}`).maxPayload, text).toBe(2_097_152);
     }
@@ -58,20 +58,20 @@ describe("a key that takes a number", () => {
 });
 
 describe("null", () => {
-  test("is no text, but in quotes", () => {
+  test("is a string only when quoted", () => {
     expect(errorOf("authorization { token: null }")).toBe(
       't.conf:1:16: "token" takes a string, got null',
     );
     expect(optionsOf('server_name: "null"').serverName).toBe("null");
   });
 
-  test("switches off what is not built", () => {
+  test("disables an unsupported feature", () => {
     expect(errorOf('{"tls": null, "mqtt": null}')).toBe("");
   });
 });
 
 describe("a value that its key does not take", () => {
-  test("is shown as it was written, and quotes that make the difference are named", () => {
+  test("is shown as it was written, with a hint if the quotes are the problem", () => {
     expect(errorOf('max_connections: "100"')).toBe(
       't.conf:1:0: "max_connections" takes an integer, got "100" in quotes: remove the quotes',
     );

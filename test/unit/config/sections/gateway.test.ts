@@ -11,7 +11,7 @@ const url = { scheme: "nats", host: "b", port: 7222, user: "", password: "" };
 const remote = { name: "B", urls: [url], tls: null };
 
 describe("the gateway block", () => {
-  test("is off when it names none", () => {
+  test("is disabled when it is not configured", () => {
     expect(optionsOf("gateway {}").gateway).toBeNull();
     expect(optionsOf("gateway { reject_unknown: true }").gateway).toBeNull();
   });

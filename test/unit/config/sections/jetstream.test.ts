@@ -3,7 +3,7 @@ import { unlimitedJetStream } from "../../../../src/config/options/options.ts";
 import { errorOf, optionsOf } from "../loading.ts";
 
 describe("the jetstream block", () => {
-  test("is off unless it is asked for", () => {
+  test("is disabled unless it is configured", () => {
     for (const text of ["port: 1", "jetstream: false", "jetstream: disabled"]) {
       expect(optionsOf(text).jetStream.isEnabled).toBe(false);
     }
@@ -16,7 +16,7 @@ describe("the jetstream block", () => {
     }
   });
 
-  test("syncs always unless it says how often", () => {
+  test("syncs every write unless an interval is set", () => {
     const syncOf = (text: string): number =>
       optionsOf(`jetstream { ${text} }`).jetStream.syncIntervalMillis;
     expect(syncOf("")).toBe(0);
@@ -25,7 +25,7 @@ describe("the jetstream block", () => {
     expect(syncOf("sync: 500ms")).toBe(500);
   });
 
-  test("limits of a cluster's copies and logs are checked, and change nothing", () => {
+  test("snapshot and catch-up limits are validated but have no effect", () => {
     const text = `meta_compact: 5, meta_compact_size: 5K, meta_compact_sync: true, max_outstanding_catchup: 1GB`;
     expect(optionsOf(`jetstream { ${text} }`).jetStream).toEqual(
       optionsOf("jetstream {}").jetStream,
@@ -33,7 +33,7 @@ describe("the jetstream block", () => {
     expect(errorOf("jetstream { meta_compact: -1 }")).toContain("a non-negative number");
   });
 
-  test("every key that a server alone can honour is read", () => {
+  test("every key that applies to a standalone server is read", () => {
     const text = `jetstream {
       strict: false, store_dir: "/tmp/x", max_mem: 1GB, max_file: "10G", domain: hub, key: k, prev_key: p
       cipher: AES, unique_tag: " AZ: ", max_buffered_size: 5M, max_buffered_msgs: 7, request_queue_limit: 8

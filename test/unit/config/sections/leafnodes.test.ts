@@ -13,12 +13,12 @@ const plain = { ...defaultLeafnodeOptions, listen: { host: "0.0.0.0", port: 7422
 const anybody = { nkey: null, account: null, permissions: null, allowedConnectionTypes: [] };
 
 describe("the leafnodes block", () => {
-  test("is off when nothing listens and no hub is named", () => {
+  test("is disabled without a listener and without remotes", () => {
     expect(optionsOf("leafnodes {}").leafnodes).toBeNull();
     expect(optionsOf("leafnodes { host: a }").leafnodes).toBeNull();
   });
 
-  test("says where leafnodes connect", () => {
+  test("sets the listen address for leaf nodes", () => {
     expect(optionsOf("leaf { port: 7422 }").leafnodes).toEqual(plain);
     expect(optionsOf("leaf { port: 7422 }").leafnodes?.listen).toEqual(plain.listen);
     const free = { host: "127.0.0.1", port: 0 };
@@ -155,7 +155,7 @@ describe("a remote of the leafnodes block", () => {
     expect(error).not.toContain(seed);
   });
 
-  test("is refused without an address, and a second time", () => {
+  test("is rejected without an address, or as a duplicate", () => {
     expect(errorOf("leafnodes { remotes: [{account: X}] }")).toBe(
       't.conf:1:34: an entry of "remotes" needs a url',
     );
@@ -165,13 +165,13 @@ describe("a remote of the leafnodes block", () => {
     );
   });
 
-  test("a proxy that nothing goes through is warned of", () => {
+  test("an unused proxy causes a warning", () => {
     const { warnings } = load('leafnodes { remotes: [{url: a, proxy {url: "http://p"}}] }');
     expect(warnings[0]).toContain("proxy configuration will be ignored");
   });
 });
 
-describe("leafnodes together with the rest", () => {
+describe("leafnodes combined with other settings", () => {
   const faults: readonly (readonly [string, string])[] = [
     [
       "leafnodes { port: 7422, authorization { user: a, password: b, account: X } }",
@@ -187,7 +187,7 @@ describe("leafnodes together with the rest", () => {
     expect(messageOf(() => configured(text))).toBe(reason);
   });
 
-  test("meet accounts that are there", () => {
+  test("can refer to configured accounts", () => {
     const text =
       "accounts { X {} }, leafnodes { port: 7422, authorization { user: a, password: b, account: X } }";
     expect(configured(text).leafnodes?.authorization?.user?.account).toBe("X");

@@ -58,14 +58,14 @@ describe("where to listen", () => {
     expect(errorOf(text)).toBe(`t.conf:1:0: ${reason}`);
   });
 
-  test("a host and a port part at the last colon, brackets around a host with colons", () => {
+  test("host and port are split at the last colon, and a host with colons needs brackets", () => {
     expect(splitHostPort("a:1")).toEqual({ host: "a", port: "1" });
     expect(splitHostPort("[::1]:1")).toEqual({ host: "::1", port: "1" });
     expect(splitHostPort("a")).toBeNull();
     expect(splitHostPort("[::1]")).toBeNull();
   });
 
-  test("files and advertised address are taken; an empty text is none", () => {
+  test("files and the advertised address are read, and an empty string means unset", () => {
     const options = optionsOf(
       'pid_file: p, ports_file_dir: d, client_advertise: "h:1", http_base_path: /x, proxy_protocol: true',
     );

@@ -12,7 +12,7 @@ const framed =
   "-----BEGIN NATS OPERATOR JWT-----\neyJhY.x-1.y_2\n------END NATS OPERATOR JWT------\n";
 
 describe("an operator", () => {
-  test("stands in the file itself, or in another one", () => {
+  test("is given inline or in a separate file", () => {
     const files = {
       [fileName]: "operators: [ eyJhZ.b.c, op.jwt ]\nresolver: MEM\n",
       "op.jwt": framed,
@@ -22,7 +22,7 @@ describe("an operator", () => {
     expect(errorOf("operator: none.jwt")).toMatch(/error parsing operator JWT: open none.jwt/);
   });
 
-  test("is missed where only a resolver stands, which is said", () => {
+  test("is required for a resolver, which otherwise causes a warning", () => {
     const { options, warnings } = load("resolver: MEMORY\nport: 4222\n");
     expect(options.operatorMode).toBeNull();
     expect(warnings).toEqual([expect.stringMatching(/no effect without operators/)]);
@@ -80,12 +80,12 @@ describe("the TLS of requests to an account server", () => {
     expect(modeOf(`${before}${text}\n`)?.resolverTls).toMatchObject({ ...plain, ...change });
   });
 
-  test("may not have half a certificate", () => {
+  test("needs both a certificate and its key", () => {
     expect(errorOf(`${before}{ cert_file: a }\n`)).toContain("missing 'key_file'");
   });
 });
 
-test("keys must be keys, and stay what they are", () => {
+test("trusted keys and pinned accounts are read unchanged", () => {
   const key = createOperator().getPublicKey();
   const account = createAccount().getPublicKey();
   const text = `trusted_keys: ${key}\nresolver: MEMORY\nresolver_pinned_accounts: [ ${account} ]\n`;

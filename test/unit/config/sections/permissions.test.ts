@@ -51,7 +51,7 @@ describe("permissions", () => {
     expect(permissionsOf(`{allow_responses: ${text}}`)?.responses as unknown).toEqual(expected);
   });
 
-  test("who may answer, and is allowed nothing by name, may publish nothing else", () => {
+  test("a user with allow_responses and no publish allow list may publish nothing else", () => {
     expect(permissionsOf("{allow_responses: true}")?.publish.allow).toEqual([]);
     expect(permissionsOf("{allow_responses: true, publish: {deny: x}}")?.publish).toEqual({
       allow: [],

@@ -87,10 +87,10 @@ describe("the tls block", () => {
   });
 });
 
-describe("pages over TLS", () => {
+describe("monitoring over TLS", () => {
   const tls = `tls { ${files} }`;
 
-  test("take the place of those in clear", () => {
+  test("replaces plaintext monitoring", () => {
     const wanted = { host: "0.0.0.0", port: 8443 };
     expect(configured(`https: 8443\n${tls}`)).toMatchObject({ http: null, https: wanted });
     expect(configured(`https_port: 1\n${tls}`, { httpsPort: 8443 }).https).toEqual(wanted);
@@ -114,7 +114,7 @@ describe("the flags for TLS", () => {
   const given: Flags = { tlsCertificate: "b.pem", tlsKey: "b.key" };
   const file = `tls { ${files}, timeout: 3, min_version: "1.3" }`;
 
-  test("replace certificates, and leave what they do not say", () => {
+  test("replace the certificates and leave other settings alone", () => {
     expect(configured(file, { ...given, tlsVerify: true, tlsAuthority: "ca.pem" }).tls).toEqual({
       ...defaultTlsOptions,
       certificates: [{ certificate: "b.pem", key: "b.key" }],
@@ -124,11 +124,11 @@ describe("the flags for TLS", () => {
     });
   });
 
-  test("switch it off, whatever else they say", () => {
+  test("can disable TLS, whatever else they set", () => {
     expect(configured(file, { ...given, tls: false }).tls).toBeNull();
   });
 
-  test("want a certificate and its key", () => {
+  test("need a certificate and its key", () => {
     expect(messageOf(() => configured("", { tls: true }))).toBe(
       "TLS Server certificate must be present and valid",
     );

@@ -24,7 +24,7 @@ describe("log keys", () => {
     });
   });
 
-  test("verbose tracing and tracing of headers switch tracing with them", () => {
+  test("verbose tracing and header tracing also enable tracing", () => {
     expect(optionsOf("trace_verbose: true").log.isTrace).toBe(true);
     expect(optionsOf("trace_headers: true").log.isTrace).toBe(true);
     expect(optionsOf("trace: true, trace_verbose: false").log.isTrace).toBe(false);
@@ -61,7 +61,7 @@ describe("limits", () => {
     });
   });
 
-  test("of zero are the defaults, but no connections limit is none", () => {
+  test("of zero select the defaults, and max_connections 0 is stored as -1", () => {
     const options = optionsOf(
       'max_payload: 0, max_pending: 0, ping_interval: "0", ping_max: 0, max_connections: 0',
     );
@@ -106,7 +106,7 @@ describe("limits", () => {
 });
 
 describe("the server's identity", () => {
-  test("has a name, tags once each in lower case, metadata and feature flags", () => {
+  test("has a name, unique lower-case tags, metadata and feature flags", () => {
     const options = optionsOf(`server_name: n1, server_tags: ["A", "b ", a, ""]
       server_metadata { k: v, __proto__: w }, feature_flags { f: true }, cluster { name: east }`);
     expect(options.serverName).toBe("n1");
@@ -135,11 +135,11 @@ describe("the server's identity", () => {
 });
 
 describe("a configuration as a whole", () => {
-  test("has keys in any case", () => {
+  test("has case-insensitive keys", () => {
     expect(optionsOf("PORT: 1\nMax_Payload: 5").client.port).toBe(1);
   });
 
-  test("lists all that is wrong, each with its place, after the warnings", () => {
+  test("lists all errors with their locations, after the warnings", () => {
     expect(errorOf("foo: 1\nping_interval: 5\nport: x\nbar: 2")).toBe(
       [
         't.conf:2:1: invalid use of field "ping_interval": ping_interval should be converted to a duration',
@@ -150,13 +150,13 @@ describe("a configuration as a whole", () => {
     );
   });
 
-  test("does not know names that only objects have", () => {
+  test("treats Object.prototype names as unknown fields", () => {
     for (const name of ["constructor", "__proto__", "toString"]) {
       expect(errorOf(`${name}: 1`)).toBe(`t.conf:1:0: unknown field "${name}"`);
     }
   });
 
-  test("may hold unknown keys that give their value to variables", () => {
+  test("may have unknown keys that are used as variables", () => {
     expect(optionsOf("p: 4333\nport: $p").client.port).toBe(4333);
   });
 
@@ -164,12 +164,12 @@ describe("a configuration as a whole", () => {
     expect(load("# nothing\n").warnings).toEqual(["t.conf: config has no values or is empty"]);
   });
 
-  test("names its accounts' place", () => {
+  test("records the location of its accounts block", () => {
     expect(load("port: 1\n accounts {}").accountsLocation).toBe("t.conf:2:2");
     expect(load("port: 1").accountsLocation).toBeNull();
   });
 
-  test("keeps global mappings and the names of system account and user without credentials", () => {
+  test("keeps global mappings, the system account and no_auth_user", () => {
     const options = optionsOf(
       "mappings { a: b }, no_auth_user: u, system_account: S, no_system_account: false",
     );

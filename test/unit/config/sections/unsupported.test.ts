@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { errorOf } from "../loading.ts";
 
-describe("keys of features that are not built", () => {
+describe("keys of unsupported features", () => {
   const refused: readonly string[] = [
     "mqtt { port: 1883 }",
     "prof_port: 1",
@@ -9,7 +9,7 @@ describe("keys of features that are not built", () => {
     "max_connect_line: 65536",
     "allowed_algorithms: [ed25519]",
   ];
-  test.each(refused)("%j is refused by name and place", (text) => {
+  test.each(refused)("%j is rejected with its name and location", (text) => {
     const key = text.split(/[: ]/)[0];
     expect(errorOf(text)).toBe(`t.conf:1:0: "${key}" is not supported yet`);
   });
@@ -29,25 +29,25 @@ describe("keys of features that are not built", () => {
     "trusted_keys: []",
     "authorization { user: a, proxy_required: false }",
   ];
-  test.each(off)("%j is taken, for it switches the feature off", (text) => {
+  test.each(off)("%j is accepted because it disables the feature", (text) => {
     expect(errorOf(text)).toBe("");
   });
 
   const inside: readonly (readonly [string, string])[] = [
     ["jetstream { tpm { keys_file: x } }", '1:12: "tpm"'],
   ];
-  test.each(inside)("%j is refused where it stands", (text, what) => {
+  test.each(inside)("%j is rejected inside its block", (text, what) => {
     expect(errorOf(text)).toBe(`t.conf:${what} is not supported yet`);
   });
 
-  test("their misspelt keys are told from known ones", () => {
+  test("misspelled keys are distinguished from known ones", () => {
     expect(errorOf("mqtt { lisen: 1883 }")).toBe(
       't.conf:1:7: unknown field "lisen"\nt.conf:1:0: "mqtt" is not supported yet',
     );
   });
 });
 
-describe("keys that every object has", () => {
+describe("Object.prototype names as keys", () => {
   const blocks: readonly string[] = ["", "jetstream", "websocket", "cluster", "leaf", "ws"];
   const names: readonly string[] = ["__proto__", "constructor", "toString", "hasOwnProperty"];
   for (const block of blocks) {

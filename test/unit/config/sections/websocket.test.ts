@@ -14,12 +14,12 @@ function websocketOf(block: string): Options["websocket"] {
 }
 
 describe("the websocket block", () => {
-  test("is off without a port, whatever else it says", () => {
+  test("is disabled without a port, whatever else it sets", () => {
     expect(optionsOf("debug: false").websocket).toBeNull();
     expect(optionsOf("websocket { same_origin: true }").websocket).toBeNull();
   });
 
-  test("listens where it is told", () => {
+  test("listens on the configured address", () => {
     expect(optionsOf(`websocket { ${enough} }`).websocket).toEqual(plain);
     const elsewhere = { ...plain, host: "127.0.0.1", port: 0 };
     expect(optionsOf('ws { listen: "127.0.0.1:-1", no_tls: true }').websocket).toEqual(elsewhere);
@@ -77,7 +77,7 @@ describe("the websocket block", () => {
   });
 });
 
-describe("the websocket block together with the rest", () => {
+describe("the websocket block combined with other settings", () => {
   const users = "authorization { users: [{user: a, password: a}] }";
   const faults: readonly (readonly [string, string, string])[] = [
     ["websocket { port: 80 }", "", "websocket requires TLS configuration"],
@@ -136,7 +136,7 @@ describe("the websocket block together with the rest", () => {
     expect(messageOf(() => configured(`${block}\n${rest}`))).toBe(reason);
   });
 
-  test("may name one of the users for those who give no credentials", () => {
+  test("may name a configured user as its no_auth_user", () => {
     const text = `websocket { ${enough}, no_auth_user: a }\n${users}`;
     expect(messageOf(() => configured(text))).toBe("");
   });

@@ -33,11 +33,11 @@ const known: readonly (readonly [string, string])[] = [
 ];
 
 describe("the digest", () => {
-  test.each(known)("of %j is the reference's", (text, digest) => {
+  test.each(known)("of %j matches nats-server's", (text, digest) => {
     expect(load(text).options.configDigest).toBe(`sha256:${digest}`);
   });
 
-  test("counts a value as what its key takes", () => {
+  test("uses each value as the type that its key expects", () => {
     const digestOf = (text: string): string => load(text).options.configDigest;
     expect(digestOf("max_payload: 2.097152E+06")).toBe(digestOf("max_payload: 2MB"));
     expect(digestOf("server_name: 007")).toBe(digestOf('server_name: "007"'));

@@ -59,7 +59,7 @@ describe("a long configuration", () => {
     }
   });
 
-  test("may have its length in one list", () => {
+  test("may consist mostly of one long list", () => {
     const few = partsOf(usersOfOne(500));
     const many = partsOf(usersOfOne(1000));
     for (const stage of ["parse", "decode", "digest"] as const) {
@@ -67,7 +67,7 @@ describe("a long configuration", () => {
     }
   });
 
-  test("says the same when it is read beside other work", () => {
+  test("gives the same result when it is read incrementally", () => {
     const ports = memoryPorts({ [fileName]: accounts(3) });
     const flags = { config: fileName };
     expect(counted(configureGradually(flags, ports)).value).toEqual(configure(flags, ports));

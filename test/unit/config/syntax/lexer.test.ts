@@ -82,7 +82,7 @@ describe("the lexer", () => {
     expect(kindsOf("a { b: 1, c: 2; d: 3\n e: 4 }")).toHaveLength(11);
   });
 
-  test("passes over comments wherever an entry or value may end", () => {
+  test("skips comments wherever an entry or value may end", () => {
     const text = "# x\n// y\na: 1 # z\nb { # p\n c: 2 // q\n}\nd [ # r\n 1, # s\n 2 # t\n]\n";
     expect(kindsOf(text)).toEqual([
       "key a",
@@ -100,7 +100,7 @@ describe("the lexer", () => {
     ]);
   });
 
-  test("ends a number at a closing bracket, unlike the reference", () => {
+  test("ends a number at a closing bracket, unlike nats-server", () => {
     expect(kindsOf("a: [1, 2]")).toEqual([
       "key a",
       "array start",
@@ -110,7 +110,7 @@ describe("the lexer", () => {
     ]);
   });
 
-  test("takes braces around a whole file for nothing", () => {
+  test("ignores braces around a whole file", () => {
     expect(kindsOf('{"a": 1, "b": {"c": 2}}')).toEqual([
       "key a",
       "integer 1",
@@ -123,19 +123,19 @@ describe("the lexer", () => {
     expect(kindsOf("{ { a: 1\n }\n, b: 2\n }\n")).toHaveLength(4);
   });
 
-  test("knows include by the blank behind it", () => {
+  test("recognizes include by the space after it", () => {
     expect(kindsOf("include a.conf")).toEqual(["include a.conf"]);
     expect(kindsOf('include "a b.conf"; b: 1')[0]).toBe("include a b.conf");
     expect(kindsOf("x { include 'a.conf' }")[2]).toBe("include a.conf");
     expect(kindsOf("include: a.conf")).toEqual(["key include", "string a.conf"]);
   });
 
-  test("reads escapes of JSON in keys, and any other backslash there as itself", () => {
+  test("reads JSON escapes in keys, and any other backslash literally", () => {
     expect(kindsOf('"B\\u00fcro \\"a\\"": 1')[0]).toBe('key B\u00fcro "a"');
     expect(kindsOf('"a\\d+": 1')[0]).toBe("key a\\d+");
   });
 
-  test("takes the line ends of every system, and a byte-order mark, for the same text", () => {
+  test("treats all line endings alike and ignores a byte-order mark", () => {
     const text = 'a: 1 # x\nb: (\nc\n)\nd: "e\nf"\ng { h: [1\n2] }\n';
     const plain = (from: string): unknown =>
       tokensOf(from).map(({ kind, text: word, line, column }) => [kind, word, line, column]);
@@ -213,7 +213,7 @@ describe("the lexer", () => {
     expect(messageOf(() => tokensOf(text))).toBe(`Parse error on line ${line}: '${reason}'`);
   });
 
-  test("refuses maps and arrays without end within each other", () => {
+  test("rejects maps and arrays that are nested too deeply", () => {
     expect(messageOf(() => tokensOf(`a: ${"[".repeat(5000)}`))).toContain("levels deep");
   });
 });

@@ -49,7 +49,7 @@ function fault(text: string, files: Files = {}, environment: Files = {}): string
 }
 
 describe("the parser", () => {
-  test("builds maps and arrays within each other", () => {
+  test("builds nested maps and arrays", () => {
     expect(values("a { b [ {c: 1}\n {c: 2} ]\n d { e: true } }")).toEqual({
       a: { b: [{ c: 1 }, { c: 2 }], d: { e: true } },
     });
@@ -61,7 +61,7 @@ describe("the parser", () => {
     expect(values(JSON.stringify(json, null, 2))).toEqual(json);
   });
 
-  test("refuses text in a code page, with its place, but not in comments", () => {
+  test("rejects text in a legacy code page with its location, except in comments", () => {
     expect(values("a: 1 # gr\ufffdn")).toEqual({ a: 1 });
     expect(fault('a: 1\nb: "gr\ufffdn"')).toBe(
       "t.conf:2:5: invalid UTF-8: save the file with UTF-8 encoding",
@@ -69,7 +69,7 @@ describe("the parser", () => {
     expect(values('{"a": "\\ufffd"}')).toEqual({ a: "\ufffd" });
   });
 
-  test("takes every blank in front of a value for one", () => {
+  test("skips Unicode spaces before a value", () => {
     expect(values("a:\u00a0b\nc\u00a0= \u3000d")).toEqual({ a: "b", c: "d" });
   });
 
@@ -97,7 +97,7 @@ describe("the parser", () => {
     expect(values(`a: ${text}`)).toEqual({ a: expected });
   });
 
-  test("takes no date that the calendar does not have", () => {
+  test("rejects impossible dates", () => {
     expect(values("a: 2024-02-29T23:59:59Z")).toEqual({ a: "2024-02-29T23:59:59Z" });
     expect(valueUnder("a", parse("a: 2024-02-29T23:59:59Z"))?.content.kind).toBe("date");
     for (const date of ["2023-02-29T00:00:00Z", "2023-13-01T00:00:00Z", "2023-01-01T24:00:00Z"]) {
@@ -105,7 +105,7 @@ describe("the parser", () => {
     }
   });
 
-  test("takes integers beyond 64 bits for text", () => {
+  test("reads integers beyond 64 bits as strings", () => {
     expect(values("a: 9223372036854775807")).toEqual({ a: Number("9223372036854775807") });
     expect(values("a: 9223372036854775808, b: 10e")).toEqual({
       a: "9223372036854775808",
@@ -119,7 +119,7 @@ describe("the parser", () => {
     expect(values("a: 1\n}\n")).toEqual({ a: 1 });
   });
 
-  test("names the place of the key for values of a map, and their own for those of an array", () => {
+  test("locates map values by their key, and array values by their own position", () => {
     const entries = parse("a {\n  b: [ x\n    y ]\n}");
     const map = valueUnder("a", entries)?.content;
     const list = map?.kind === "map" ? valueUnder("b", map.entries) : undefined;
@@ -141,18 +141,18 @@ describe("variables", () => {
     });
   });
 
-  test("must be known before they are used", () => {
+  test("must be defined before they are used", () => {
     expect(fault("a: $x\nx: 1")).toBe("variable reference for 'x' on line 1 can not be found");
   });
 
-  test("can stand for maps and arrays", () => {
+  test("can hold maps and arrays", () => {
     expect(values("x { y: [a\nb] }\nz: $x")).toEqual({
       x: { y: ["a", "b"] },
       z: { y: ["a", "b"] },
     });
   });
 
-  test("come from the environment as configuration, not as text", () => {
+  test("from the environment are parsed as configuration, not as strings", () => {
     const environment = { PORT: "4333", ON: "yes", LIST: "[a, b]", NEXT: "$PORT", SIZE: "8MB" };
     expect(values("a: $PORT, b: $ON, c: $LIST, d: $NEXT, e: $SIZE", {}, environment)).toEqual({
       a: 4333,
@@ -163,7 +163,7 @@ describe("variables", () => {
     });
   });
 
-  test("of the environment are one value as a whole, unless they begin as a list, block or quote", () => {
+  test("from the environment are a single value, unless they start as a list, block or quote", () => {
     const texts = ["a, b", "a #b", "it's", "a]b}c", "1.5#x", "C:\\dir", "a\\q b", "x\ny", "007x"];
     for (const text of texts) {
       expect(values("a: $TEXT", {}, { TEXT: ` ${text}\n` }), text).toEqual({ a: text });
@@ -173,17 +173,17 @@ describe("variables", () => {
     expect(values("a: $TEXT", {}, { TEXT: "" })).toEqual({ a: "" });
   });
 
-  test("of the environment may not name themselves", () => {
+  test("from the environment cannot refer to themselves", () => {
     expect(fault("a: $X", {}, { X: "$Y", Y: "$X" })).toBe(
       "variable reference for 'X' on line 1 could not be parsed: variable reference for 'Y' on line 1 could not be parsed: variable reference for 'X' on line 1 could not be parsed: variable reference cycle for 'X'",
     );
   });
 
-  test("are not what an unquoted password hash is taken for", () => {
+  test("are not looked up for an unquoted password hash", () => {
     expect(values("a: $2a$11$abc, b: $2y$11$d")).toEqual({ a: "$2a$11$abc", b: "$2y$11$d" });
   });
 
-  test("cannot be piled up until memory is full", () => {
+  test("cannot be expanded until memory is exhausted", () => {
     const piles = Array.from(
       { length: 60 },
       (_, index) => `x${index + 1}: [ $x${index}\n$x${index} ]`,
@@ -191,14 +191,14 @@ describe("variables", () => {
     expect(fault(`x0: 1\n${piles.join("\n")}`)).toContain("More than 1000000 values.");
   });
 
-  test("mark the value they took as used", () => {
+  test("mark the value that they refer to as used", () => {
     const entries = parse("x: 1\ny: 2\nz: $x");
     expect(entries.map((node) => node.isUsedVariable)).toEqual([true, false, false]);
   });
 });
 
 describe("include", () => {
-  test("puts the keys of a file where it stands", () => {
+  test("inserts a file's keys at its position", () => {
     const files = { "i.conf": "b: 2\nc: 3" };
     expect(values("a { include i.conf }\ninclude 'i.conf'", files)).toEqual({
       a: { b: 2, c: 3 },
@@ -207,7 +207,7 @@ describe("include", () => {
     });
   });
 
-  test("may be a key with its value, as in JSON, but in blocks of the user's own keys", () => {
+  test("can be a JSON key with a value, except in blocks with user-defined keys", () => {
     const files = { "i.conf": "b: 2" };
     expect(values('{"a": {"include": "i.conf"}, "Include": "i.conf"}', files)).toEqual({
       a: { b: 2 },
@@ -220,17 +220,17 @@ describe("include", () => {
     );
   });
 
-  test("is relative to the file it stands in", () => {
+  test("is relative to the file that contains it", () => {
     const files = { "d/one.conf": "include two.conf", "d/two.conf": "a: 1" };
     expect(values("include d/one.conf", files)).toEqual({ a: 1 });
   });
 
-  test("takes an absolute path from the folder first, as the reference does", () => {
+  test("resolves an absolute path against the directory first, as nats-server does", () => {
     expect(values("include /x.conf", { "x.conf": "a: 1", "/x.conf": "a: 2" })).toEqual({ a: 1 });
     expect(values("include /x.conf", { "/x.conf": "a: 2" })).toEqual({ a: 2 });
   });
 
-  test("gives variables to the file, but takes none along", () => {
+  test("exports variables to the including file, but inherits none", () => {
     expect(values("include i.conf\nb: $x", { "i.conf": "x: 1" })).toEqual({ x: 1, b: 1 });
     expect(fault("x: 1\ninclude i.conf", { "i.conf": "b: $x" })).toBe(
       "error parsing include file 'i.conf', variable reference for 'x' on line 1 can not be found",
@@ -246,7 +246,7 @@ describe("include", () => {
     );
   });
 
-  test("cannot go in a circle", () => {
+  test("cannot form a cycle", () => {
     const files = { "i.conf": "include j.conf", "j.conf": "include i.conf" };
     expect(fault("include i.conf", files)).toContain("i.conf includes itself");
     expect(fault(`include ${fileName}`)).toContain("t.conf includes itself");

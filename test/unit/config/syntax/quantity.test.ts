@@ -61,7 +61,7 @@ describe("integers", () => {
     }
   });
 
-  test("refuse units that are none", () => {
+  test("reject unknown units", () => {
     expect(parseInteger("1kbib")).toEqual({
       ok: false,
       refusal: "unknown unit in integer '1kbib'",

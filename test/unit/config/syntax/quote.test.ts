@@ -11,11 +11,11 @@ describe("quoted text", () => {
     ["\u00e9\u65e5", '"\u00e9\u65e5"'],
     ["\ufeffx\u00a0", '"\\ufeffx\\u00a0"'],
   ];
-  test.each(texts)("of %j escapes what does not print", (text, expected) => {
+  test.each(texts)("of %j escapes unprintable characters", (text, expected) => {
     expect(quote(text)).toBe(expected);
   });
 
-  test("stands in a list with blanks between", () => {
+  test("is separated by spaces in a list", () => {
     expect(quoteAll(["a", "b"])).toBe('["a" "b"]');
   });
 });
@@ -24,14 +24,14 @@ describe("a public key", () => {
   const user = "UCPG6SOEGOEHQAZ3LHAYFDCPLCY6EEVFEJF6C3XIK3TCMPBTZEJQUC26";
   const account = "ACY3HU6ZITXDJRK22BYW5ITVF7BISGS6YKXLPD4HRR4RX5JN3XACPA2K";
 
-  test("is one of its own role only", () => {
+  test("is valid only for its own role", () => {
     expect(isPublicKey(user, "user")).toBe(true);
     expect(isPublicKey(account, "account")).toBe(true);
     expect(isPublicKey(user, "account")).toBe(false);
     expect(isPublicKey(account, "user")).toBe(false);
   });
 
-  test("is none when a letter changed, or some are missing", () => {
+  test("is invalid if a character is changed or missing", () => {
     expect(isPublicKey(user.replace("PG6", "PG7"), "user")).toBe(false);
     expect(isPublicKey(user.slice(0, -1), "user")).toBe(false);
     expect(isPublicKey(user.toLowerCase(), "user")).toBe(false);

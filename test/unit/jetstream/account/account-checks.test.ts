@@ -70,7 +70,7 @@ test("the size rules of a stream's own tier apply, also when an update moves it 
   expect(refusal(limits, [fitting, { name: "A" }, { name: "A", ...fitting }])).toBe(10027);
 });
 
-test("each replica takes what its stream reserves", () => {
+test("a stream's reservation counts once per replica", () => {
   const one = { replicas: 3, maxBytes: 30 };
   expect(refusal({ maxStorage: 100 }, [one, { maxBytes: 10 }])).toBeNull();
   expect(refusal({ maxStorage: 100 }, [one, { maxBytes: 11 }])).toBe(10047);
@@ -78,7 +78,7 @@ test("each replica takes what its stream reserves", () => {
   expect(refusal({ maxMemory: 0 }, [{ storage: "memory" }])).toBe(10028);
 });
 
-test("a stream that changes makes room for itself", () => {
+test("a stream update does not count against the stream's own earlier reservation", () => {
   const before = { name: "A", maxBytes: 90 };
   expect(
     refusal({ maxStorage: 100, maxStreams: 1 }, [before, { ...before, maxBytes: 99 }]),
@@ -86,7 +86,7 @@ test("a stream that changes makes room for itself", () => {
   expect(refusal({ maxStreams: 1 }, [before, {}])).toBe(10027);
 });
 
-test("tiers are bounded each for itself, for one replica", () => {
+test("each tier has its own limits, which apply per replica", () => {
   const tier = { ...noAccountLimits, maxStorage: 100, maxStreams: 1 };
   const limits = { tiers: { R1: tier, R3: tier } };
   expect(refusal(limits, [{ maxBytes: 100 }, { replicas: 3, maxBytes: 100 }])).toBeNull();

@@ -69,8 +69,8 @@ async function settled(rig: EngineRig): Promise<void> {
   }
 }
 
-describe("a stream that is restored", () => {
-  test("is seen by nobody before it is whole, and then goes on", () => {
+describe("a stream restored from a backup", () => {
+  test("is invisible until the restore is complete, and then works normally", () => {
     const rig = new EngineRig().start();
     const restore = begunOf(rig);
     restore.createdNanos = 77n;
@@ -84,7 +84,7 @@ describe("a stream that is restored", () => {
     expect(rig.stream("S").access.store.state.messages).toBe(6);
   });
 
-  test("brings its consumers to where they stood, and keeps them after a restart", async () => {
+  test("restores its consumers' positions, and keeps them after a restart", async () => {
     const rig = new EngineRig().start();
     const restore = begunOf(rig);
     const config = { ...askedConfig, durable: "C", name: "C", ackPolicy: "explicit" as const };
@@ -102,7 +102,7 @@ describe("a stream that is restored", () => {
     }
   });
 
-  test("holds its name from the beginning", () => {
+  test("reserves its name from the start of the restore", () => {
     const rig = new EngineRig().start();
     const restore = begunOf(rig);
     const made = rig.create({});
@@ -112,7 +112,7 @@ describe("a stream that is restored", () => {
     expect(begin(rig).failure).toMatchObject({ errCode: 10130 });
   });
 
-  test("is given up when its subjects were taken meanwhile", async () => {
+  test("is aborted if another stream claimed its subjects meanwhile", async () => {
     const rig = new EngineRig().start();
     const restore = begunOf(rig);
     rig.create({ name: "T", subjects: ["s.*"] });
@@ -122,7 +122,7 @@ describe("a stream that is restored", () => {
     expect(begin(rig, { subjects: ["free"] }).restore).not.toBeNull();
   });
 
-  test("leaves nothing when a consumer cannot be restored", async () => {
+  test("leaves nothing behind when a consumer cannot be restored", async () => {
     const rig = new EngineRig().start();
     const restore = begunOf(rig);
     const config = { ...askedConfig, durable: "C", name: "C", filterSubject: "s..x" };
@@ -133,7 +133,7 @@ describe("a stream that is restored", () => {
     expect(rig.stores.find()).toEqual([]);
   });
 
-  test("leaves nothing when it is abandoned, and its name is free", async () => {
+  test("leaves nothing behind when it is abandoned, and frees its name", async () => {
     const rig = new EngineRig().start();
     begunOf(rig).abandon();
     const made = rig.create({});
@@ -142,7 +142,7 @@ describe("a stream that is restored", () => {
     expect(rig.stream("S").access.store.state.messages).toBe(0);
   });
 
-  test("is given up when the server stops, and takes no more", async () => {
+  test("is aborted when the server stops, and accepts no more data", async () => {
     const rig = new EngineRig().start();
     const restore = begunOf(rig);
     await rig.restart();
@@ -151,7 +151,7 @@ describe("a stream that is restored", () => {
     expect(rig.stores.find()).toEqual([]);
   });
 
-  test("may hold no more than its account", () => {
+  test("cannot exceed its account's storage limit", () => {
     const rig = new EngineRig({ A: { maxStorage: 200 } }).start();
     const { restore } = begin(rig);
     expect(restore?.refusal()).toBeNull();

@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { apiErrors } from "../../../../src/jetstream/api-error.ts";
 import { Stage } from "./api-stage.ts";
 
-test("each answer bears its type", () => {
+test("each response includes its type", () => {
   const stage = new Stage();
   expect(stage.ask("$JS.API.INFO")).toMatchObject({
     type: "io.nats.jetstream.api.v1.account_info_response",
@@ -12,7 +12,7 @@ test("each answer bears its type", () => {
   });
 });
 
-test("requests come under the name of the domain too", () => {
+test("requests are also accepted under the domain prefix", () => {
   const stage = new Stage("hub");
   expect(stage.ask("$JS.hub.API.STREAM.CREATE.S", '{"name":"S"}')).toMatchObject({
     did_create: true,
@@ -20,7 +20,7 @@ test("requests come under the name of the domain too", () => {
   expect(stage.ask("$JS.API.STREAM.INFO.S")).toMatchObject({ domain: "hub" });
 });
 
-test("pulls under the name of the domain go on to the consumer", () => {
+test("pull requests under the domain prefix are forwarded to the consumer", () => {
   const stage = new Stage("hub");
   stage.ask("$JS.hub.API.CONSUMER.MSG.NEXT.S.c", '{"batch":2}');
   expect(stage.account.accountClient.published).toEqual([
@@ -28,13 +28,13 @@ test("pulls under the name of the domain go on to the consumer", () => {
   ]);
 });
 
-test("pulls and direct reads are nobody's here, so that clients learn that nobody responds", () => {
+test("the router does not subscribe to pulls and direct gets, so clients can get a no-responders status", () => {
   const stage = new Stage();
   expect(() => stage.ask("$JS.API.CONSUMER.MSG.NEXT.S.c")).toThrow("0 receivers");
   expect(() => stage.ask("$JS.API.DIRECT.GET.S")).toThrow("0 receivers");
 });
 
-test("what no route knows is heard, so that somebody responds, and stays unanswered", () => {
+test("an unknown API subject has a subscriber but gets no response", () => {
   const stage = new Stage("hub");
   const unknown = [
     "STREAM.TEMPLATE.NAMES",
@@ -53,14 +53,14 @@ test("what no route knows is heard, so that somebody responds, and stays unanswe
   expect(stage.account.counts).toMatchObject({ total: 0, errors: 0, inflight: 0 });
 });
 
-test("an account without JetStream is told so", () => {
+test("an account without JetStream gets an error response", () => {
   const stage = new Stage();
   stage.account.isEnabled = false;
   expect(stage.errCode("$JS.API.INFO")).toBe(10039);
   expect(stage.errCode("$JS.API.STREAM.CREATE.S", "no JSON")).toBe(10039);
 });
 
-test("a level above ours, or none, is refused", () => {
+test("a required API level that is too high or invalid is rejected", () => {
   const stage = new Stage();
   const required = (level: string): string =>
     `NATS/1.0\r\nNats-Required-Api-Level: ${level}\r\n\r\n`;
@@ -69,7 +69,7 @@ test("a level above ours, or none, is refused", () => {
   expect(stage.errCode("$JS.API.INFO", "", required("4"))).toBe(0);
 });
 
-test("unknown fields are refused by a strict server alone", () => {
+test("unknown fields are rejected only in strict mode", () => {
   const stage = new Stage();
   expect(stage.ask("$JS.API.STREAM.CREATE.S", '{"name":"S","x":1}')?.["error"]).toEqual({
     code: 400,
@@ -80,14 +80,14 @@ test("unknown fields are refused by a strict server alone", () => {
   expect(stage.errCode("$JS.API.STREAM.CREATE.S", '{"name":"S","x":1}')).toBe(0);
 });
 
-test("answers are counted, refusals apart", () => {
+test("responses are counted, and errors are counted separately", () => {
   const stage = new Stage();
   stage.ask("$JS.API.STREAM.NAMES");
   stage.ask("$JS.API.STREAM.INFO.none");
   expect(stage.account.counts).toMatchObject({ total: 2, errors: 1, inflight: 0 });
 });
 
-test("answers to accounts without JetStream are counted nowhere", () => {
+test("responses to accounts without JetStream are not counted", () => {
   const stage = new Stage();
   stage.askAs(stage.system, "$JS.API.INFO");
   stage.askAs(stage.system, "$JS.API.ACCOUNT.PURGE.A");
@@ -97,7 +97,7 @@ test("answers to accounts without JetStream are counted nowhere", () => {
   expect(stage.counts).toMatchObject({ total: 0, errors: 0, inflight: 0 });
 });
 
-test("who listens for the audit is told request and response", () => {
+test("audit advisories contain the request and the response", () => {
   const stage = new Stage();
   stage.account.accountClient.interest.add("$JS.EVENT.ADVISORY.API");
   stage.ask("$JS.API.STREAM.INFO.none", "{}");
@@ -111,7 +111,7 @@ test("who listens for the audit is told request and response", () => {
   });
 });
 
-test("when a turn took long, later requests wait for its end, infos behind all others", () => {
+test("after a long turn, later requests are deferred, and info requests run last", () => {
   const stage = new Stage();
   stage.ask("$JS.API.INFO");
   stage.monotonicMillis = 50;
@@ -126,7 +126,7 @@ test("when a turn took long, later requests wait for its end, infos behind all o
   expect(stage.takeAnswer()?.["streams"]).toEqual(["S"]);
 });
 
-test("an answer that comes late is told with its cause, once a second", () => {
+test("a slow response is logged with its cause, at most once a second", () => {
   const stage = new Stage();
   stage.ask("$JS.API.INFO");
   stage.monotonicMillis = 50;
@@ -142,7 +142,7 @@ test("an answer that comes late is told with its cause, once a second", () => {
   ]);
 });
 
-test("a flood is dropped at the limit, and the system account is told", () => {
+test("requests beyond the queue limit are dropped, and the system account is notified", () => {
   const stage = new Stage();
   const subject = "$JS.EVENT.ADVISORY.API.LIMIT_REACHED";
   stage.system.accountClient.interest.add(subject);
@@ -162,7 +162,7 @@ test("a flood is dropped at the limit, and the system account is told", () => {
   expect(stage.takeAnswer()).toBeNull();
 });
 
-test("what needs a cluster is refused as a server alone does", () => {
+test("a standalone server rejects requests that need a cluster", () => {
   const stage = new Stage();
   for (const request of ["STREAM.LEADER.STEPDOWN.S", "STREAM.PEER.REMOVE.S"]) {
     expect(stage.errCode(`$JS.API.${request}`)).toBe(10010);
@@ -170,7 +170,7 @@ test("what needs a cluster is refused as a server alone does", () => {
   expect(stage.errCode("$JS.API.CONSUMER.LEADER.STEPDOWN.S.c")).toBe(10010);
 });
 
-test("those who are connected to the system account see requests and answers pass by", () => {
+test("system account clients can observe API requests and responses", () => {
   const stage = new Stage();
   stage.ask("$JS.API.STREAM.INFO.S", "{}");
   expect(stage.system.accountClient.published).toEqual([]);
@@ -194,7 +194,7 @@ test("only the system account purges accounts", () => {
   expect(stage.account.all.size).toBe(0);
 });
 
-test("in the system account, other requests have no account", () => {
+test("other requests in the system account fail with a no-account error", () => {
   const stage = new Stage("hub");
   for (const request of ["STREAM.NAMES", "NOTHING", "DIRECT.GET.S", "CONSUMER.MSG.NEXT.S.c"]) {
     for (const prefix of ["$JS.API.", "$JS.hub.API."]) {
@@ -206,14 +206,14 @@ test("in the system account, other requests have no account", () => {
   }
 });
 
-test("in the system account, what the leader of a cluster answers stays unanswered", () => {
+test("a standalone server does not answer meta leader requests in the system account", () => {
   const stage = new Stage();
   for (const request of ["META.LEADER.STEPDOWN", "SERVER.REMOVE", "ACCOUNT.STREAM.MOVE.A.S"]) {
     expect(stage.askAs(stage.system, `$JS.API.${request}`)).toBeNull();
   }
 });
 
-test("a closed account is not served any more", () => {
+test("a closed account is no longer served", () => {
   const stage = new Stage();
   stage.router.close(stage.account);
   expect(() => stage.ask("$JS.API.INFO")).toThrow("0 receivers");

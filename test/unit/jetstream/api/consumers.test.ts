@@ -14,7 +14,7 @@ function withConsumer(config: string): Stage {
   return stage;
 }
 
-test("a consumer is made under each of the three subjects", () => {
+test("a consumer can be created through each of the three API subjects", () => {
   const stage = withStream();
   const body = (config: string): string => `{"stream_name":"S","config":${config}}`;
   const made = (subject: string, config: string): unknown =>
@@ -48,14 +48,14 @@ test("subject and request must agree", () => {
   expect(code("CREATE.S.c", '{"stream_name":"S","action":"update"}')).toBe(10149);
 });
 
-test("JSON is read before anything else is asked", () => {
+test("the JSON is parsed before any other validation", () => {
   const stage = withStream();
   stage.account.isEnabled = false;
   expect(stage.errCode("$JS.API.CONSUMER.CREATE.S", "{")).toBe(10025);
   expect(stage.errCode("$JS.API.CONSUMER.CREATE.S", "{}")).toBe(10039);
 });
 
-test("an info shows all fields that are never left out", () => {
+test("consumer info includes all mandatory fields", () => {
   const stage = withConsumer('{"ack_policy":"explicit"}');
   expect(stage.ask("$JS.API.CONSUMER.INFO.S.c")).toEqual({
     type: "io.nats.jetstream.api.v1.consumer_info_response",
@@ -82,7 +82,7 @@ test("an info shows all fields that are never left out", () => {
   expect(stage.errCode("$JS.API.CONSUMER.INFO.S.c", '{"a":1}')).toBe(10038);
 });
 
-test("a list leaves the server's own metadata out", () => {
+test("a consumer list omits the server's own metadata", () => {
   const stage = withConsumer("{}");
   const list = stage.ask("$JS.API.CONSUMER.LIST.S");
   expect(list).toMatchObject({
@@ -92,7 +92,7 @@ test("a list leaves the server's own metadata out", () => {
   });
 });
 
-test("a page of many consumers is made over several turns, without those that went meanwhile", () => {
+test("a long consumer list is built over several turns and omits consumers deleted meanwhile", () => {
   const stage = withStream();
   const names = Array.from({ length: 600 }, (_, at) => `c${1000 + at}`);
   for (const name of names.toReversed()) {
@@ -118,14 +118,14 @@ test("a page of many consumers is made over several turns, without those that we
   expect(listed.map(({ name }) => name)).toEqual(names.slice(10, 265));
 });
 
-test("no stream is looked at for a consumer without dead letters", () => {
+test("creating a consumer without dead letters does not scan the streams", () => {
   const stage = withStream();
   const looked = spyOn(stage.account, "streams");
   stage.ask("$JS.API.CONSUMER.CREATE.S.c", '{"stream_name":"S","config":{}}');
   expect(looked).not.toHaveBeenCalled();
 });
 
-test("a pause lasts until its time; none, and Go's zero, end it", () => {
+test("a pause lasts until its deadline, and a missing or Go zero deadline ends it", () => {
   const stage = withConsumer("{}");
   const pause = (body: string): unknown => stage.ask("$JS.API.CONSUMER.PAUSE.S.c", body);
   expect(pause('{"pause_until":"2023-11-14T22:13:21.123456789Z"}')).toMatchObject({
@@ -142,14 +142,14 @@ test("a pause lasts until its time; none, and Go's zero, end it", () => {
   expect(stage.ask("$JS.API.CONSUMER.INFO.S.c")?.["config"]).not.toHaveProperty("pause_until");
 });
 
-test("a request to create does not end a pause", () => {
+test("a create request does not end a pause", () => {
   const stage = withConsumer("{}");
   stage.ask("$JS.API.CONSUMER.PAUSE.S.c", '{"pause_until":"2044-11-14T22:13:21Z"}');
   const again = stage.ask("$JS.API.CONSUMER.CREATE.S.c", '{"stream_name":"S"}');
   expect(again?.["config"]).toMatchObject({ pause_until: "2044-11-14T22:13:21Z" });
 });
 
-test("a group is named to be unpinned", () => {
+test("an unpin request must name a priority group", () => {
   const stage = withConsumer('{"priority_groups":["g"],"priority_policy":"pinned_client"}');
   const code = (body: string): number => stage.errCode("$JS.API.CONSUMER.UNPIN.S.c", body);
   expect(code('{"group":"g"}')).toBe(0);
@@ -159,7 +159,7 @@ test("a group is named to be unpinned", () => {
   expect(code("")).toBe(10025);
 });
 
-test("a reset says where it starts again", () => {
+test("a reset response reports the new start sequence", () => {
   const stage = withConsumer("{}");
   expect(stage.ask("$JS.API.CONSUMER.RESET.S.c", '{"seq":5}')).toMatchObject({
     type: "io.nats.jetstream.api.v1.consumer_reset_response",
@@ -173,7 +173,7 @@ test("a reset says where it starts again", () => {
   expect(stage.errCode("$JS.API.CONSUMER.RESET.S.x")).toBe(10014);
 });
 
-test("consumers of mirrors elsewhere get a name of their own, or become durable", () => {
+test("a consumer for a remote mirror gets a unique name, or becomes durable on a work queue", () => {
   const config = '{"name":"JS_SRC","direct":true,"sourcing":true}';
   const body = `{"stream_name":"S","config":${config}}`;
   const limits = withStream().ask("$JS.API.CONSUMER.CREATE.S.JS_SRC", body);
@@ -184,7 +184,7 @@ test("consumers of mirrors elsewhere get a name of their own, or become durable"
   });
 });
 
-test("mirrors and sources are told which stream they follow", () => {
+test("mirrors and sources receive the identity of their origin stream", () => {
   const stage = withStream();
   const of = (stream: string, last: number): string =>
     `NATS/1.0\r\nNats-Stream-Identity: ${stream}\r\nNats-Last-Stream: ${last}\r\n\r\n`;

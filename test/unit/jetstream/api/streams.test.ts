@@ -8,14 +8,14 @@ function withStream(more = ""): Stage {
   return stage;
 }
 
-test("a stream's name stands in subject and body", () => {
+test("the stream name must match in the subject and the body", () => {
   const stage = new Stage();
   expect(stage.errCode("$JS.API.STREAM.CREATE.S", '{"name":"T"}')).toBe(10056);
   expect(stage.errCode("$JS.API.STREAM.CREATE.S", "")).toBe(10056);
   expect(stage.errCode("$JS.API.STREAM.CREATE.S/T", '{"name":"S/T"}')).toBe(10128);
 });
 
-test("a creation is answered with the configuration, level and version", () => {
+test("a create response includes the configuration, API level and server version", () => {
   const stage = new Stage();
   const answer = stage.ask("$JS.API.STREAM.CREATE.S", '{"name":"S","allow_msg_counter":true}');
   expect(answer).toMatchObject({
@@ -41,26 +41,26 @@ test("only the required level is kept in the metadata", () => {
   });
 });
 
-test("what cannot be created is refused before the engine hears of it", () => {
+test("an invalid create request is rejected before it reaches the engine", () => {
   const stage = new Stage();
   expect(stage.errCode("$JS.API.STREAM.CREATE.S", '{"name":"S","sealed":true}')).toBe(10052);
   expect(stage.errCode("$JS.API.STREAM.CREATE.S", '{"name":"S","mirror_direct":true}')).toBe(10052);
   expect(stage.account.all.size).toBe(0);
 });
 
-test("the engine's refusal is the answer", () => {
+test("an engine error is returned as the response", () => {
   const stage = new Stage();
   stage.account.refusal = apiErrors.streamNameExist;
   expect(stage.errCode("$JS.API.STREAM.CREATE.S", '{"name":"S"}')).toBe(10058);
 });
 
-test("an update needs the stream", () => {
+test("an update requires an existing stream", () => {
   const stage = withStream();
   expect(stage.errCode("$JS.API.STREAM.UPDATE.T", '{"name":"T"}')).toBe(10059);
   expect(stage.ask("$JS.API.STREAM.UPDATE.S", '{"name":"S"}')).not.toHaveProperty("did_create");
 });
 
-test("an info names the leader, and lists what was asked for", () => {
+test("stream info names the leader and includes the requested details", () => {
   const stage = withStream();
   const stream = stage.account.stream("S");
   if (stream !== null) {
@@ -84,7 +84,7 @@ test("an info names the leader, and lists what was asked for", () => {
   expect(stage.ask("$JS.API.STREAM.INFO.S")).toMatchObject({ total: 0, offset: 0, limit: 0 });
 });
 
-test("an info is answered when what it counts is durable", () => {
+test("stream info is sent once the messages it counts are durable", () => {
   const stage = withStream();
   const waiting: (() => void)[] = [];
   const stream = stage.account.stream("S");
@@ -96,7 +96,7 @@ test("an info is answered when what it counts is durable", () => {
   expect(stage.takeAnswer()).toMatchObject({ config: { name: "S" } });
 });
 
-test("names come in order, page by page, filtered by subject", () => {
+test("stream names are listed in order, paged and filtered by subject", () => {
   const stage = withStream();
   stage.ask("$JS.API.STREAM.CREATE.R", '{"name":"R","subjects":["r"]}');
   expect(stage.ask("$JS.API.STREAM.NAMES")?.["streams"]).toEqual(["R", "S"]);
@@ -125,7 +125,7 @@ test("a list says which streams are offline, and why", () => {
   expect(answer?.["streams"]).toHaveLength(1);
 });
 
-test("a stream that is offline is answered late, but can be deleted", () => {
+test("an offline stream gets a delayed response, but can be deleted", () => {
   const stage = withStream();
   const stream = stage.account.stream("S");
   if (stream !== null) {
@@ -140,14 +140,14 @@ test("a stream that is offline is answered late, but can be deleted", () => {
   expect(stage.ask("$JS.API.STREAM.DELETE.S")).toMatchObject({ success: true });
 });
 
-test("a deletion takes no body", () => {
+test("a delete request must have no body", () => {
   const stage = withStream();
   expect(stage.errCode("$JS.API.STREAM.DELETE.S", '{"x":1}')).toBe(10038);
   expect(stage.errCode("$JS.API.STREAM.DELETE.S", "{ }")).toBe(0);
   expect(stage.errCode("$JS.API.STREAM.DELETE.S")).toBe(10059);
 });
 
-test("a purge is answered when it is durable, with how many messages went", () => {
+test("a purge is answered once it is durable, with the number of purged messages", () => {
   const stage = withStream();
   const stream = stage.account.stream("S");
   if (stream !== null) {
@@ -162,12 +162,12 @@ test("a purge is answered when it is durable, with how many messages went", () =
   expect(stage.takeAnswer()).toMatchObject({ success: true, purged: 5 });
 });
 
-test("a purge is refused where it is denied, and when it says two things", () => {
+test("a purge is rejected with deny_purge, or when both keep and seq are set", () => {
   expect(withStream().errCode("$JS.API.STREAM.PURGE.S", '{"keep":1,"seq":1}')).toBe(10003);
   expect(withStream(',"deny_purge":true').errCode("$JS.API.STREAM.PURGE.S")).toBe(10110);
 });
 
-test("messages are named in one way", () => {
+test("a message get request must use exactly one way of selecting the message", () => {
   const stage = withStream();
   const code = (body: string): number => stage.errCode("$JS.API.STREAM.MSG.GET.S", body);
   expect(code("")).toBe(10003);
@@ -179,7 +179,7 @@ test("messages are named in one way", () => {
   expect(code('{"next_by_subj":"a"}')).toBe(10037);
 });
 
-test("a message is deleted where that is not denied", () => {
+test("a message can be deleted unless deny_delete is set", () => {
   const stage = withStream();
   expect(stage.ask("$JS.API.STREAM.MSG.DELETE.S", '{"seq":1}')).toMatchObject({ success: true });
   expect(stage.errCode("$JS.API.STREAM.MSG.DELETE.S", '{"seq":7}')).toBe(10057);
@@ -187,7 +187,7 @@ test("a message is deleted where that is not denied", () => {
   expect(denying.errCode("$JS.API.STREAM.MSG.DELETE.S", '{"seq":1}')).toBe(10057);
 });
 
-test("subjects beyond a turn's time are counted in the next ones, of a stream that is still there", () => {
+test("subject counting that exceeds a turn continues in later turns if the stream still exists", () => {
   const stage = withStream();
   const stream = stage.account.stream("S");
   if (stream !== null) {
@@ -212,7 +212,7 @@ test("subjects beyond a turn's time are counted in the next ones, of a stream th
   expect(stage.takeAnswer()).toMatchObject({ error: { err_code: 10059 } });
 });
 
-test("very many streams are asked for a subject over several turns", () => {
+test("filtering very many streams by subject is spread over several turns", () => {
   const stage = new Stage();
   for (let at = 0; at < 2000; at++) {
     stage.ask(`$JS.API.STREAM.CREATE.T${at}`, `{"name":"T${at}","subjects":["t.${at}"]}`);

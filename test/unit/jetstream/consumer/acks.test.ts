@@ -16,7 +16,7 @@ function fetched(rig: ConsumerRig, count: number): readonly Received[] {
 const streams = (messages: readonly Received[]): readonly number[] =>
   messages.map(({ stream }) => stream);
 
-test("the floor follows acknowledgements without holes", () => {
+test("the ack floor advances over contiguous acknowledgements", () => {
   const rig = new ConsumerRig().start().store(4);
   const messages = fetched(rig, 4);
   rig.ack(messages[1], "+ACK");
@@ -57,14 +57,14 @@ test("a message that is not acknowledged in time is delivered again", () => {
   });
 });
 
-test("what is due again comes before what is new", () => {
+test("redeliveries are sent before new messages", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(1) }).start().store(3);
   fetched(rig, 2);
   rig.time.advance(1100);
   expect(streams(fetched(rig, 3))).toEqual([1, 2, 3]);
 });
 
-test("-NAK delivers again at once, and says so", () => {
+test("-NAK redelivers immediately and publishes an advisory", () => {
   const rig = new ConsumerRig().start().store(2);
   const [first] = fetched(rig, 1);
   rig.ack(first, "-NAK");
@@ -76,7 +76,7 @@ test("-NAK delivers again at once, and says so", () => {
   expect(fetched(rig, 1)).toMatchObject([{ stream: 1, deliveries: 2 }]);
 });
 
-test.each([`-NAK {"delay": ${3 * second}}`, "-NAK 3s"])("%s delivers again later", (body) => {
+test.each([`-NAK {"delay": ${3 * second}}`, "-NAK 3s"])("%s redelivers after the delay", (body) => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(1) }).start().store(1);
   const [first] = fetched(rig, 1);
   rig.ack(first, body);
@@ -86,7 +86,7 @@ test.each([`-NAK {"delay": ${3 * second}}`, "-NAK 3s"])("%s delivers again later
   expect(fetched(rig, 1)).toMatchObject([{ stream: 1, deliveries: 2 }]);
 });
 
-test("a delay that is none is complained of, and the message comes at once", () => {
+test("an invalid delay is logged, and the message is redelivered immediately", () => {
   const rig = new ConsumerRig().start().store(1);
   const [first] = fetched(rig, 1);
   rig.ack(first, "-NAK soon");
@@ -94,7 +94,7 @@ test("a delay that is none is complained of, and the message comes at once", () 
   expect(streams(fetched(rig, 1))).toEqual([1]);
 });
 
-test("+WPI begins the wait anew", () => {
+test("+WPI restarts the ack wait", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(1) }).start().store(1);
   const [first] = fetched(rig, 1);
   rig.time.advance(800);
@@ -105,7 +105,7 @@ test("+WPI begins the wait anew", () => {
   expect(streams(fetched(rig, 1))).toEqual([1]);
 });
 
-test("+TERM is never delivered again, and says why", () => {
+test("+TERM stops redelivery, and its advisory includes the reason", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(1) }).start().store(1);
   const [first] = fetched(rig, 1);
   rig.ack(first, "+TERM  no good ");
@@ -128,7 +128,7 @@ test("+NXT acknowledges and asks for more", () => {
   expect(rig.consumer.status().ackPending).toBe(2);
 });
 
-test("an acknowledgement that asks is answered when it is durable", () => {
+test("an acknowledgement with a reply subject is confirmed once it is durable", () => {
   const rig = new ConsumerRig().start().store(1);
   const inbox = rig.inbox("in");
   const [first] = fetched(rig, 1);
@@ -139,7 +139,7 @@ test("an acknowledgement that asks is answered when it is durable", () => {
   expect(inbox.take()).toMatchObject([{ body: "", status: "" }]);
 });
 
-test("a message that is wanted again at once is due at once after a crash, too", () => {
+test("a message NAKed without a delay is due immediately after a crash too", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(30) }).start().store(2);
   const [first] = fetched(rig, 2);
   rig.ack(first, "-NAK");
@@ -151,7 +151,7 @@ test("a message that is wanted again at once is due at once after a crash, too",
   expect(inbox.brief()).toEqual([1, "404 No Messages"]);
 });
 
-test("an acknowledgement of what was never delivered is not answered", () => {
+test("an acknowledgement of a message that was never delivered gets no reply", () => {
   const rig = new ConsumerRig().start().store(1);
   const inbox = rig.inbox("in");
   rig.say("$JS.ACK.S.C.1.1.1.1.0", "", inbox);
@@ -162,7 +162,7 @@ test("an acknowledgement of what was never delivered is not answered", () => {
   expect(rig.log.lines.join()).toContain("ACK sequence 99 past last stream sequence of 1");
 });
 
-test("ack all acknowledges all before it", () => {
+test("ack policy all acknowledges all earlier messages", () => {
   const rig = new ConsumerRig({ ackPolicy: "all" }).start().store(5);
   const messages = fetched(rig, 5);
   rig.ack(messages[2]);
@@ -174,7 +174,7 @@ test("ack all acknowledges all before it", () => {
   expect(rig.consumer.status().ackFloor).toMatchObject({ streamSequence: 3 });
 });
 
-test("without acknowledgements nothing is waited for", () => {
+test("ack policy none keeps no messages pending", () => {
   const rig = new ConsumerRig({ ackPolicy: "none" }).start().store(3);
   fetched(rig, 2);
   expect(rig.consumer.status()).toMatchObject({
@@ -184,7 +184,7 @@ test("without acknowledgements nothing is waited for", () => {
   });
 });
 
-test("as often as max_deliver says, then an advisory and no more", () => {
+test("a message is delivered max_deliver times, followed by an advisory", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(1), maxDeliver: 2 }).start().store(2);
   fetched(rig, 1);
   rig.time.advance(1100);
@@ -233,7 +233,7 @@ test("backoff waits longer each time", () => {
   expect(at).toEqual([1, 0.1, 2, 1.1, 3, 4.1, 4, 7.1]);
 });
 
-test("some acknowledgements are sampled, or all, or none", () => {
+test("acknowledgement sampling covers some, all or no acknowledgements", () => {
   const samples = (sampleFrequency: string): number => {
     const rig = new ConsumerRig({ sampleFrequency }).start().store(40);
     for (const message of fetched(rig, 40)) {
@@ -247,7 +247,7 @@ test("some acknowledgements are sampled, or all, or none", () => {
   expect(samples("20")).toBe(18);
 });
 
-test("a message that is removed from the stream waits for nothing any more", () => {
+test("a message that is removed from the stream is no longer pending", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(1) }).start().store(3);
   fetched(rig, 2);
   rig.rig.stream.removeMessage(1, false, () => undefined);
@@ -260,7 +260,7 @@ test("a message that is removed from the stream waits for nothing any more", () 
   expect(rig.consumer.status()).toMatchObject({ ackPending: 1, pending: 0 });
 });
 
-test("a purge leaves nothing to wait for", () => {
+test("a purge clears all pending acknowledgements", () => {
   const rig = new ConsumerRig().start().store(30);
   fetched(rig, 5);
   rig.rig.stream.purge({ filter: "", sequence: 0, keep: 0 }, () => undefined);
@@ -286,7 +286,7 @@ test("a purge of some subjects leaves the others", () => {
   expect(streams(fetched(rig, 2))).toEqual([12, 14]);
 });
 
-test("a purge of few messages tells nobody of each, and moves who stood before them", () => {
+test("a small purge sends no per-message advisories, and advances the consumer past the purged messages", () => {
   const rig = new ConsumerRig().start().store(3, "s.a").store(1, "s.b");
   fetched(rig, 1);
   const told = rig.advice.length;
@@ -302,7 +302,7 @@ test("a purge of few messages tells nobody of each, and moves who stood before t
   expect(streams(fetched(rig, 5))).toEqual([3, 4]);
 });
 
-test("a purge beyond the last message moves who has nothing to get", () => {
+test("a purge beyond the last message advances an idle consumer", () => {
   const rig = new ConsumerRig().start();
   rig.rig.stream.purge({ filter: "", sequence: 5, keep: 0 }, () => undefined);
   rig.time.turn();

@@ -66,7 +66,7 @@ class Small {
   }
 }
 
-test("ten thousand requests wait, each is served once, and all end when their time is over", () => {
+test("ten thousand waiting pull requests are each served once, and all expire on time", () => {
   const small = new Small();
   let messages = 0;
   const statuses: Map<string, number> = new Map();
@@ -91,7 +91,7 @@ test("ten thousand requests wait, each is served once, and all end when their ti
   expect(small.consumer.status()).toMatchObject({ waiting: 0, ackPending: 10_000 });
 }, 60_000);
 
-test("a turn of one consumer ends, and the next goes on", () => {
+test("a consumer's work per turn is bounded and continues in the next turn", () => {
   const small = new Small();
   let messages = 0;
   small.accountClient.listen("in", () => {
@@ -106,7 +106,7 @@ test("a turn of one consumer ends, and the next goes on", () => {
   expect(messages).toBe(2000);
 });
 
-test("a turn ends by what was looked at, however little of it is wanted", () => {
+test("the work per turn is bounded by messages scanned, however few match", () => {
   const small = new Small({ filterSubjects: ["*.rare"] });
   const { store } = small.stream;
   const { time } = small;
@@ -145,7 +145,7 @@ test("a turn ends by what was looked at, however little of it is wanted", () => 
   expect(Math.max(...perTurn)).toBeLessThanOrEqual(turnBudgetMillis * 100 + 100);
 });
 
-test("a receiver that is too full gets no more until it has room", () => {
+test("delivery to a backed-up subscriber pauses until it has buffer space", () => {
   const small = new Small();
   let messages = 0;
   small.accountClient.listen("in", () => {
@@ -164,7 +164,7 @@ test("a receiver that is too full gets no more until it has room", () => {
   expect(messages).toBe(25);
 });
 
-test("an idle consumer arms no timer and is not told of messages", () => {
+test("an idle consumer arms no timer and is not notified of messages", () => {
   const small = new Small();
   small.add(10);
   expect(small.time.armedCount).toBe(0);

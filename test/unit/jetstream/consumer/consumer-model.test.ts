@@ -326,7 +326,7 @@ function differenceOf(seed: number): string | null {
   return null;
 }
 
-test("a consumer lives as its model says", () => {
+test("a consumer behaves like its model", () => {
   const only = Number(process.env["CONSUMER_SEED"] ?? 0);
   const [first, last] = only > 0 ? [only, only] : [1, seeds];
   for (let seed = first; seed <= last; seed++) {

@@ -91,7 +91,7 @@ class Shop {
   }
 }
 
-test("what ran out of deliveries is stored with its origin, and leaves the work queue", () => {
+test("a message that exhausts its deliveries is stored with its origin and leaves the work queue", () => {
   const shop = new Shop({ maxDeliver: 2 });
   shop.order("tea", [
     ["Nats-Msg-Id", "1"],
@@ -128,7 +128,7 @@ test("what ran out of deliveries is stored with its origin, and leaves the work 
   });
 });
 
-test("a terminated message keeps what the client said of it, and others go on", () => {
+test("a terminated message keeps the client's reason, and other messages are still delivered", () => {
   const shop = new Shop({});
   shop.order("tea");
   shop.order("salt");
@@ -180,7 +180,7 @@ test("a push consumer has dead letters, too", () => {
   expect(shop.stored("ORDERS")).toEqual([]);
 });
 
-test("a full stream of dead letters keeps the originals, and says so until it has room", () => {
+test("a full dead letter stream keeps the originals in place and is reported until it has space", () => {
   const shop = new Shop({ maxDeliver: 1 });
   const dead = { maxMessages: 1, discard: "new" } as const;
   expect(shop.rig.update("DEAD", dead).failure).toBeNull();
@@ -204,7 +204,7 @@ test("a full stream of dead letters keeps the originals, and says so until it ha
   expect(shop.status).toMatchObject({ deadLetters: null });
 });
 
-test("without its stream a dead letter waits, also over a restart", async () => {
+test("a dead letter waits while its target stream is missing, even across a restart", async () => {
   const shop = new Shop({ maxDeliver: 1 });
   shop.rig.remove("DEAD");
   shop.settle();
@@ -226,7 +226,7 @@ test("without its stream a dead letter waits, also over a restart", async () => 
   expect(shop.stored("ORDERS")).toEqual([]);
 });
 
-test("one that is too large for the other stream does not hold up the rest", () => {
+test("a dead letter that is too large for the target stream does not block the rest", () => {
   const shop = new Shop({ maxDeliver: 1 });
   shop.rig.update("DEAD", { maxMessageSize: 1000 });
   shop.order("x".repeat(900));
@@ -239,7 +239,7 @@ test("one that is too large for the other stream does not hold up the rest", () 
   });
 });
 
-test("what was given up before the option was set is stored, too", () => {
+test("messages that exhausted their deliveries before the option was set are stored too", () => {
   const shop = new Shop({ maxDeliver: 1, metadata: null });
   shop.order("tea");
   shop.fetch();
@@ -253,7 +253,7 @@ test("what was given up before the option was set is stored, too", () => {
 });
 
 test.each(["workqueue", "limits"] as const)(
-  "%s: what grows too old is stored before it goes",
+  "%s: an expiring message is stored as a dead letter before it is removed",
   (retention) => {
     const shop = new Shop({ ackWaitNanos: seconds(60) }, { retention, ...old });
     shop.order("tea");
@@ -278,7 +278,7 @@ test.each(["workqueue", "limits"] as const)(
   },
 );
 
-test("a message's own time to live counts, and others go on time while it waits", async () => {
+test("a per-message TTL creates a dead letter, and other messages expire on time while it waits", async () => {
   const shop = new Shop({ filterSubject: "orders.new" }, { allowMessageTtl: true });
   shop.rig.remove("DEAD");
   shop.settle();
@@ -307,7 +307,7 @@ test("a message's own time to live counts, and others go on time while it waits"
   expect(shop.stored("ORDERS")).toEqual([]);
 });
 
-test("after a restart the reason is worked out again", async () => {
+test("the dead letter reason is recomputed after a restart", async () => {
   const shop = new Shop({ ackWaitNanos: seconds(60) }, old);
   shop.rig.remove("DEAD");
   shop.settle();
@@ -334,7 +334,7 @@ test("after a restart the reason is worked out again", async () => {
   ]);
 });
 
-test("each consumer has its own dead letter of what grew too old", () => {
+test("each consumer stores its own dead letter for an expired message", () => {
   const shop = new Shop({}, { retention: "interest", ...old });
   const other = { durable: "D", name: "D", metadata };
   expect(shop.rig.addConsumer("ORDERS", other).failure).toBeNull();
@@ -350,7 +350,7 @@ test("each consumer has its own dead letter of what grew too old", () => {
   expect(shop.stored("ORDERS")).toEqual([]);
 });
 
-test("more than may be held at a time go one after the other", () => {
+test("dead letters beyond the in-flight limit are stored one after another", () => {
   const shop = new Shop({}, { ...old });
   for (let at = 0; at < 1100; at++) {
     shop.rig.client().publish("orders.new", `order ${at}`);
@@ -367,7 +367,7 @@ test("more than may be held at a time go one after the other", () => {
   );
 });
 
-describe("dead letters that come back", () => {
+describe("dead letter loops", () => {
   const rounds = (shop: Shop): readonly unknown[] =>
     shop
       .stored("DEAD")
@@ -377,7 +377,7 @@ describe("dead letters that come back", () => {
   const republish = { src: "dead.>", dest: "orders.again.>", headersOnly: false };
   const once = ["1", "2", "3", "4", "5", "6", "7", "8"];
 
-  test("by republishing end after some rounds, and the message stays", () => {
+  test("through republishing end after a few rounds, and the message is kept", () => {
     const shop = new Shop({ maxDeliver: 1 }, {}, { republish });
     shop.order("tea");
     for (let round = 0; round < 12; round++) {
@@ -390,7 +390,7 @@ describe("dead letters that come back", () => {
     expect(told(shop)).toBe(1);
   });
 
-  test("by a consumer of theirs end, too", () => {
+  test("through a consumer of the dead letters also end", () => {
     const shop = new Shop({ maxDeliver: 1 });
     const back = { "midge.dead_letter.subject": "orders.again" };
     const settings = { metadata: back, maxDeliver: 1, ackWaitNanos: seconds(1) };
@@ -407,7 +407,7 @@ describe("dead letters that come back", () => {
     expect(told(shop)).toBe(1);
   });
 
-  test("by republishing end, too, when they expire, and the message goes", () => {
+  test("through republishing and expiry also end, and the message is removed", () => {
     const shop = new Shop({}, old, { republish });
     shop.order("tea");
     for (let second = 0; second < 60; second++) {

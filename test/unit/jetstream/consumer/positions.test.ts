@@ -27,7 +27,7 @@ test("all: from the first message", () => {
   expect(streams(fetched(rig, 9))).toEqual([1, 2, 3]);
 });
 
-test("new: only what comes from now on", () => {
+test("new: only messages stored from now on", () => {
   const rig = new ConsumerRig({ deliverPolicy: "new" }).store(3).start();
   expect(rig.consumer.status()).toMatchObject({
     pending: 0,
@@ -39,14 +39,14 @@ test("new: only what comes from now on", () => {
   expect(streams(fetched(rig, 9))).toEqual([4, 5]);
 });
 
-test("last: the last message that the filter wants", () => {
+test("last: the last message that matches the filter", () => {
   const rig = new ConsumerRig({ deliverPolicy: "last", filterSubject: "s.a" });
   rig.store(1, "s.a").store(1, "s.a").store(1, "s.b").start();
   expect(rig.consumer.status().pending).toBe(1);
   expect(streams(fetched(rig, 9))).toEqual([2]);
 });
 
-test("by start sequence, also one that is still to come", () => {
+test("by start sequence, including a future sequence", () => {
   const rig = new ConsumerRig({ deliverPolicy: "by_start_sequence", optStartSequence: 2n });
   expect(streams(fetched(rig.store(3).start(), 9))).toEqual([2, 3]);
   const later = new ConsumerRig({ deliverPolicy: "by_start_sequence", optStartSequence: 5n });
@@ -55,7 +55,7 @@ test("by start sequence, also one that is still to come", () => {
   expect(streams(fetched(later.store(3), 9))).toEqual([5, 6]);
 });
 
-test("by start time: the first message that is not older", () => {
+test("by start time: the first message at or after that time", () => {
   const rig = new ConsumerRig();
   rig.store(2);
   rig.time.advance(1000);
@@ -70,7 +70,7 @@ test("by start time: the first message that is not older", () => {
   expect(streams(fetched(other, 9))).toEqual([3, 4]);
 });
 
-test("last per subject: one of each, with how many are left, then all that is new", () => {
+test("last per subject: one message per subject with the pending count, then all new messages", () => {
   const rig = new ConsumerRig({ deliverPolicy: "last_per_subject", filterSubject: "s.>" });
   for (const subject of ["s.a", "s.b", "s.a", "s.c", "s.b"]) {
     rig.store(1, subject);
@@ -83,7 +83,7 @@ test("last per subject: one of each, with how many are left, then all that is ne
   expect(pendings(messages)).toEqual([4, 3, 2, 1, 0]);
 });
 
-test("last per subject where a stream keeps one of each", () => {
+test("last per subject on a stream that keeps one message per subject", () => {
   const rig = new ConsumerRig(
     { deliverPolicy: "last_per_subject", filterSubject: "s.>" },
     { maxMessagesPerSubject: 1 },
@@ -98,7 +98,7 @@ test("last per subject where a stream keeps one of each", () => {
   expect(streams(fetched(rig, 9))).toEqual([5]);
 });
 
-test("last per subject: what was overwritten before it was delivered counts no more", () => {
+test("last per subject: a message overwritten before delivery is no longer counted", () => {
   const rig = new ConsumerRig(
     { deliverPolicy: "last_per_subject", filterSubject: "s.>" },
     { maxMessagesPerSubject: 2 },
@@ -113,7 +113,7 @@ test("last per subject: what was overwritten before it was delivered counts no m
   expect(streams(fetched(rig, 9))).toEqual([4, 5, 6]);
 });
 
-test("last per subject goes on where it was after a restart", async () => {
+test("last per subject resumes from its position after a restart", async () => {
   const rig = new ConsumerRig({ deliverPolicy: "last_per_subject", filterSubject: "s.>" });
   for (const subject of ["s.a", "s.b", "s.a", "s.a", "s.c", "s.c"]) {
     rig.store(1, subject);
@@ -125,7 +125,7 @@ test("last per subject goes on where it was after a restart", async () => {
   expect(streams(fetched(rig, 9))).toEqual([4, 6]);
 });
 
-test("several filters are one consumer's", () => {
+test("one consumer can have several filters", () => {
   const rig = new ConsumerRig({ filterSubjects: ["s.a", "s.c.*"] });
   for (const subject of ["s.a", "s.b", "s.c.1", "s.c", "s.a"]) {
     rig.store(1, subject);
@@ -137,7 +137,7 @@ test("several filters are one consumer's", () => {
   expect(pendings(messages)).toEqual([2, 1, 0]);
 });
 
-test("another filter counts and delivers anew from where it stands", () => {
+test("a changed filter recounts pending messages and continues from the current position", () => {
   const rig = new ConsumerRig({ filterSubject: "s.a" });
   for (const subject of ["s.a", "s.b", "s.a", "s.b", "s.b"]) {
     rig.store(1, subject);
@@ -151,7 +151,7 @@ test("another filter counts and delivers anew from where it stands", () => {
   expect(streams(fetched(rig, 9))).toEqual([2, 4, 5, 6]);
 });
 
-test("how many are left stays exact while messages come and go", () => {
+test("the pending count stays exact while messages are added and removed", () => {
   const rig = new ConsumerRig({}, { maxMessages: 5 }).start();
   rig.store(4);
   expect(rig.consumer.status().pending).toBe(4);
@@ -175,7 +175,7 @@ test("nothing is delivered before it is durable", () => {
   expect(inbox.brief()).toEqual([1, 2]);
 });
 
-test.each(["stop", "crash"])("after a %s all is known that was written", async (how) => {
+test.each(["stop", "crash"])("all written state is recovered after a %s", async (how) => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(10) }).start().store(6);
   const messages = fetched(rig, 5);
   rig.ack(messages[1]);
@@ -205,7 +205,7 @@ test.each(["stop", "crash"])("after a %s all is known that was written", async (
   ]);
 });
 
-test("what came after a purge that took nothing from it is known after a crash", () => {
+test("state changes after a purge of undelivered messages survive a crash", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(10) }).start().store(4);
   for (const message of fetched(rig, 2)) {
     rig.ack(message);
@@ -230,7 +230,7 @@ test("what came after a purge that took nothing from it is known after a crash",
   expect(streams(fetched(rig, 2))).toEqual([6, 8]);
 });
 
-test("a purge is not written down by who may be durable before it", () => {
+test("a consumer does not persist a purge before the stream has made it durable", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(10) }).start().store(8);
   const [first] = fetched(rig, 4);
   rig.ack(first);
@@ -250,7 +250,7 @@ test("a purge is not written down by who may be durable before it", () => {
   });
 });
 
-test("a message that is gone is not written down by who may be durable before that", () => {
+test("a consumer does not persist a message's removal before the stream has made it durable", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(10) }).start().store(6);
   const [first] = fetched(rig, 4);
   const before = JSON.stringify(rig.journal.contents);
@@ -269,7 +269,7 @@ test("a message that is gone is not written down by who may be durable before th
   });
 });
 
-test("waits go on through a restart", async () => {
+test("ack waits continue across a restart", async () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(10) }).start().store(1);
   fetched(rig, 1);
   rig.time.advance(6000);
@@ -280,14 +280,14 @@ test("waits go on through a restart", async () => {
   expect(streams(fetched(rig, 1))).toEqual([1]);
 });
 
-test("a new consumer's start is written before anything is delivered", () => {
+test("a new consumer's start position is persisted before anything is delivered", () => {
   const rig = new ConsumerRig({ deliverPolicy: "new" }).store(3).start();
   rig.store(2);
   rig.crash();
   expect(streams(fetched(rig, 9))).toEqual([4, 5]);
 });
 
-test("a stream that lost its end is followed back", () => {
+test("a consumer moves back when its stream has lost its last messages", () => {
   const rig = new ConsumerRig().start().store(5);
   fetched(rig, 4);
   const shorter = new ConsumerRig().store(2);
@@ -302,7 +302,7 @@ test("a stream that lost its end is followed back", () => {
   expect(streams(fetched(shorter, 9))).toEqual([3]);
 });
 
-test("a state that makes no sense is told of, and the consumer starts anew", () => {
+test("an invalid stored state is logged, and the consumer starts over", () => {
   const rig = new ConsumerRig().start().store(2);
   fetched(rig, 1);
   rig.journal.replace(new Uint8Array([7, 7, 7]));
@@ -311,7 +311,7 @@ test("a state that makes no sense is told of, and the consumer starts anew", () 
   expect(streams(fetched(rig, 9))).toEqual([1, 2]);
 });
 
-test("a reset goes back, or behind the floor", () => {
+test("a reset moves to the given sequence, or to just after the ack floor", () => {
   const rig = new ConsumerRig().start().store(4);
   const messages = fetched(rig, 3);
   rig.ack(messages[0]);
@@ -332,7 +332,7 @@ test("a reset goes back, or behind the floor", () => {
   expect(streams(fetched(rig, 9))).toEqual([3, 4]);
 });
 
-test("a reset before the start, or where the start was no number, is refused", () => {
+test("a reset is rejected before the configured start, or if the deliver policy has no fixed start", () => {
   const refusals: (string | null)[] = [];
   const note = (failure: string | null): void => {
     refusals.push(failure);
@@ -350,7 +350,7 @@ test("a reset before the start, or where the start was no number, is refused", (
   expect(refusals).toEqual(["below start seq", "not allowed", "below start time"]);
 });
 
-test("an interest stream keeps what is not acknowledged", async () => {
+test("an interest stream keeps unacknowledged messages", async () => {
   const rig = new ConsumerRig({}, { retention: "interest" }).start().store(3);
   const messages = fetched(rig, 2);
   rig.ack(messages[0]);
@@ -359,7 +359,7 @@ test("an interest stream keeps what is not acknowledged", async () => {
   expect(rig.rig.sequences).toEqual([]);
 });
 
-test("a filter that wants less lets go of many messages over several turns", () => {
+test("a narrowed filter releases many messages over several turns", () => {
   const rig = new ConsumerRig({}, { retention: "interest" }).start().store(700, "s.old");
   const { state } = rig.rig.store;
   rig.consumer.update(rig.settled({ filterSubject: "s.new" }));
@@ -369,7 +369,7 @@ test("a filter that wants less lets go of many messages over several turns", () 
   expect(rig.store(2, "s.new").rig.sequences).toEqual([701, 702]);
 });
 
-test("a journal that fails is told of, and answers stay away", () => {
+test("a journal failure is reported, and acknowledgements are not confirmed", () => {
   const rig = new ConsumerRig().start().store(1);
   const [message] = fetched(rig, 1);
   const inbox = rig.inbox("in");
@@ -382,7 +382,7 @@ test("a journal that fails is told of, and answers stay away", () => {
   expect(rig.consumer.failure).toBe("disk full");
 });
 
-test("who waits for a sequence that is still to come does not count what comes before it", () => {
+test("a consumer that starts at a future sequence does not count earlier messages", () => {
   const ahead = { deliverPolicy: "by_start_sequence", optStartSequence: 3n } as const;
   const rig = new ConsumerRig(ahead).start();
   const pending = (): number => rig.consumer.status().pending;

@@ -6,7 +6,7 @@ import { ConsumerRig, seconds } from "./consumer-rig.ts";
 const second = 1_000_000_000;
 const expires = 60 * second;
 
-test("overflow: a helper gets messages only when enough waits", () => {
+test("overflow: a request gets messages only when enough are pending", () => {
   const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "overflow" }).start();
   const helper = rig.inbox("helper");
   rig.pull(helper, { batch: 10, expires, group: "g", min_pending: 3 });
@@ -18,7 +18,7 @@ test("overflow: a helper gets messages only when enough waits", () => {
   expect(helper.brief()).toEqual([2]);
 });
 
-test("overflow: or when enough is unacknowledged", () => {
+test("overflow: a request also gets messages when enough are unacknowledged", () => {
   const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "overflow" }).start();
   const [helper, main] = [rig.inbox("helper"), rig.inbox("main")];
   rig.pull(helper, { batch: 10, expires, group: "g", min_ack_pending: 2 });
@@ -28,7 +28,7 @@ test("overflow: or when enough is unacknowledged", () => {
   expect(helper.brief()).toEqual([3]);
 });
 
-test("a group is named, and is one of the consumer's", () => {
+test("a request must name one of the consumer's priority groups", () => {
   const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "overflow" }).start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 1 });
@@ -39,7 +39,7 @@ test("a group is named, and is one of the consumer's", () => {
   ]);
 });
 
-test("prioritized: the lower number first, equals in turn", () => {
+test("prioritized: lower numbers are served first, and equal priorities take turns", () => {
   const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "prioritized" }).start();
   const [low, high, equal] = [rig.inbox("low"), rig.inbox("high"), rig.inbox("equal")];
   rig.pull(low, { batch: 9, expires, group: "g", priority: 5 });
@@ -51,7 +51,7 @@ test("prioritized: the lower number first, equals in turn", () => {
   expect(low.brief()).toEqual([5, 6]);
 });
 
-test("prioritized: of requests that come together, the more important one is served first", () => {
+test("prioritized: of simultaneous requests, the one with the higher priority is served first", () => {
   const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "prioritized" }).start();
   const [low, high] = [rig.inbox("low"), rig.inbox("high")];
   rig.store(3);
@@ -62,7 +62,7 @@ test("prioritized: of requests that come together, the more important one is ser
   expect(low.brief()).toEqual([3]);
 });
 
-test("pinned: one client gets all, until it is silent for too long", () => {
+test("pinned: one client gets all messages until its pin times out", () => {
   const rig = new ConsumerRig({
     priorityGroups: ["g"],
     priorityPolicy: "pinned_client",
@@ -95,7 +95,7 @@ test("pinned: one client gets all, until it is silent for too long", () => {
   ]);
 });
 
-test("pinned: an administrator may unpin; the old pin is wrong then", () => {
+test("pinned: an administrator can unpin, which invalidates the old pin id", () => {
   const rig = new ConsumerRig({ priorityGroups: ["g"], priorityPolicy: "pinned_client" }).start();
   const [one, other] = [rig.inbox("one"), rig.inbox("other")];
   rig.pull(one, { batch: 1, expires, group: "g" });

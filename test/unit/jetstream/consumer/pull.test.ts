@@ -6,7 +6,7 @@ import { ConsumerRig, seconds } from "./consumer-rig.ts";
 
 const second = 1_000_000_000;
 
-test("a request gets the next messages, with their numbers in the reply", () => {
+test("a request gets the next messages, with their sequences in the reply subject", () => {
   const rig = new ConsumerRig().start().store(3);
   const inbox = rig.inbox("in");
   rig.pull(inbox, "2");
@@ -48,14 +48,14 @@ test("a request waits for messages to come", () => {
   ]);
 });
 
-test("whoever waited in vain was there until then", () => {
+test("a request that expires unserved counts as activity until its expiry", () => {
   const rig = new ConsumerRig().start();
   rig.pull(rig.inbox("in"), { expires: 5 * second });
   rig.time.advance(5500);
   expect(rig.consumer.now - rig.consumer.lastUsed).toBe(500);
 });
 
-test("a request that waits while the filter is changed gets what the new one wants", () => {
+test("a request that is waiting when the filter changes gets messages that match the new filter", () => {
   const rig = new ConsumerRig({ filterSubject: "s.a" }).start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 2, expires: 10e9 });
@@ -67,21 +67,21 @@ test("a request that waits while the filter is changed gets what the new one wan
   expect(inbox.brief()).toEqual([3]);
 });
 
-test("who does not wait is told at once that there is nothing", () => {
+test("a no_wait request is told immediately that there are no messages", () => {
   const rig = new ConsumerRig().start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 3, no_wait: true });
   expect(inbox.brief()).toEqual(["404 No Messages"]);
 });
 
-test("who does not wait gets what there is, then 404", () => {
+test("a no_wait request gets the available messages, then 404", () => {
   const rig = new ConsumerRig().start().store(2);
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 3, no_wait: true });
   expect(inbox.brief()).toEqual([1, 2, "404 No Messages"]);
 });
 
-test("who does not wait but expires waits for the first message only", () => {
+test("a no_wait request with an expiry waits for the first message only", () => {
   const rig = new ConsumerRig().start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 3, no_wait: true, expires: second });
@@ -100,7 +100,7 @@ test("two waiting requests are served in turn", () => {
   expect(other.brief()).toEqual([2, 4]);
 });
 
-test("a request whose inbox is gone costs no message", () => {
+test("no message is lost to a request whose inbox has no subscriber", () => {
   const rig = new ConsumerRig().start();
   const [gone, here] = [rig.inbox("gone"), rig.inbox("here")];
   rig.pull(gone, { batch: 5, expires: 9 * second });
@@ -111,7 +111,7 @@ test("a request whose inbox is gone costs no message", () => {
   expect(rig.consumer.status()).toMatchObject({ ackPending: 2, waiting: 1 });
 });
 
-test("more requests than may wait are refused, unless they have heartbeats", () => {
+test("requests beyond max_waiting are rejected, unless they have heartbeats", () => {
   const rig = new ConsumerRig({ maxWaiting: 1 }).start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 1, expires: 9 * second });
@@ -121,7 +121,7 @@ test("more requests than may wait are refused, unless they have heartbeats", () 
   expect(inbox.brief()).toEqual([]);
 });
 
-test("limits of requests are told with their numbers", () => {
+test("errors for exceeded request limits include the limit", () => {
   const rig = new ConsumerRig({
     maxRequestBatch: 10,
     maxRequestExpiresNanos: seconds(60),
@@ -138,7 +138,7 @@ test("limits of requests are told with their numbers", () => {
   ]);
 });
 
-test("bad requests are told what is bad", () => {
+test("an invalid request gets a status that names the problem", () => {
   const rig = new ConsumerRig().start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 1, expires: second, idle_heartbeat: second });
@@ -155,7 +155,7 @@ test("bad requests are told what is bad", () => {
   expect(inbox.brief()[0]).toStartWith("400 Bad Request - ");
 });
 
-test("a higher API level than is served is refused", () => {
+test("an unsupported API level is rejected", () => {
   const rig = new ConsumerRig().start().store(2);
   const inbox = rig.inbox("in");
   rig.pull(inbox, "1", headerBlock([["Nats-Required-Api-Level", "5"]]));
@@ -184,7 +184,7 @@ test("max_bytes ends a request before the message that is too large", () => {
   });
 });
 
-test("one that does not want to wait, and got some, is ended instead of a heartbeat", () => {
+test("a partly served no_wait request ends with 404 instead of a heartbeat", () => {
   const rig = new ConsumerRig({ maxAckPending: 2 }).start();
   rig.store(5);
   const inbox = rig.inbox("in");
@@ -212,7 +212,7 @@ test("a waiting request is sent heartbeats", () => {
   ]);
 });
 
-test("no more than max_ack_pending messages are on the way", () => {
+test("no more than max_ack_pending messages are outstanding", () => {
   const rig = new ConsumerRig({ maxAckPending: 2 }).start().store(5);
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 5, expires: 60 * second });
@@ -224,7 +224,7 @@ test("no more than max_ack_pending messages are on the way", () => {
   expect(inbox.brief()).toEqual([4]);
 });
 
-test("requests that would wait for others' messages are refused when they may not wait", () => {
+test("a no_wait request gets 408 when earlier requests would take all messages", () => {
   const rig = new ConsumerRig({ maxAckPending: 1 }).start().store(3);
   const [one, other] = [rig.inbox("one"), rig.inbox("other")];
   rig.pull(one, { batch: 10, expires: 60 * second });
@@ -244,7 +244,7 @@ test("deleting a consumer ends its requests", async () => {
   ]);
 });
 
-test("stopping the server ends requests with what they lack", async () => {
+test("stopping the server ends requests with their pending counts", async () => {
   const rig = new ConsumerRig().start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 5, expires: 60 * second });
@@ -254,7 +254,7 @@ test("stopping the server ends requests with what they lack", async () => {
   ]);
 });
 
-test("headers only: the body is left out and its size told", () => {
+test("headers only: the body is omitted and its size is reported", () => {
   const rig = new ConsumerRig({ headersOnly: true }).start();
   rig.rig.publish("s.a", "body", { Key: "value" });
   rig.rig.publish("s.b", "bod");
@@ -266,7 +266,7 @@ test("headers only: the body is left out and its size told", () => {
   ]);
 });
 
-test("a paused consumer delivers nothing until its time", () => {
+test("a paused consumer delivers nothing until its deadline", () => {
   const rig = new ConsumerRig();
   rig.start().store(1);
   const inbox = rig.inbox("in");
@@ -283,7 +283,7 @@ test("a paused consumer delivers nothing until its time", () => {
   expect(rig.advice.at(-1)?.event).toMatchObject({ paused: false });
 });
 
-test("that a consumer is made to rest is told like any rest", () => {
+test("a consumer that is created paused publishes a pause advisory", () => {
   const until = new ConsumerRig().time.wallNanos() + seconds(10);
   expect(new ConsumerRig({ pauseUntilNanos: until }).start().advised).toEqual([
     "$JS.EVENT.ADVISORY.CONSUMER.CREATED.S.C",

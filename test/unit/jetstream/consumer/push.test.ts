@@ -6,7 +6,7 @@ import { ConsumerRig, seconds } from "./consumer-rig.ts";
 
 const push = { deliverSubject: "to", ackPolicy: "none", maxAckPending: 0 } as const;
 
-test("whoever listens gets all messages, and new ones as they come", () => {
+test("a subscriber gets all stored messages, and new ones as they arrive", () => {
   const rig = new ConsumerRig(push);
   const inbox = rig.inbox("to");
   rig.store(2).start();
@@ -15,7 +15,7 @@ test("whoever listens gets all messages, and new ones as they come", () => {
   expect(inbox.brief()).toEqual([3, 4]);
 });
 
-test("without listeners nothing is delivered, until there is one", () => {
+test("nothing is delivered until there is a subscriber", () => {
   const rig = new ConsumerRig(push).start().store(2);
   expect(rig.consumer.status()).toMatchObject({ isPushBound: false, pending: 2 });
   const inbox = rig.inbox("to");
@@ -24,7 +24,7 @@ test("without listeners nothing is delivered, until there is one", () => {
   expect(rig.consumer.status().isPushBound).toBe(true);
 });
 
-test("a message nobody heard is not lost", () => {
+test("a message that reached no subscriber is not lost", () => {
   const rig = new ConsumerRig(push).start();
   const inbox = rig.inbox("to");
   rig.time.advance(60);
@@ -58,7 +58,7 @@ test.each([
   ["q", "*", "q", false],
   ["q", "to", "q", true],
 ])(
-  "in group '%s', a subscriber to %s in group '%s' counts: %p",
+  "with deliver group '%s', a subscriber to %s in queue group '%s' counts as interest: %p",
   (deliverGroup, subject, group, isListener) => {
     const rig = new ConsumerRig({ ...push, deliverGroup }).start().store(2);
     const inbox = rig.inbox(subject);
@@ -73,14 +73,14 @@ test.each([
   },
 );
 
-test("a request to a push consumer is told what it is", () => {
+test("a pull request to a push consumer gets an error status", () => {
   const rig = new ConsumerRig(push).start();
   const inbox = rig.inbox("in");
   rig.pull(inbox, "1");
   expect(inbox.brief()).toEqual(["409 Consumer is push based"]);
 });
 
-test("heartbeats come when it is quiet, with the last sequences", () => {
+test("idle heartbeats carry the last sequences", () => {
   const rig = new ConsumerRig({ ...push, idleHeartbeatNanos: seconds(1) });
   const inbox = rig.inbox("to");
   rig.start().store(2);
@@ -98,7 +98,7 @@ test("heartbeats come when it is quiet, with the last sequences", () => {
   expect(inbox.take()).toHaveLength(1);
 });
 
-test("flow control waits for its answer, tells of the stall, and opens the window", () => {
+test("flow control waits for its reply, reports the stall, and then reopens the window", () => {
   const rig = new ConsumerRig({ ...push, flowControl: true, idleHeartbeatNanos: seconds(1) });
   const inbox = rig.inbox("to");
   rig.start();
@@ -127,7 +127,7 @@ test("flow control waits for its answer, tells of the stall, and opens the windo
   expect(inbox.take().filter(({ status }) => status === "")).toHaveLength(3);
 });
 
-test("an ephemeral consumer nobody listens to goes", () => {
+test("an ephemeral consumer without subscribers is deleted", () => {
   const rig = new ConsumerRig({ ...push, durable: "" }).start();
   rig.time.advance(4900);
   expect(rig.inactive).toBe(0);
@@ -135,7 +135,7 @@ test("an ephemeral consumer nobody listens to goes", () => {
   expect(rig.inactive).toBe(1);
 });
 
-test("an ephemeral consumer somebody listens to stays, until they leave", () => {
+test("an ephemeral consumer is kept until its subscriber leaves", () => {
   const rig = new ConsumerRig({ ...push, durable: "" });
   const inbox = rig.inbox("to");
   rig.start();
@@ -146,7 +146,7 @@ test("an ephemeral consumer somebody listens to stays, until they leave", () => 
   expect(rig.inactive).toBe(1);
 });
 
-test("by flow control a client acknowledges what it has", () => {
+test("a flow control reply acknowledges the messages that the client has received", () => {
   const rig = new ConsumerRig({
     deliverSubject: "to",
     ackPolicy: "flow_control",
@@ -173,7 +173,7 @@ test("by flow control a client acknowledges what it has", () => {
   expect(rig.consumer.status().ackFloor).toMatchObject({ consumerSequence: 2, streamSequence: 2 });
 });
 
-test("a rate is kept", () => {
+test("the rate limit is enforced", () => {
   const rig = new ConsumerRig(
     { ...push, rateLimitBitsPerSecond: 8_000n },
     { maxMessageSize: 1000 },
@@ -191,7 +191,7 @@ test("a rate is kept", () => {
   expect(inbox.brief()).toEqual([3, 4]);
 });
 
-test("old times are replayed, new messages come at once", () => {
+test("replay policy original keeps the timing of stored messages, and delivers new ones immediately", () => {
   const rig = new ConsumerRig({ ...push, replay: "original" });
   const inbox = rig.inbox("to");
   rig.store(1);
@@ -212,7 +212,7 @@ test("old times are replayed, new messages come at once", () => {
   expect(inbox.brief()).toEqual([4]);
 });
 
-test("another deliver subject gets what the former one did not acknowledge", () => {
+test("a new deliver subject gets the messages that were unacknowledged on the old one", () => {
   const rig = new ConsumerRig({ deliverSubject: "to" });
   const [former, next] = [rig.inbox("to"), rig.inbox("next")];
   rig.store(2).start();

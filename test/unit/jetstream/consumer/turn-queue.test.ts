@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { TurnQueue } from "../../../../src/jetstream/consumer/turn-queue.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 
-test("what is not urgent is done together, at the end of a later turn", () => {
+test("non-urgent work is batched at the end of a later turn", () => {
   const time = new SimulatedTime();
   const done: string[] = [];
   const turns: TurnQueue = new TurnQueue(time, () => time.endOfTurn(() => turns.run()), time);

@@ -6,7 +6,7 @@ import { ConsumerRig } from "./consumer-rig.ts";
 const retryMillis = 15_000;
 const second = 1e9;
 
-test("the next message is waited for, and none is skipped", () => {
+test("a consumer waits for an unreadable next message and skips none", () => {
   const rig = new ConsumerRig().start().store(3);
   const inbox = rig.inbox("in");
   rig.rig.store.isUnreadable = true;
@@ -22,7 +22,7 @@ test("the next message is waited for, and none is skipped", () => {
   expect(rig.consumer.status().pending).toBe(0);
 });
 
-test("so is one that is to be delivered again", () => {
+test("a consumer waits for an unreadable message that is due for redelivery", () => {
   const rig = new ConsumerRig().start().store(2);
   const inbox = rig.inbox("in");
   rig.pull(inbox, "1");
@@ -36,7 +36,7 @@ test("so is one that is to be delivered again", () => {
   expect(inbox.brief()).toEqual([1, 2]);
 });
 
-test("so are the last messages of each subject", () => {
+test("a last-per-subject consumer waits for unreadable messages", () => {
   const rig = new ConsumerRig({ deliverPolicy: "last_per_subject", filterSubject: "s.*" })
     .store(2)
     .start();
@@ -49,7 +49,7 @@ test("so are the last messages of each subject", () => {
   expect(inbox.brief()).toEqual([1, 2]);
 });
 
-test("a consumer that starts with the last message is not made while that cannot be read", () => {
+test("a consumer with deliver policy last is not created while the last message is unreadable", () => {
   const rig = new ConsumerRig({ deliverPolicy: "last" }).store(3);
   rig.rig.store.isUnreadable = true;
   expect(() => rig.consumer.start()).toThrow("can not be read now");

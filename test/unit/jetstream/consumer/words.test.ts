@@ -59,7 +59,7 @@ test("the subject of an acknowledgement has nine tokens", () => {
   expect(flowControlPrefix(names)).toBe("$JS.FC.S.C.");
 });
 
-test("whatever was written before, the numbers of this message stand there", () => {
+test("a reused ack subject always holds the current message's numbers", () => {
   const subject = new AckSubject(names);
   const view = new MessageView();
   const below = random(7);
@@ -81,7 +81,7 @@ test("whatever was written before, the numbers of this message stand there", () 
   }
 });
 
-test("a receiver stands right before the subject, if there is room", () => {
+test("the destination subject is written just before the ack subject if it fits", () => {
   const subject = new AckSubject(names);
   written(subject, 1, 0);
   for (const receiver of ["inbox.longer", "a", "x".repeat(128)]) {
@@ -95,14 +95,14 @@ test("a receiver stands right before the subject, if there is room", () => {
   expect(textOf(subject)).toStartWith("$JS.ACK.S.C.3.1.");
 });
 
-test("the longer form names domain and account, and may go on", () => {
+test("the long ack subject includes the domain and account hash, and allows extra tokens", () => {
   const longer = { ...names, namesDomain: true };
   expect(written(new AckSubject(longer), 1, 0)).toStartWith("$JS.ACK._.HASH.S.C.3.1.");
   expect(ackPattern({ ...longer, domain: "hub" })).toBe("$JS.ACK.hub.HASH.S.C.*.*.*.*.>");
   expect(flowControlPrefix(longer)).toBe("$JS.FC._.HASH.S.C.");
 });
 
-test("numbers are read back, and what is none is refused", () => {
+test("numbers are parsed from an ack subject, and invalid ones are rejected", () => {
   const numbers = new AckNumbers();
   const read = (text: string): boolean => numbers.read(encoder.encode(text), 0, text.length);
   expect(read("3.42.7.1.0")).toBe(true);
@@ -123,7 +123,7 @@ test("numbers are read back, and what is none is refused", () => {
   }
 });
 
-test("words are known by their beginning or as a whole", () => {
+test("ack verbs are matched by prefix or exactly, depending on the verb", () => {
   const verb = (text: string): string => ackVerbOf(encoder.encode(text), 0, text.length);
   expect(["", "+ACK", "+OK"].map(verb)).toEqual(["ack", "ack", "ack"]);
   expect(["-NAK", "-NAK 5s", "-NAKx"].map(verb)).toEqual(["nak", "nak", "nak"]);
@@ -150,7 +150,7 @@ test("a delay is JSON or a duration", () => {
   }
 });
 
-test("requests are numbers, JSON, or for one message", () => {
+test("a pull request is a number, JSON, or empty for one message", () => {
   const batch = (text: string): number | string => {
     const parsed = parsePullRequest(text);
     return parsed.ok ? parsed.value.batch : parsed.refusal;
@@ -164,7 +164,7 @@ test("requests are numbers, JSON, or for one message", () => {
   expect(batch("{")).toBe("unexpected end of JSON input");
 });
 
-test("whatever is said in an acknowledgement or a request, nothing throws", () => {
+test("arbitrary acknowledgement and request payloads never throw", () => {
   const below = random(11);
   const numbers = new AckNumbers();
   const seeds = [
@@ -229,7 +229,7 @@ function described({ pending, exceeded, ...ledger }: ConsumerLedger): unknown {
   };
 }
 
-test("a ledger comes back from its snapshot and the changes since", () => {
+test("a ledger is restored from its snapshot and later changes", () => {
   const { ledger, snapshot, changes } = lived();
   const other = new ConsumerLedger();
   expect(readSnapshot(other, snapshot, clock)).toBe(17);
@@ -237,7 +237,7 @@ test("a ledger comes back from its snapshot and the changes since", () => {
   expect(described(other)).toEqual(described(ledger));
 });
 
-test("time goes on while nobody lives", () => {
+test("time that passes while the server is down counts towards ack waits", () => {
   const { snapshot, changes } = lived();
   const other = new ConsumerLedger();
   const later = { now: 100, wallMillis: clock.wallMillis + 60_000 };
@@ -247,7 +247,7 @@ test("time goes on while nobody lives", () => {
   expect(Math.abs(other.pending.time(index) - (100 - 60_000 - (5000 - 4015)))).toBeLessThan(60);
 });
 
-test("a clock that was set back makes no wait longer than it was", () => {
+test("setting the clock back does not extend an ack wait", () => {
   const { snapshot } = lived();
   const other = new ConsumerLedger();
   const earlier = { now: 5000, wallMillis: clock.wallMillis - 3_600_000 };
@@ -255,7 +255,7 @@ test("a clock that was set back makes no wait longer than it was", () => {
   expect(other.pending.time(other.pending.find(15))).toBeLessThanOrEqual(5000);
 });
 
-test("damaged bytes are told of, and nothing throws", () => {
+test("damaged bytes are reported without throwing", () => {
   const { snapshot, changes } = lived();
   const below = random(5);
   let refused = 0;

@@ -15,7 +15,7 @@ function errorOf(text: string): string {
       : `${fault.message} at ${fault.offset}`;
 }
 
-test("integers keep all their digits, in and out", () => {
+test("integers keep all their digits when parsed and serialized", () => {
   const texts = ["0", "-1", "9007199254740991", "9007199254740993", "18446744073709551615"];
   for (const text of texts) {
     const [value] = parseJsonText(text).values;
@@ -24,7 +24,7 @@ test("integers keep all their digits, in and out", () => {
   }
 });
 
-test("what is no integer stays as it was written", () => {
+test("non-integer numbers are preserved as written", () => {
   for (const text of ["1.5", "1e3", "-0.10", "123456789012345678901234567890"]) {
     expect(parseJsonText(text).values).toEqual([new JsonDecimal(text)]);
   }
@@ -41,7 +41,7 @@ test("values of every kind are read", () => {
   ]);
 });
 
-test("the last of two equal keys counts, and no key is special", () => {
+test("the last of two duplicate keys wins, and no key is special", () => {
   const [value] = parseJsonText('{"__proto__":1,"a":1,"a":2}').values;
   expect(value).toEqual(
     new Map([
@@ -55,7 +55,7 @@ test("half of a surrogate pair becomes the replacement character", () => {
   expect(parseJsonText('"\\ud83d"').values).toEqual(["\ufffd"]);
 });
 
-test("faults are told as Go's decoder tells them", () => {
+test("syntax errors are worded like those of Go's decoder", () => {
   expect(errorOf("x")).toBe("invalid character 'x' looking for beginning of value at 1");
   expect(errorOf('{"a" 1}')).toBe("invalid character '1' after object key at 6");
   expect(errorOf('{"a":1 "b"}')).toBe("invalid character '\"' after object key:value pair at 8");
@@ -76,17 +76,17 @@ test("faults are told as Go's decoder tells them", () => {
   expect(errorOf("[1,")).toBe("cut short");
 });
 
-test("values may stand one behind the other, or must not", () => {
+test("several values in a row are accepted only when allowed", () => {
   expect(parseJsonTexts("1 [2]\n").values).toEqual([1, [2]]);
   expect(parseJsonText("1 2").error?.message).toBe("invalid character '2' after top-level value");
   expect(parseJsonTexts(" ")).toEqual({ values: [], error: null });
 });
 
-test("depth has an end", () => {
+test("nesting depth is limited", () => {
   expect(errorOf("[".repeat(100_000))).toBe("exceeded max depth at 502");
 });
 
-test("a text that JSON.parse may read is read as the others are", () => {
+test("the JSON.parse fast path gives the same result as the full parser", () => {
   const texts = [
     '{"name":"c","created":"2026-11-23T07:23:01.836595913Z","n":[1,-0,{"a":{}}],"b":true}',
     '{"n":1.0}',

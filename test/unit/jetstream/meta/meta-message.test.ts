@@ -29,7 +29,7 @@ const messages: readonly MetaMessage[] = [
   { kind: "report", group: "M-1", entry: { kind: "erased", replica } },
 ];
 
-test("messages come as they were sent, and a part of one is none", () => {
+test("messages round-trip, and truncated ones are rejected", () => {
   for (const message of messages) {
     const bytes = encodeMetaMessage(message);
     expect(readMetaMessage(bytes)).toEqual(message);
@@ -39,14 +39,14 @@ test("messages come as they were sent, and a part of one is none", () => {
   }
 });
 
-test("a name that could leave its folder or its subject is none", () => {
+test("a name that could escape its directory or subject is rejected", () => {
   for (const id of ["../M-1", "M.1", "M 1", ""]) {
     const message = { kind: "found", group: { ...group, id } } as const;
     expect(readMetaMessage(encodeMetaMessage(message))).toBeNull();
   }
 });
 
-test("what a server promised is read again as its own", () => {
+test("a saved bootstrap promise is read back with its owner", () => {
   const saved: SavedBootstrap = { group: "", promised: bootstrap, begun: group, voided: ["M-0"] };
   const bytes = encodeBootstrap(one, saved);
   expect(readSavedBootstrap(bytes)).toEqual({ owner: one, saved });

@@ -49,7 +49,7 @@ function stateOf(...entries: readonly MetaEntry[]): MetaState {
   return state;
 }
 
-test("a replica that is not wanted any more stays until its group goes on without it", () => {
+test("a removed replica is kept until its group releases it", () => {
   const before = stateOf(server("a"), server("b"), server("c"), stream, moved);
   expect(wantedAt(before, "a").map(({ replica }) => replica)).toEqual([id("a-1")]);
   expect(before.erasingAt("a" as PeerId)).toEqual([]);
@@ -58,13 +58,13 @@ test("a replica that is not wanted any more stays until its group goes on withou
   expect(before.erasingAt("a" as PeerId)).toEqual([id("a-1")]);
 });
 
-test("who comes later is told no founders", () => {
+test("a replica that is added later gets no initial members", () => {
   const state = stateOf(server("b"), server("c"), stream, moved);
   expect(wantedAt(state, "b")[0]?.initialMembers).toHaveLength(2);
   expect(wantedAt(state, "c")[0]?.initialMembers).toHaveLength(0);
 });
 
-test("a late word about an earlier placement releases nobody", () => {
+test("a stale release for an earlier placement releases no replica", () => {
   const state = stateOf(server("a"), server("b"), server("c"), stream, moved);
   state.apply({ kind: "replicas", group: "S-1", replicas: [id("a-1"), id("b-1")], avoided: [] });
   state.apply(moved);
@@ -74,7 +74,7 @@ test("a late word about an earlier placement releases nobody", () => {
   expect(state.erasingAt("a" as PeerId)).toEqual([id("a-1")]);
 });
 
-test("a name belongs to the first stream that got it, until that is deleted", () => {
+test("a name belongs to the first stream that claimed it, until that stream is deleted", () => {
   const other = { ...stream.stream, group: "S-2", initialMembers: [id("c-1")] };
   const state = stateOf(server("a"), server("b"), server("c"), stream, {
     kind: "brought",
@@ -88,19 +88,19 @@ test("a name belongs to the first stream that got it, until that is deleted", ()
   expect(state.find("A", "orders")?.stream.group).toBe("S-2");
 });
 
-test("a replica whose data goes is not wanted again", () => {
+test("a replica that is being erased is not assigned again", () => {
   const state = stateOf(server("a"), server("b"), server("c"), stream, moved, released);
   state.apply({ kind: "replicas", group: "S-1", replicas: [id("a-1"), id("b-1")], avoided: [] });
   expect(state.streams.get("S-1")?.replicas).toEqual([id("b-1")]);
 });
 
-test("an order for nothing but replicas whose data goes leaves the stream where it is", () => {
+test("an assignment to only replicas that are being erased leaves the placement unchanged", () => {
   const state = stateOf(server("a"), server("b"), server("c"), stream, moved, released);
   state.apply({ kind: "replicas", group: "S-1", replicas: [id("a-1")], avoided: [] });
   expect(state.streams.get("S-1")?.replicas).toEqual([id("b-1"), id("c-1")]);
 });
 
-test("who may have lost its vote makes room for another one on its server", () => {
+test("a replica that may have lost its vote is replaced by a new one on the same server", () => {
   const lost: MetaEntry = { kind: "replaced", group: "S-1", replica: id("b-1"), by: id("b-2") };
   const state = stateOf(server("a"), server("b"), stream, lost, lost);
   expect(state.streams.get("S-1")).toMatchObject({
@@ -114,7 +114,7 @@ test("who may have lost its vote makes room for another one on its server", () =
   expect(state.erasing.size).toBe(0);
 });
 
-test("the state comes back from its bytes, and no others are taken for it", () => {
+test("the state round-trips, and invalid bytes are rejected", () => {
   const state = stateOf(server("a"), server("b"), stream, moved, released);
   // Treat the changes as handled. They are not encoded, because every stream of a restored state is examined anyway.
   state.changed.clear();
@@ -124,7 +124,7 @@ test("the state comes back from its bytes, and no others are taken for it", () =
   expect(MetaState.decode(new Uint8Array(0))).toBeNull();
 });
 
-test("a change under way has the time of its decision, also after a restart", () => {
+test("a change in progress keeps its decision time, even after a restart", () => {
   const state = stateOf(server("a"), server("b"), server("c"), stream, { ...moved, atMillis: 77 });
   expect(state.streams.get("S-1")?.origin?.changedMillis).toBe(77);
   const restarted = MetaState.decode(state.encode());

@@ -38,7 +38,7 @@ function chosen(
   return result.ok ? [...result.value].sort() : result.refusal;
 }
 
-test("those with the fewest replicated streams are taken", () => {
+test("the servers with the fewest replicated streams are chosen", () => {
   const servers = [
     server("a", { replicated: 3 }),
     server("b"),
@@ -48,12 +48,12 @@ test("those with the fewest replicated streams are taken", () => {
   expect(chosen(servers, wish())).toEqual(["b", "c", "d"]);
 });
 
-test("a single replica goes where there is most room", () => {
+test("a single replica is placed on the server with the most free space", () => {
   const servers = [server("a"), server("b", { availableBytes: 2000, replicated: 9 })];
   expect(chosen(servers, wish({ replicas: 1 }))).toEqual(["b"]);
 });
 
-test("servers that stay are kept, and the others fill up", () => {
+test("existing servers are kept, and the remaining replicas are placed on others", () => {
   const servers = ["a", "b", "c"].map((name) => server(name));
   const staying = ["c" as PeerId];
   expect(chosen(servers, wish({ replicas: 2, staying, excluded: ["a" as PeerId] }))).toEqual([
@@ -62,7 +62,7 @@ test("servers that stay are kept, and the others fill up", () => {
   ]);
 });
 
-test("tags are wanted, or not wanted, and no two servers share a unique one", () => {
+test("required and excluded tags apply, and no two servers share a unique tag", () => {
   const servers = [
     server("a", { tags: ["ssd", "az:1"] }),
     server("b", { tags: ["ssd", "az:1"] }),
@@ -78,7 +78,7 @@ test("tags are wanted, or not wanted, and no two servers share a unique one", ()
   );
 });
 
-test("a refusal says what was in the way", () => {
+test("a placement error lists its reasons", () => {
   const servers = [
     server("a", { isOnline: false }),
     server("b", { availableBytes: 5 }),
@@ -93,7 +93,7 @@ test("a refusal says what was in the way", () => {
   );
 });
 
-test("without room in the nearest cluster the next one has it", () => {
+test("the next cluster is used if the nearest one has too few servers", () => {
   const servers = ["a", "b", "c", "d"].map((peer) =>
     server(peer, { cluster: peer < "c" ? "near" : "far" }),
   );

@@ -39,13 +39,13 @@ const entries: readonly StreamEntry[] = [
 ];
 
 test.each(entries.map((entry) => [entry.kind, entry] as const))(
-  "an entry to %s is read as it was written",
+  "an entry of kind %s round-trips",
   (_, entry) => {
     expect(readEntry(bytesOf(entry))).toEqual(entry);
   },
 );
 
-test("a message keeps every byte, and what was decided about it", () => {
+test("a message entry keeps every byte and the leader's decisions about it", () => {
   const read = readEntry(bytesOf(draft(8)));
   if (read?.kind !== "append") {
     throw new Error("no message was read");
@@ -70,7 +70,7 @@ test("a batch is one entry", () => {
   expect(read?.kind === "batch" && read.drafts.map(({ sequence }) => sequence)).toEqual([1, 2]);
 });
 
-test("messages that came together keep their bodies, however long, and what is missing of them is told", () => {
+test("a run of messages keeps bodies of any length, and truncation is reported", () => {
   const lengths = [0, 1, 127, 128, 300, 16_383, 16_384, 70_000];
   const bodies = lengths.map((length, at) => new Uint8Array(length).fill(at + 1));
   const starts = lengths.map((_, at) => lengths.slice(0, at).reduce((sum, one) => sum + one, 0));
@@ -107,7 +107,7 @@ test("messages that came together keep their bodies, however long, and what is m
   }
 });
 
-test("bytes that are no entry, or one of a later version, are told and nothing is thrown", () => {
+test("invalid bytes and entries of a later version are reported without throwing", () => {
   const whole = bytesOf({ kind: "batch", drafts: [draft(1), draft(2)] });
   for (let length = 0; length < whole.length; length++) {
     expect(readEntry(whole.subarray(0, length))).toBeNull();

@@ -10,7 +10,7 @@ import { HeldRig } from "./held-rig.ts";
 
 const bodies = (answers: readonly Answer[]): readonly string[] => answers.map(({ body }) => body);
 
-test("an answer waits until the message is committed, and so does everybody who reads", () => {
+test("the acknowledgement and all readers wait until the message is committed", () => {
   const rig = new HeldRig();
   const answers = [rig.ask("s.a", "1"), rig.ask("s.b", "2")];
   rig.time.turn();
@@ -24,7 +24,7 @@ test("an answer waits until the message is committed, and so does everybody who 
   expect(rig.sequences).toEqual([1, 2]);
 });
 
-test("the rules know what is on its way", () => {
+test("publish checks take uncommitted messages into account", () => {
   const rig = new HeldRig();
   const first = rig.ask("s.a", "1", { "Nats-Msg-Id": "one" });
   const again = rig.ask("s.a", "1", { "Nats-Msg-Id": "one" });
@@ -39,7 +39,7 @@ test("the rules know what is on its way", () => {
   expect(bodies(other)).toEqual(['{"stream":"S","seq":3}']);
 });
 
-test("a full stream counts what is on its way", () => {
+test("stream limits count uncommitted messages", () => {
   const rig = new HeldRig({ maxMessages: 2, discard: "new" });
   const answers = ["s.a", "s.b", "s.c"].map((subject) => rig.ask(subject));
   rig.commit();
@@ -47,7 +47,7 @@ test("a full stream counts what is on its way", () => {
   expect(rig.sequences).toEqual([1, 2]);
 });
 
-test("while its log does not move a stream refuses, and while another leader comes it is as if nobody were there", () => {
+test("a publish is rejected while the log is full, and gets no responders during a leader change", () => {
   const rig = new HeldRig();
   rig.log.refusal = "full";
   const [full] = rig.ask("s.a");
@@ -67,7 +67,7 @@ test.each([
   { maxMessagesPerSubject: 3 },
   { discard: "new", maxMessages: 25 },
 ] as const)(
-  "publishes that come together behind others in flight are stored as if each came alone, with %p",
+  "publishes batched after uncommitted ones are stored as if each arrived alone, with %p",
   (config) => {
     const publishes = (turn: number): readonly TogetherPublished[] =>
       Array.from({ length: 12 }, (_, at) => ({
@@ -104,14 +104,14 @@ test.each([
   },
 );
 
-test("counters go on from totals that are on their way", () => {
+test("counters continue from uncommitted totals", () => {
   const rig = new HeldRig({ allowCounter: true });
   const answers = ["1", "2", "-5"].map((step) => rig.ask("s.a", "", { "Nats-Incr": step }));
   rig.commit();
   expect(answers.flatMap(bodies).map((text) => JSON.parse(text).val)).toEqual(["1", "3", "-2"]);
 });
 
-test("a purge is answered when it is committed, and takes nothing that was published behind it", () => {
+test("a purge is answered once committed, and does not remove messages published after it", () => {
   const rig = new HeldRig();
   rig.ask("s.a");
   rig.ask("s.b");
@@ -129,7 +129,7 @@ test("a purge is answered when it is committed, and takes nothing that was publi
 });
 
 test.each([{ maxMessages: 3 }, { maxMessagesPerSubject: 3 }, { maxBytes: 3 * 33 }])(
-  "limits of %j are kept by entries that follow",
+  "the limits %j are enforced by follow-up entries",
   (limits) => {
     const rig = new HeldRig(limits);
     for (let round = 0; round < 5; round++) {
@@ -143,7 +143,7 @@ test.each([{ maxMessages: 3 }, { maxMessagesPerSubject: 3 }, { maxBytes: 3 * 33 
   },
 );
 
-test("an expired message leaves one marker, however long that takes", () => {
+test("an expired message leaves one delete marker, however long the commit takes", () => {
   const rig = new HeldRig({
     maxAgeNanos: 1_000_000_000n,
     allowMessageTtl: true,
@@ -157,7 +157,7 @@ test("an expired message leaves one marker, however long that takes", () => {
   expect(rig.stored().map(({ headers }) => headers["Nats-Marker-Reason"])).toEqual(["MaxAge"]);
 });
 
-test("an acknowledgement that asks is answered when the log has it, whatever the consumer's journal says", () => {
+test("an acknowledgement is confirmed once the Raft log has it, regardless of the consumer's journal", () => {
   const held = new HeldRig();
   const rig = new ConsumerRig({}, {}, held);
   rig.consumer.start();
@@ -182,7 +182,7 @@ test("an acknowledgement that asks is answered when the log has it, whatever the
   expect(inbox.take()).toMatchObject([{ body: "", status: "" }]);
 });
 
-test("a work queue's acknowledgement stands in the log before the removal that it causes", () => {
+test("a work queue acknowledgement is logged before the removal that it causes", () => {
   const held = new HeldRig({ retention: "workqueue" });
   const rig = new ConsumerRig({}, {}, held);
   rig.start();
@@ -199,7 +199,7 @@ test("a work queue's acknowledgement stands in the log before the removal that i
   expect(inbox.take()).toHaveLength(1);
 });
 
-test("who leads no more answers nothing that it had proposed, and begins with nothing when it leads again", () => {
+test("a deposed leader answers none of its proposals, and starts clean when it is elected again", () => {
   const held = new HeldRig({ maxMessages: 2 });
   const lost = held.ask("s.a", "lost");
   const failures: (string | undefined)[] = [];

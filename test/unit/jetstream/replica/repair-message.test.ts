@@ -31,7 +31,7 @@ test.each([...messages])("$kind is decoded only if every field has the right sha
 });
 
 test.each([...messages])(
-  "the previous release reads $kind as a question about sequence 0",
+  "the previous release reads $kind as a request about sequence 0",
   (message) => {
     const reader = new VarintReader(encodeRepair(message));
     expect([reader.number(), reader.isAtEnd]).toEqual([0, true]);

@@ -18,7 +18,7 @@ function rigWith(count: number): StreamRig {
   return rig;
 }
 
-test("what is gone there goes here, and what is only lost there stays here", () => {
+test("messages removed on the sender are removed on the receiver, but messages the sender lost are kept", () => {
   const source = rigWith(7);
   const target = rigWith(5);
   for (const sequence of [2, 3, 4]) {
@@ -39,7 +39,7 @@ test("what is gone there goes here, and what is only lost there stays here", () 
   expect(target.sequences).toEqual([1, 3, 5, 6, 7]);
 });
 
-test("a piece has so few messages that nobody waits long while it is made", () => {
+test("a snapshot chunk holds few enough messages to be built quickly", () => {
   const source = rigWith(520);
   const copy = new StreamSnapshot(source.stream, []);
   const sizes: number[] = [];
@@ -55,7 +55,7 @@ test("a piece has so few messages that nobody waits long while it is made", () =
   expect(sizes.reduce((sum, size) => sum + size)).toBeGreaterThanOrEqual(520);
 });
 
-test("what the disk does not give now is not told to be gone: no piece is given", () => {
+test("a temporarily unreadable message is not reported as removed: no chunk is produced", () => {
   const source = rigWith(5);
   endFollowing(source.stream);
   const { store } = source;

@@ -74,7 +74,7 @@ function sourcing(config: Partial<StreamConfig>): [FeatureRig, OriginTwin, Strea
   return [rig, twin, stream];
 }
 
-test("a source is followed behind the last message that was taken, though it is gone", () => {
+test("a new leader resumes a source after the last sourced message, even if that message was removed", () => {
   const [rig, twin, stream] = sourcing({ sources: [origin] });
   twin.deliver({ streamSequence: 7, consumerSequence: 1 });
   twin.deliver({ streamSequence: 9, consumerSequence: 2 });
@@ -87,7 +87,7 @@ test("a source is followed behind the last message that was taken, though it is 
   expect(rig.stored(next).map(({ sequence, body }) => [sequence, body])).toEqual([[3, "m10"]]);
 });
 
-test("a source that began anew is not taken for the former one", () => {
+test("a re-created origin is not mistaken for the previous one", () => {
   const [rig, twin, stream] = sourcing({ sources: [origin] });
   twin.deliver({ streamSequence: 90, consumerSequence: 1 });
   twin.identity = "two";
@@ -102,7 +102,7 @@ test("a source that began anew is not taken for the former one", () => {
   expect(twin.last.config["opt_start_seq"]).toBe(asked);
 });
 
-test("a mirror whose origin is another one goes on behind what it has", () => {
+test("a mirror of a re-created origin appends after its existing messages", () => {
   const [rig, twin, stream] = sourcing({ mirror: origin });
   twin.deliver({ streamSequence: 5, consumerSequence: 1 });
   twin.identity = "two";
@@ -123,7 +123,7 @@ test("a mirror whose origin is another one goes on behind what it has", () => {
   ]);
 });
 
-test("a schedule is due once, wherever the stream is led", () => {
+test("a schedule fires once across leader changes", () => {
   const rig = new FeatureRig();
   const stream = rig.open({ allowSchedules: true, allowMessageTtl: true, allowRollup: true });
   const at = new Date(rig.time.wallMillis() + 10_000).toISOString();
@@ -134,7 +134,7 @@ test("a schedule is due once, wherever the stream is led", () => {
   expect(rig.stored(stream).map(({ subject }) => subject)).toEqual(["s.plan"]);
 });
 
-test("a fast batch goes on behind what is stored of it, and its publisher hears how far that is", () => {
+test("a fast batch resumes after its stored messages, and the publisher is told the position", () => {
   const rig = new FeatureRig();
   const stream = rig.open({ allowBatched: true });
   const heard: string[] = [];
@@ -158,7 +158,7 @@ test("a fast batch goes on behind what is stored of it, and its publisher hears 
   expect(heard.at(-1)).toBe('{"stream":"S","seq":5,"batch":"b","count":5}');
 });
 
-test("an atomic batch that was not whole is nowhere, and its publisher is told when it goes on", () => {
+test("an incomplete atomic batch is discarded, and the publisher gets an error when it continues", () => {
   const rig = new FeatureRig();
   const stream = rig.open({ allowAtomic: true });
   const send = (sequence: number, more: Headers = {}): readonly string[] =>
@@ -170,7 +170,7 @@ test("an atomic batch that was not whole is nowhere, and its publisher is told w
   expect(rig.stored(next)).toEqual([]);
 });
 
-test("a consumer goes on with what waits, and delivers at once what a client wanted again", () => {
+test("a consumer keeps its pending messages, and redelivers NAKed ones immediately", () => {
   const rig = new ConsumerRig({ ackWaitNanos: seconds(30) }).start().store(4);
   const inbox = rig.inbox("in");
   rig.pull(inbox, { batch: 3, no_wait: true });

@@ -18,7 +18,7 @@ class NotedPages {
   }
 }
 
-test("a store with few blocks gets them one by one, one with many from slabs", () => {
+test("a small store allocates blocks individually, and a large one from slabs", () => {
   const pages = new NotedPages();
   const slabs = new BlockSlabs(pages);
   const given = Array.from({ length: 80 }, () => slabs.take());
@@ -33,7 +33,7 @@ test("a store with few blocks gets them one by one, one with many from slabs", (
   expect(given.every((words, at) => words[0] === at && words.at(-1) === at)).toBe(true);
 });
 
-test("the memory of a block of a slab goes back when the turn in which it left is over", () => {
+test("a slab block's memory is released after the turn in which the block was freed", () => {
   const pages = new NotedPages();
   const slabs = new BlockSlabs(pages);
   const given = Array.from({ length: 12 }, () => slabs.take());
@@ -49,7 +49,7 @@ test("the memory of a block of a slab goes back when the turn in which it left i
   ]);
 });
 
-test("where nobody has a say in pages, every block stands alone", () => {
+test("without control over memory pages, every block is allocated individually", () => {
   const slabs = new BlockSlabs(null);
   expect(Array.from({ length: 20 }, () => slabs.take()).some(isOfSlab)).toBe(false);
 });

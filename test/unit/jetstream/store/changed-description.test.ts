@@ -76,50 +76,56 @@ function append(store: MessageStore, sequence: number): void {
   });
 }
 
-test.each([1000, 2, 1])("messages stay when the description begins with %d", async (other) => {
-  const directory = mkdtempSync(join(tmpdir(), "midge-first-"));
-  try {
-    await withStore(directory, {}, (store) => {
-      append(store, 1);
-      append(store, 2);
-      append(store, 3);
-      store.remove(1, false);
-    });
-    // With and without what was written down of the index.
-    for (let round = 0; round < 2; round += 1) {
-      await withStore(directory, { firstSequence: other }, (store) => {
-        expect(store.state).toMatchObject({ messages: 2, firstSequence: 2, lastSequence: 3 });
-        expect(store.read(2, new MessageView())).toBe(true);
-        expect(store.failure).toBeNull();
+test.each([1000, 2, 1])(
+  "messages are kept when the configured first sequence changes to %d",
+  async (other) => {
+    const directory = mkdtempSync(join(tmpdir(), "midge-first-"));
+    try {
+      await withStore(directory, {}, (store) => {
+        append(store, 1);
+        append(store, 2);
+        append(store, 3);
+        store.remove(1, false);
       });
-      rmSync(join(directory, "A", "streams", "S", "messages", "index"), { force: true });
+      // With and without what was written down of the index.
+      for (let round = 0; round < 2; round += 1) {
+        await withStore(directory, { firstSequence: other }, (store) => {
+          expect(store.state).toMatchObject({ messages: 2, firstSequence: 2, lastSequence: 3 });
+          expect(store.read(2, new MessageView())).toBe(true);
+          expect(store.failure).toBeNull();
+        });
+        rmSync(join(directory, "A", "streams", "S", "messages", "index"), { force: true });
+      }
+    } finally {
+      rmSync(directory, { recursive: true });
     }
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
-});
+  },
+);
 
 test.each([
   ["s2", "none"],
   ["none", "s2"],
-] as const)("messages stay when the compression goes from %s to %s", async (before, after) => {
-  const directory = mkdtempSync(join(tmpdir(), "midge-compression-"));
-  try {
-    const sequences: number[] = [];
-    for (const [round, compression] of [before, after, before, after].entries()) {
-      await withStore(directory, { compression }, (store) => {
-        expect(store.lost).toBeNull();
-        for (const sequence of sequences) {
-          expect(store.read(sequence, new MessageView())).toBe(true);
-        }
-        for (let more = 1; more <= 40; more += 1) {
-          sequences.push(round * 40 + more);
-          append(store, round * 40 + more);
-        }
-      });
-      rmSync(join(directory, "A", "streams", "S", "messages", "index"), { force: true });
+] as const)(
+  "messages are kept when the compression changes from %s to %s",
+  async (before, after) => {
+    const directory = mkdtempSync(join(tmpdir(), "midge-compression-"));
+    try {
+      const sequences: number[] = [];
+      for (const [round, compression] of [before, after, before, after].entries()) {
+        await withStore(directory, { compression }, (store) => {
+          expect(store.lost).toBeNull();
+          for (const sequence of sequences) {
+            expect(store.read(sequence, new MessageView())).toBe(true);
+          }
+          for (let more = 1; more <= 40; more += 1) {
+            sequences.push(round * 40 + more);
+            append(store, round * 40 + more);
+          }
+        });
+        rmSync(join(directory, "A", "streams", "S", "messages", "index"), { force: true });
+      }
+    } finally {
+      rmSync(directory, { recursive: true });
     }
-  } finally {
-    rmSync(directory, { recursive: true });
-  }
-});
+  },
+);

@@ -111,7 +111,7 @@ async function makeLog(path: string): Promise<{ readonly before: number; readonl
   return { before, file };
 }
 
-test("a file that ends within a batch has nothing of it, and one that ends behind it all", async () => {
+test("a file truncated inside a batch has none of the batch, and one truncated after it has all", async () => {
   const origin = join(directory, "origin");
   const { before, file } = await makeLog(origin);
   const size = statSync(file).size;

@@ -13,7 +13,7 @@ const file: StreamStoreOptions = {
 const text = (written: string): Uint8Array => new TextEncoder().encode(written);
 
 describe("stores in memory", () => {
-  test("ask for one end of turn, however much is written", () => {
+  test("request one end-of-turn callback, however much is written", () => {
     let woken = 0;
     const stores = new MemoryStores({ wake: () => woken++ });
     const store = stores.openMessages(place, file);
@@ -30,7 +30,7 @@ describe("stores in memory", () => {
     expect(woken).toBe(2);
   });
 
-  test("what a listener writes is left for the next turn", () => {
+  test("defer a listener's writes to the next turn", () => {
     let woken = 0;
     const stores = new MemoryStores({ wake: () => woken++ });
     const store = stores.openMessages(place, file);
@@ -47,7 +47,7 @@ describe("stores in memory", () => {
     expect([store.written, store.durable]).toEqual([3, 3]);
   });
 
-  test("keep what is of file storage, and find it sorted", () => {
+  test("keep assets with file storage, and list them sorted", () => {
     const stores = new MemoryStores({ wake: () => undefined });
     const none = (): void => undefined;
     stores.describeStream({ account: "B", stream: "A" }, text("BA"), none);
@@ -77,7 +77,7 @@ describe("stores in memory", () => {
     expect(stores.openMessages(place, file).state.messages).toBe(0);
   });
 
-  test("forget what is of memory storage", () => {
+  test("forget assets with memory storage", () => {
     const stores = new MemoryStores({ wake: () => undefined });
     const memory = { ...file, storage: "memory" as const };
     stores.openMessages(place, memory).append(newMessage({ sequence: 1 }));

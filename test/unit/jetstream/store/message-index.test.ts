@@ -67,8 +67,8 @@ function dumped(index: MessageIndex): Uint8Array {
   return whole;
 }
 
-describe("the index of a store that knows no neighbours", () => {
-  test("finds the first and the last of a subject when they are asked for, and only then", () => {
+describe("the index of a store without per-subject links", () => {
+  test("looks up a subject's first and last message only on demand", () => {
     const store = new Listed();
     for (let sequence = 1; sequence <= 9; sequence++) {
       store.add(sequence, sequence % 3 === 0 ? "b" : "a");
@@ -95,7 +95,7 @@ describe("the index of a store that knows no neighbours", () => {
     expect(store.asked).toBe(0);
   });
 
-  test("a new message ends the doubt about the last one", () => {
+  test("knows a subject's last message again after a new one is stored", () => {
     const store = new Listed();
     for (const sequence of [1, 2, 3]) {
       store.add(sequence, "k");
@@ -106,7 +106,7 @@ describe("the index of a store that knows no neighbours", () => {
     expect(store.asked).toBe(0);
   });
 
-  test("narrows a search by what it knows of subjects", () => {
+  test("narrows a search using its per-subject information", () => {
     const store = new Listed();
     store.add(1, "a.1");
     store.add(50, "b");
@@ -152,7 +152,7 @@ describe("an index on disk", () => {
     expect(other.index.state.messages).toBe(index.state.messages + 1);
   });
 
-  test("that ends too early is refused, and leaves an empty one", () => {
+  test("that is truncated is rejected and leaves an empty index", () => {
     const bytes = dumped(filled().index);
     for (let length = 0; length < bytes.length; length += 997) {
       const { index } = new Listed();

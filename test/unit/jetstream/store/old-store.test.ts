@@ -22,7 +22,7 @@ function oldDisk(time: SimulatedTime): SimulatedDisk {
   return SimulatedDisk.holding(files, { random: new SimulatedRandom(1), timers: time });
 }
 
-test("a store without a journal of descriptions opens whole, also after the next loss of power", async () => {
+test("a store without a configuration journal opens with all its data, even after the next power failure", async () => {
   let time = new SimulatedTime();
   let disk = oldDisk(time);
   for (let round = 0; round < 3; round++) {
@@ -56,7 +56,7 @@ test("a store without a journal of descriptions opens whole, also after the next
   }
 });
 
-test("a system whose syncs may not reach the disk is told of", () => {
+test("a warning is logged on a system whose syncs may not reach the disk", () => {
   const time = new SimulatedTime();
   const disk = oldDisk(time);
   disk.syncsReachDisk = false;

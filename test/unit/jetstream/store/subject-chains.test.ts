@@ -33,7 +33,7 @@ function walk(store: MessageStore, filter: SubjectFilter): readonly number[] {
   return found;
 }
 
-test("messages of few subjects among many others are found, from anywhere, with some of them removed", () => {
+test("messages of a few subjects among many are found from any start, even with some removed", () => {
   const random = new SimulatedRandom(3);
   const time = new SimulatedTime();
   const disk = new SimulatedDisk({ random, timers: time });

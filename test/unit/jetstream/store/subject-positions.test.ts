@@ -13,7 +13,7 @@ function ringOf(places: readonly number[]): Float64Array {
   return ring.places;
 }
 
-test("places come in from the last one back, and the first ones are kept in order", () => {
+test("positions are added from last to first, and the earliest ones are kept in order", () => {
   expect([...ringOf([])]).toEqual([]);
   for (const count of [1, 15, 16, 17, 1000, maxPositions, maxPositions + 1, maxPositions * 2 + 7]) {
     const places = Array.from({ length: count }, (_, at) => 10 + at * 3);
@@ -21,7 +21,7 @@ test("places come in from the last one back, and the first ones are kept in orde
   }
 });
 
-test("the next place is known between where it was learned and the last place", () => {
+test("the next position is known only within the range that was scanned", () => {
   const places = new SubjectPositions();
   expect(places.next("a", 1)).toBe(0);
   expect(places.learn("a", 100, ringOf([120, 140, 160]))).toBe(120);
@@ -32,7 +32,7 @@ test("the next place is known between where it was learned and the last place", 
   expect([100, 161].map((from) => places.next("a", from))).toEqual([0, 180]);
 });
 
-test("no more than a named number of subjects is kept, the last ones", () => {
+test("only a limited number of subjects is cached, the most recent ones", () => {
   const places = new SubjectPositions();
   for (let at = 0; at < 300; at++) {
     places.learn(`s.${at}`, 1, ringOf([at + 1]));
@@ -42,7 +42,7 @@ test("no more than a named number of subjects is kept, the last ones", () => {
   expect(places.next("s.299", 1)).toBe(300);
 });
 
-test("going back over many messages is worth it only where they lie far apart", () => {
+test("a backward scan over many messages is used only if the matches are far apart", () => {
   const places = new SubjectPositions();
   expect(places.isWorthIt(maxPositions, 20)).toBe(true);
   expect(places.isWorthIt(maxPositions * 100, 100)).toBe(false);

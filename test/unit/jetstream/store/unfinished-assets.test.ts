@@ -71,7 +71,7 @@ async function found(): Promise<string> {
   return told.join("; ");
 }
 
-test("a stream whose description was on its way is none", async () => {
+test("a stream whose configuration was never fully written does not exist", async () => {
   for (const entries of [[], ["meta.tmp"], ["key"], ["key", "meta.tmp"]]) {
     const stream = join(directory, "A", "streams", "S");
     mkdirSync(stream, { recursive: true });
@@ -86,7 +86,7 @@ test("a stream whose description was on its way is none", async () => {
   }
 });
 
-test("a consumer whose description was on its way is none, though it had a state", async () => {
+test("a consumer whose configuration was never fully written does not exist, even if it has state", async () => {
   await described();
   const consumer = join(directory, "A", "streams", "S", "consumers", "d");
   mkdirSync(consumer);
@@ -96,7 +96,7 @@ test("a consumer whose description was on its way is none, though it had a state
   expect(existsSync(consumer)).toBe(false);
 });
 
-test("what was finished and has lost its description stays, and is told of", async () => {
+test("a fully created asset that lost its configuration is kept and reported", async () => {
   await described();
   const stream = join(directory, "A", "streams", "S");
   rmSync(join(stream, "consumers", "c", "meta"));
@@ -108,7 +108,7 @@ test("what was finished and has lost its description stays, and is told of", asy
   expect(existsSync(join(stream, "consumers", "c", "state.1"))).toBe(true);
 });
 
-test("who looks for one account's streams leaves alone what is being created in another", async () => {
+test("scanning one account's streams does not touch assets being created in another", async () => {
   const stream = join(directory, "A", "streams", "S");
   mkdirSync(stream, { recursive: true });
   writeFileSync(join(stream, "meta.tmp"), "half");

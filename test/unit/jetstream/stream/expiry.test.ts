@@ -4,7 +4,7 @@ import { StreamRig, TestListener } from "./stream-rig.ts";
 const second = 1_000_000_000n;
 
 describe("max_age", () => {
-  test("lets messages go when they are as old, also after a restart and an update", () => {
+  test("removes messages at that age, also after a restart and an update", () => {
     const rig = new StreamRig({ maxAgeNanos: second });
     rig.publish("s.a");
     rig.time.advance(500);
@@ -26,7 +26,7 @@ describe("max_age", () => {
     expect(rig.store.state.firstSequence).toBe(4);
   });
 
-  test("tells consumers", () => {
+  test("notifies consumers", () => {
     const rig = new StreamRig({ maxAgeNanos: second });
     const listener = new TestListener();
     rig.stream.listen(listener);
@@ -35,7 +35,7 @@ describe("max_age", () => {
     expect(listener.heard).toEqual(["purged"]);
   });
 
-  test("passes by messages that never expire", () => {
+  test("skips messages that never expire", () => {
     const rig = new StreamRig({ maxAgeNanos: second, allowMessageTtl: true });
     rig.publish("s.a", "", { "Nats-TTL": "never" });
     rig.publish("s.b");
@@ -48,7 +48,7 @@ describe("max_age", () => {
 });
 
 describe("Nats-TTL", () => {
-  test("lets a message go when its time is over", () => {
+  test("removes a message when it expires", () => {
     const rig = new StreamRig({ allowMessageTtl: true });
     rig.publish("s.a", "", { "Nats-TTL": "2" });
     rig.publish("s.b", "", { "Nats-TTL": "1s" });
@@ -59,7 +59,7 @@ describe("Nats-TTL", () => {
     expect(rig.sequences).toEqual([3]);
   });
 
-  test("of very many messages that end together is not exceeded, and others have their turn meanwhile", () => {
+  test("is honoured when very many messages expire together, without blocking other work", () => {
     const rig = new StreamRig({ allowMessageTtl: true });
     const headers = { "Nats-TTL": "1s" };
     rig.askTogether(
@@ -89,7 +89,7 @@ describe("Nats-TTL", () => {
     expect(Math.max(...steps)).toBeLessThanOrEqual(500);
   });
 
-  test("is refused where it is not allowed, and where it is none", () => {
+  test("is rejected if the stream does not allow it or the value is invalid", () => {
     const rig = new StreamRig();
     expect(rig.publish("s.a", "", { "Nats-TTL": "2" })).toContain("10166");
     expect(rig.publish("s.a", "", { "Nats-TTL": "soon" })).toContain("10165");
@@ -98,7 +98,7 @@ describe("Nats-TTL", () => {
     expect(other.publish("s.a", "", { "Nats-TTL": "0" })).toContain("10165");
   });
 
-  test("is at least as long as a marker lives", () => {
+  test("is raised to at least the delete marker TTL", () => {
     const rig = new StreamRig({
       allowMessageTtl: true,
       allowRollup: true,
@@ -119,7 +119,7 @@ describe("subject delete markers", () => {
     subjectDeleteMarkerTtlNanos: 5n * second,
   };
 
-  test("stand for the last message of a subject that grew too old, and go themselves", () => {
+  test("replace the last message of a subject when it expires, and expire themselves", () => {
     const rig = new StreamRig(marked);
     rig.publish("s.a", "1");
     rig.publish("s.a", "2");
@@ -138,7 +138,7 @@ describe("subject delete markers", () => {
     expect(rig.store.state.lastSequence).toBe(5);
   });
 
-  test("are not left by the purge of a key", () => {
+  test("are not created when a KV purge marker expires", () => {
     const rig = new StreamRig({ ...marked, maxAgeNanos: 0n });
     rig.publish("s.a", "", { "KV-Operation": "PURGE", "Nats-TTL": "5" });
     rig.publish("s.b", "", { "KV-Operation": "DEL", "Nats-TTL": "5" });
@@ -146,7 +146,7 @@ describe("subject delete markers", () => {
     expect(rig.stored().map(({ subject }) => subject)).toEqual(["s.b"]);
   });
 
-  test("that find no room let the message go all the same", () => {
+  test("that do not fit are skipped, and the message still expires", () => {
     const rig = new StreamRig({ ...marked, maxMessageSize: 10 });
     rig.publish("s.a");
     rig.time.advance(1100);
@@ -154,7 +154,7 @@ describe("subject delete markers", () => {
   });
 });
 
-test("a stream at rest has no timer", () => {
+test("an idle stream has no timer", () => {
   const rig = new StreamRig({ maxAgeNanos: second, allowMessageTtl: true });
   // The rig has its own.
   const ofRig = new StreamRig().time.armedCount;

@@ -25,7 +25,7 @@ describe("groups of listeners", () => {
     expect([groups.listenerCount, groups.groupCount]).toEqual([0, 0]);
   });
 
-  test("count for a listener what was stored since it came", () => {
+  test("count the matching messages stored since a listener was added", () => {
     const groups = new FilterGroups();
     const early = new TestListener("a.*");
     const late = new TestListener("a.*");
@@ -40,7 +40,7 @@ describe("groups of listeners", () => {
     expect(groups.storedFor(late)).toBe(1);
   });
 
-  test("know without a search where the next message may be, of their last two", () => {
+  test("use their last two matches to bound the next message's sequence without a search", () => {
     const groups = new FilterGroups();
     const listener = new TestListener("a.*", "c");
     groups.add(listener, 4);
@@ -55,7 +55,7 @@ describe("groups of listeners", () => {
     expect(groups.earliestFor(new TestListener(), 8)).toBe(8);
   });
 
-  test("wake each awake listener once, and bear that it comes, goes and sleeps meanwhile", () => {
+  test("wake each awake listener once, even if listeners are added, removed or put to sleep meanwhile", () => {
     const groups = new FilterGroups();
     const sleeping = new TestListener();
     const other = new TestListener();
@@ -83,7 +83,7 @@ describe("groups of listeners", () => {
     expect(groups.listenerCount).toBe(2);
   });
 
-  test("wake a listener for what was under way when it came", () => {
+  test("wake a listener for messages that were not yet visible when it was added", () => {
     const groups = new FilterGroups();
     const listener = new TestListener();
     groups.add(listener, 5);
@@ -99,7 +99,7 @@ describe("groups of listeners", () => {
     expect(late.heard).toEqual([]);
   });
 
-  test("wake nobody for what is not visible yet, and later for it", () => {
+  test("wake listeners for a message only once it is visible", () => {
     const groups = new FilterGroups();
     const listener = new TestListener("a");
     groups.add(listener);
@@ -111,7 +111,7 @@ describe("groups of listeners", () => {
     expect(listener.heard).toEqual(["stored 5"]);
   });
 
-  test("match as their patterns do, while they come and go", () => {
+  test("match according to their patterns while groups are added and removed", () => {
     const groups = new FilterGroups();
     const patterns = ["a", "a.*", "a.>", "*.b", "a.b.c", ">", "*.*.c", "b"];
     const subjects = ["a", "b", "a.b", "a.b.c", "c.b", "x.y.c", "x"];
@@ -138,7 +138,7 @@ describe("groups of listeners", () => {
     }
   });
 
-  test("that a purge touches are those that share a subject with it", () => {
+  test("are affected by a purge only if they share a subject with it", () => {
     const groups = new FilterGroups();
     const listeners = ["a.*", "b.c", "d"].map((pattern) => new TestListener(pattern));
     for (const listener of listeners) {
@@ -152,7 +152,7 @@ describe("groups of listeners", () => {
     expect(touched("e.>")).toEqual([]);
   });
 
-  test("are found by more subjects than are remembered", () => {
+  test("are matched correctly when there are more subjects than the cache holds", () => {
     const groups = new FilterGroups();
     const listener = new TestListener("a.*");
     groups.add(listener);

@@ -55,7 +55,7 @@ const purges: readonly (readonly [PurgeRequest, (sequence: number) => boolean])[
 
 describe("a purge of very many messages", () => {
   test.each(purges)(
-    "%j lets others have their turn, and takes nothing of theirs",
+    "%j yields to other work, and keeps messages published meanwhile",
     (request, stays) => {
       const rig = filledRig();
       const listener = new TestListener("s.>");
@@ -76,7 +76,7 @@ describe("a purge of very many messages", () => {
     },
   );
 
-  test("is refused when the stream is closed in the middle", async () => {
+  test("fails if the stream is closed before it finishes", async () => {
     const rig = filledRig();
     const refusals: (number | undefined)[] = [];
     rig.stream.purge({ filter: "", sequence: 4000, keep: 0 }, (failure) => {
@@ -89,9 +89,9 @@ describe("a purge of very many messages", () => {
   });
 });
 
-describe("narrower limits", () => {
+describe("lowered limits", () => {
   const narrower = [{ maxMessages: 100 }, { maxMessagesPerSubject: 3 }, { maxBytes: 3000 }];
-  test.each(narrower)("%j are enforced step by step, also while messages come", (limits) => {
+  test.each(narrower)("%j are enforced incrementally, even while messages arrive", (limits) => {
     const rig = filledRig();
     let isDone = false;
     rig.stream.update({ ...rig.stream.config, ...limits }, () => {
@@ -112,7 +112,7 @@ describe("narrower limits", () => {
   });
 });
 
-test("limits that change while others are being enforced count from then on", () => {
+test("limits that change during enforcement apply from then on", () => {
   const config = { maxMessagesPerSubject: 3 };
   const narrowed = filledRig();
   narrowed.stream.update({ ...narrowed.stream.config, ...config });
@@ -126,7 +126,7 @@ test("limits that change while others are being enforced count from then on", ()
   expect(lifted.store.state.messages).toBe(stored - maxRemovalsPerStep);
 });
 
-test("what only a consumer needed that leaves an interest stream goes step by step", () => {
+test("messages that only a deleted consumer needed are removed from an interest stream incrementally", () => {
   const rig = new StreamRig({ retention: "interest" });
   const few = new TestListener("s.a");
   const leaving = new TestListener();
@@ -147,7 +147,7 @@ test("what only a consumer needed that leaves an interest stream goes step by st
   expect(rig.store.state.messages).toBe(stored / subjects.length);
 });
 
-test("messages that grow too old together go bit by bit, as quickly as others come", () => {
+test("messages that expire together are removed incrementally, as fast as new ones arrive", () => {
   const rig = filledRig();
   for (let count = 0; count < 3; count++) {
     rig.askTogether(

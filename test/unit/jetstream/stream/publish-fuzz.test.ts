@@ -31,7 +31,7 @@ const values = [
   "NATS/1.0",
 ];
 
-test("whatever stands in the headers of a publish, it is answered or stored, and nothing throws", () => {
+test("a publish with arbitrary headers is answered or stored, and never throws", () => {
   const rig = new FeatureRig();
   let seed = 99;
   const below = (bound: number): number => {

@@ -38,7 +38,7 @@ describe("a publish", () => {
     expect(rig.stream.visibleSequence).toBe(1);
   });
 
-  test("is stored without an answer when the stream gives none, or nobody asked", () => {
+  test("is stored without an acknowledgement with no_ack or without a reply subject", () => {
     const rig = new StreamRig({ noAck: true });
     expect(rig.send("s.a", "one")).toEqual([]);
     expect(rig.sequences).toEqual([1]);
@@ -48,14 +48,14 @@ describe("a publish", () => {
     expect(other.sequences).toEqual([1]);
   });
 
-  test("goes through the stream's transform of subjects; what does not match stays as it is", () => {
+  test("has the stream's subject transform applied if it matches", () => {
     const rig = new StreamRig({ subjectTransform: { src: "s.in.*", dest: "s.out.$1" } });
     rig.publish("s.in.x");
     rig.publish("s.other");
     expect(rig.stored().map(({ subject }) => subject)).toEqual(["s.out.x", "s.other"]);
   });
 
-  test("keeps its headers, but no status, no request information and no request for a trace", () => {
+  test("keeps its headers, except the status, request info and trace headers", () => {
     const rig = new StreamRig();
     const block = new TextEncoder().encode(
       "NATS/1.0 503 Busy\r\nA: 1\r\nNats-Request-Info: x\r\nNats-Trace-Dest: t\r\n\r\n",
@@ -69,7 +69,7 @@ describe("a publish", () => {
     ]);
   });
 
-  test("above the limit of what may wait is refused at once, and only that", () => {
+  test("is rejected immediately only if it exceeds the buffer limit", () => {
     const rig = new StreamRig({}, { maxBufferedMessages: 2 });
     rig.isHolding = true;
     const waiting = [rig.ask("s.a"), rig.ask("s.a")];
@@ -86,7 +86,7 @@ describe("a publish", () => {
     expect(rig.publish("s.a")).toBe('{"stream":"S","seq":3}');
   });
 
-  test("is refused by the account's budget, which is told of every change", () => {
+  test("is rejected by the account's budget, which is updated on every change", () => {
     const rig = new StreamRig();
     rig.publish("s.a", "12345");
     expect(rig.usage).toEqual({ messages: 1, bytes: 30 + 3 + 5 });
@@ -103,7 +103,7 @@ describe("a publish", () => {
 });
 
 describe("a store that fails", () => {
-  test("turns what waits into refusals, says so once, and takes nothing more", () => {
+  test("rejects waiting publishes, reports the failure once, and accepts no more messages", () => {
     const rig = new StreamRig();
     rig.isHolding = true;
     const waiting = rig.ask("s.a");
@@ -118,7 +118,7 @@ describe("a store that fails", () => {
     expect(rig.store.state.lastSequence).toBe(1);
   });
 
-  test("tells a purge and a removal that they cannot be done", () => {
+  test("fails purges and message removals", () => {
     const rig = new StreamRig();
     rig.publish("s.a");
     rig.store.break("gone");
@@ -138,14 +138,14 @@ describe("a store that fails", () => {
 describe("duplicates", () => {
   const id = { "Nats-Msg-Id": "m1" };
 
-  test("are answered with the first one's sequence, and not stored", () => {
+  test("are acknowledged with the original's sequence, and not stored", () => {
     const rig = new StreamRig();
     expect(rig.publish("s.a", "1", id)).toBe('{"stream":"S","seq":1}');
     expect(rig.publish("s.a", "2", id)).toBe('{"stream":"S","seq":1,"duplicate": true}');
     expect(rig.sequences).toEqual([1]);
   });
 
-  test("are not answered before the first one is durable", () => {
+  test("are not acknowledged before the original is durable", () => {
     const rig = new StreamRig();
     rig.isHolding = true;
     rig.ask("s.a", "", id);
@@ -156,7 +156,7 @@ describe("duplicates", () => {
     expect(heard).toHaveLength(1);
   });
 
-  test("are none any more when the window has passed", () => {
+  test("are accepted as new after the window has passed", () => {
     const rig = new StreamRig({ duplicateWindowNanos: 1_000_000_000n });
     rig.publish("s.a", "", id);
     rig.time.advance(900);
@@ -167,14 +167,14 @@ describe("duplicates", () => {
     expect(rig.stream.ids.duplicates.size).toBe(0);
   });
 
-  test("are known before the expected sequence is asked for: a retry does not conflict with itself", () => {
+  test("are detected before the expected sequence is checked, so a retry does not conflict with itself", () => {
     const rig = new StreamRig();
     const headers = { ...id, "Nats-Expected-Last-Subject-Sequence": "0" };
     rig.publish("s.a", "", headers);
     expect(rig.publish("s.a", "", headers)).toBe('{"stream":"S","seq":1,"duplicate": true}');
   });
 
-  test("are known after a restart, and so is the last id", () => {
+  test("are detected after a restart, and the last id is restored too", () => {
     const rig = new StreamRig();
     rig.publish("s.a", "", id);
     rig.publish("s.a", "", { "Nats-Msg-Id": "m2" });
@@ -183,7 +183,7 @@ describe("duplicates", () => {
     expect(rig.publish("s.a", "", { "Nats-Expected-Last-Msg-Id": "m2" })).toContain('"seq":3');
   });
 
-  test("leave the last id behind, also when it is too old to be a duplicate", () => {
+  test("the last id is restored even if it is older than the duplicate window", () => {
     const rig = new StreamRig();
     rig.publish("s.a", "", id);
     rig.publish("s.a", "", { "Nats-Msg-Id": "m2" });
@@ -195,7 +195,7 @@ describe("duplicates", () => {
 });
 
 describe("listeners", () => {
-  test("are woken once a turn, when something they want is visible", () => {
+  test("are woken once per turn, when a matching message is visible", () => {
     const rig = new StreamRig();
     const all = new TestListener();
     const some = new TestListener("s.b");
@@ -216,7 +216,7 @@ describe("listeners", () => {
     expect([rig.stream.storedFor(all), rig.stream.storedFor(some)]).toEqual([3, 1]);
   });
 
-  test("that sleep hear nothing, and wake up to what was stored meanwhile", () => {
+  test("are not notified while asleep, and see the messages stored meanwhile when they wake", () => {
     const rig = new StreamRig();
     const listener = new TestListener();
     rig.stream.listen(listener);
@@ -230,7 +230,7 @@ describe("listeners", () => {
     expect(listener.heard).toEqual(["stored 1"]);
   });
 
-  test("hear of removals of what they want", () => {
+  test("are notified of removals of matching messages", () => {
     const rig = new StreamRig({ maxMessages: 2 });
     const all = new TestListener();
     const some = new TestListener("s.b");
@@ -247,7 +247,7 @@ describe("listeners", () => {
     expect(some.heard).toHaveLength(1);
   });
 
-  test("hear of a large purge once, those only whom it may concern", () => {
+  test("are notified once of a large purge, and only if it may affect them", () => {
     const rig = new StreamRig();
     const some = new TestListener("s.b.*");
     const other = new TestListener("s.c.*");
@@ -262,7 +262,7 @@ describe("listeners", () => {
 });
 
 describe("an interest stream", () => {
-  test("numbers what nobody wants and stores nothing", () => {
+  test("assigns a sequence to a message without interest but does not store it", () => {
     const rig = new StreamRig({ retention: "interest" });
     expect(rig.publish("s.a")).toBe('{"stream":"S","seq":1}');
     expect([rig.store.state.messages, rig.store.state.firstSequence]).toEqual([0, 2]);
@@ -272,13 +272,13 @@ describe("an interest stream", () => {
     expect(rig.sequences).toEqual([3]);
   });
 
-  test("remembers the id of what it did not store", () => {
+  test("remembers the id of a message that it did not store", () => {
     const rig = new StreamRig({ retention: "interest" });
     rig.publish("s.a", "", { "Nats-Msg-Id": "x" });
     expect(rig.publish("s.a", "", { "Nats-Msg-Id": "x" })).toContain('"duplicate": true');
   });
 
-  test("lets a message go when the last who needs it is done", () => {
+  test("removes a message once the last interested consumer has acknowledged it", () => {
     const rig = new StreamRig({ retention: "interest" });
     const one = new TestListener();
     const other = new TestListener("s.a");
@@ -295,7 +295,7 @@ describe("an interest stream", () => {
     expect([...one.heard, ...other.heard]).toEqual([]);
   });
 
-  test("finds after a restart what its consumers are done with", () => {
+  test("removes fully acknowledged messages after a restart", () => {
     const rig = new StreamRig({ retention: "interest" });
     rig.stream.listen(new TestListener());
     for (const subject of ["s.a", "s.b", "s.c"]) {
@@ -312,7 +312,7 @@ describe("an interest stream", () => {
     expect(rig.sequences).toEqual([2]);
   });
 
-  test("lets go of what only a deleted consumer needed", () => {
+  test("removes messages that only a deleted consumer needed", () => {
     const rig = new StreamRig({ retention: "interest" });
     const leaving = new TestListener();
     const staying = new TestListener("s.b");
@@ -329,7 +329,7 @@ describe("an interest stream", () => {
 });
 
 describe("a work queue", () => {
-  test("lets a message go with its acknowledgement, and keeps what nobody wants yet", () => {
+  test("removes a message when it is acknowledged, and keeps messages that have no consumer yet", () => {
     const rig = new StreamRig({ retention: "workqueue" });
     const worker = new TestListener("s.a");
     rig.stream.listen(worker);
@@ -344,7 +344,7 @@ describe("a work queue", () => {
 });
 
 describe("an update", () => {
-  test("enforces narrower limits at once", () => {
+  test("enforces lowered limits immediately", () => {
     const rig = new StreamRig();
     for (const subject of ["s.a", "s.a", "s.b", "s.a"]) {
       rig.publish(subject, "body");
@@ -357,14 +357,14 @@ describe("an update", () => {
     expect(rig.sequences).toEqual([]);
   });
 
-  test("listens to new subjects and no more to those left out", () => {
+  test("subscribes to added subjects and unsubscribes from removed ones", () => {
     const rig = new StreamRig();
     rig.stream.update({ ...rig.stream.config, subjects: ["t.>"] });
     expect(rig.publish("s.a")).toBe("");
     expect(rig.publish("t.a")).toBe('{"stream":"S","seq":1}');
   });
 
-  test("from limits to interest lets go of what nobody needs", () => {
+  test("from limits to interest retention removes messages that no consumer needs", () => {
     const rig = new StreamRig();
     const listener = new TestListener();
     listener.needsAll = false;
@@ -375,7 +375,7 @@ describe("an update", () => {
   });
 });
 
-test("a stopped stream hears nothing, and can be started again", () => {
+test("a stopped stream receives nothing, and can be started again", () => {
   const rig = new StreamRig({ allowDirect: true });
   rig.stream.stop();
   expect(rig.publish("s.a")).toBe("");
@@ -383,7 +383,7 @@ test("a stopped stream hears nothing, and can be started again", () => {
   expect(rig.publish("s.a")).toBe('{"stream":"S","seq":1}');
 });
 
-test("a purge of few of many tells those whom it concerns", () => {
+test("a small purge of a large stream notifies the affected listeners", () => {
   const rig = new StreamRig();
   const some = new TestListener("s.b");
   rig.stream.listen(some);
@@ -396,7 +396,7 @@ test("a purge of few of many tells those whom it concerns", () => {
   expect(some.heard).toEqual(["purged", "purged", "removed 4 s.b"]);
 });
 
-test("no purge brings a stream to where numbers are not exact any more", () => {
+test("a purge cannot advance the sequence beyond the range of exact integers", () => {
   const rig = new StreamRig();
   rig.stream.purgeNow({ filter: "", sequence: Number.MAX_SAFE_INTEGER, keep: 0 });
   expect(rig.publish("s.a")).toBe(`{"stream":"S","seq":${2 ** 53 - 2 ** 32}}`);
@@ -404,7 +404,7 @@ test("no purge brings a stream to where numbers are not exact any more", () => {
   expect(rig.publish("s.a")).toBe(error(503, 10077, "sequence numbers exhausted"));
 });
 
-test("a message that takes the place of all others has them removed at once, not one by one", () => {
+test("a message that replaces all others removes them in one operation", () => {
   const rig = new StreamRig({ allowRollup: true });
   const listener = new TestListener(">");
   rig.stream.listen(listener);

@@ -6,7 +6,7 @@ import { StreamRig, TestListener } from "./stream-rig.ts";
 
 const retryMillis = 15_000;
 
-test("a direct get says that the message cannot be read, and gives it later", () => {
+test("a direct get reports that the message cannot be read, and returns it later", () => {
   const rig = new StreamRig({ allowDirect: true });
   rig.publish("s.a", "1");
   const requests = [
@@ -25,7 +25,7 @@ test("a direct get says that the message cannot be read, and gives it later", ()
   expect(requests.map(ask)).toEqual(requests.map(() => "1"));
 });
 
-test("a request to delete a message says so, and the message stays", () => {
+test("deleting an unreadable message fails, and the message is kept", () => {
   const rig = new StreamRig();
   rig.publish("s.a", "1");
   rig.store.isUnreadable = true;
@@ -38,7 +38,7 @@ test("a request to delete a message says so, and the message stays", () => {
   expect(rig.sequences).toEqual([1]);
 });
 
-test("messages are taken beyond the limits, which are kept again when the disk gives what is to go", () => {
+test("limits may be exceeded while old messages are unreadable, and are enforced once reads succeed", () => {
   const rig = new StreamRig({ maxMessages: 3, maxMessagesPerSubject: 1 });
   rig.publish("s.a");
   rig.publish("s.b");
@@ -52,7 +52,7 @@ test("messages are taken beyond the limits, which are kept again when the disk g
   expect(rig.sequences).toEqual([5, 6, 7]);
 });
 
-test("what a rollup replaces goes later, and nothing that came after it", () => {
+test("a rollup removes unreadable messages later, and keeps the messages stored after it", () => {
   const rig = new StreamRig({ allowRollup: true });
   rig.publish("s.a", "old");
   rig.store.isUnreadable = true;
@@ -64,7 +64,7 @@ test("what a rollup replaces goes later, and nothing that came after it", () => 
   expect(rig.stored().map(({ body }) => body)).toEqual(["all", "next"]);
 });
 
-test("what a work queue's consumer acknowledged goes later", () => {
+test("an acknowledged but unreadable work queue message is removed later", () => {
   const rig = new StreamRig({ retention: "workqueue" });
   const listener = new TestListener(">");
   rig.stream.listen(listener);
@@ -93,7 +93,7 @@ test("old messages expire when they can be read again", () => {
   expect(rig.store.state.messages).toBe(0);
 });
 
-test("a publish that depends on what cannot be read is refused", () => {
+test("a publish that depends on an unreadable message is rejected", () => {
   const rig = new StreamRig();
   rig.publish("s.a");
   rig.store.isUnreadable = true;

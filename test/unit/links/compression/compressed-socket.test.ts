@@ -75,7 +75,7 @@ class Rig implements SocketHandlers {
 
 describe("a compressed socket", () => {
   for (const compresses of [false, true]) {
-    test(`writes a stream that gives back what was written (compresses: ${compresses})`, () => {
+    test(`writes a stream that decodes to the original bytes (compresses: ${compresses})`, () => {
       const rig = new Rig();
       rig.socket.compresses = compresses;
       const long = "PING\r\nRMSG A orders 2\r\nok\r\n".repeat(20_000);
@@ -87,19 +87,19 @@ describe("a compressed socket", () => {
     });
   }
 
-  test("lets pass in clear what was written before it began, and nothing behind it", () => {
+  test("sends data written before compression started uncompressed", () => {
     const rig = new Rig(4);
     expect(rig.say("INFO")).toBe(4);
     expect(Buffer.from(rig.inner.takeBytes()).toString()).toBe("INFO");
   });
 
-  test("begins in the middle of what is written", () => {
+  test("can start compressing in the middle of a write", () => {
     const rig = new Rig(4);
     expect(rig.say("INFOrest")).toBe(8);
     expect(unpacked(rig.inner.takeBytes(), 4)).toBe("INFOrest");
   });
 
-  test("keeps one chunk that the socket does not take, and no more", () => {
+  test("buffers at most one chunk that the socket did not accept", () => {
     const rig = new Rig();
     rig.inner.room = 15;
     expect(rig.say("second")).toBe(6);
@@ -112,7 +112,7 @@ describe("a compressed socket", () => {
     expect(unpacked(rig.inner.takeBytes())).toBe("secondthird");
   });
 
-  test("says goodbye behind what waits", () => {
+  test("shuts down only after buffered data is sent", () => {
     const rig = new Rig();
     rig.inner.room = 12;
     expect(rig.say("last words")).toBe(10);
@@ -124,7 +124,7 @@ describe("a compressed socket", () => {
     expect(unpacked(rig.inner.takeBytes())).toBe("last words");
   });
 
-  test("gives what came, and while it is paused nothing", () => {
+  test("passes on received data, except while it is paused", () => {
     const rig = new Rig();
     rig.onData = (socket) => socket.pause();
     rig.come(identifier, packed("one"), packed("two"), packed("three"));
@@ -139,7 +139,7 @@ describe("a compressed socket", () => {
     expect(rig.heard).toEqual(["one", "two", "three", "<close>"]);
   });
 
-  test("does not let few bytes that stand for very many keep a turn", () => {
+  test("does not let highly compressed input monopolize a turn", () => {
     const rig = new Rig();
     const megabytes = packed("x".repeat(3 * 1024 * 1024));
     expect(megabytes.length).toBeLessThan(100);
@@ -151,14 +151,14 @@ describe("a compressed socket", () => {
     expect(rig.inner.isPaused).toBe(false);
   });
 
-  test("ends when what comes is no stream", () => {
+  test("closes on input that is not an S2 stream", () => {
     const rig = new Rig();
     rig.come(identifier, packed("one"), Buffer.from("PING\r\n"));
     expect(rig.heard).toEqual(["one", "<close: s2: corrupt input>"]);
     expect(rig.inner.isEnded).toBe(true);
   });
 
-  test("tells once that it closed, also when it is ended while something waits", () => {
+  test("reports its close once, even when it is closed with data buffered", () => {
     const rig = new Rig();
     rig.socket.pause();
     rig.come(identifier, packed("unheard"));

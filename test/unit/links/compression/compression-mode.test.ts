@@ -24,17 +24,17 @@ const ways: readonly (readonly [own: CompressionMode, told: string, agreed: stri
 ];
 
 for (const [own, told, agreed] of ways) {
-  test(`${own} here and "${told}" there is ${agreed}`, () => {
+  test(`local mode ${own} and remote mode "${told}" negotiate ${agreed}`, () => {
     expect(selectCompression(own, told)).toEqual({ ok: true, value: agreed as "off" });
   });
 }
 
-test("an unknown word is refused in the words of the reference", () => {
+test("an unknown mode is rejected with nats-server's error text", () => {
   const refusal = 'unsupported route compression mode "lz4"';
   expect(selectCompression("accept", "lz4")).toEqual({ ok: false, refusal });
 });
 
-test("a longer round trip is worth more effort", () => {
+test("a longer round-trip time selects stronger compression", () => {
   const byDefault = { mode: "s2_auto", thresholdsMillis: [10, 50, 100] } as const;
   const modes = [0, 10, 10.1, 50, 51, 100, 101].map((millis) => modeByRoundTrip(millis, byDefault));
   const [none, fast, better, best] = [
@@ -46,7 +46,7 @@ test("a longer round trip is worth more effort", () => {
   expect(modes).toEqual([none, none, fast, fast, better, better, best]);
 });
 
-test("levels can be left out, and those that are not named are not reached", () => {
+test("a zero threshold skips a level, and levels without a threshold are never used", () => {
   const at = (millis: number, thresholdsMillis: number[]): string =>
     modeByRoundTrip(millis, { mode: "s2_auto", thresholdsMillis });
   expect(at(5, [0, 0, 20, 30])).toBe("s2_better");

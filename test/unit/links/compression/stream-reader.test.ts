@@ -39,7 +39,7 @@ describe("a reader of S2 streams", () => {
       expect(read([bytes]) === text).toBe(true);
     });
 
-    test(`reads it in any pieces: ${name}`, () => {
+    test(`reads input split at any point: ${name}`, () => {
       fc.assert(
         fc.property(fc.array(fc.nat(), { maxLength: 8 }), (places) => {
           expect(read(cut(bytes, places)) === text).toBe(true);
@@ -76,7 +76,7 @@ describe("a reader of S2 streams", () => {
     });
   }
 
-  test("takes any bytes without a word", () => {
+  test("never throws on arbitrary bytes", () => {
     const bytes = fc.uint8Array({ maxLength: 200 });
     const starts = fc.constantFrom(identifier, Buffer.alloc(0));
     fc.assert(

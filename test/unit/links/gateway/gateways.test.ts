@@ -35,8 +35,8 @@ async function join(
 
 const isNews = (line: string): boolean => !line.includes("$SYS") && line !== "INFO";
 
-describe("who comes in", () => {
-  test("is told what is wanted, and may send", async () => {
+describe("an inbound gateway connection", () => {
+  test("receives the local interest and can send messages", async () => {
     const rig = rigWith();
     const heard: string[] = [];
     rig.client("one").subscribe("a", ({ body }) => heard.push(body));
@@ -83,7 +83,7 @@ describe("who comes in", () => {
     expect(peer.isClosed).toBe(true);
   });
 
-  test("has no say in what is wanted", async () => {
+  test("is closed if it sends interest updates", async () => {
     const rig = rigWith();
     const peer = await join(rig, "far");
     peer.send("RS+ $G a\r\n");
@@ -100,7 +100,7 @@ describe("who comes in", () => {
     expect(peer.heard().at(-1)).toBe("-ERR 'Authorization Violation'");
   });
 
-  test("has a name of its own", async () => {
+  test("is closed if its server name is a duplicate", async () => {
     const rig = rigWith();
     const named = await join(rig, "far", { serverName: "own" });
     expect([named.isClosed, rig.complaints.at(-1)]).toEqual([
@@ -110,7 +110,7 @@ describe("who comes in", () => {
   });
 });
 
-describe("who is dialled", () => {
+describe("an outbound gateway connection", () => {
   async function dialled(said: Partial<LinkInfo> = {}): Promise<[RouteRig, PlayedPeer]> {
     const rig = rigWith({ gateways: [far] });
     const peer = peerOf("far", said);
@@ -121,7 +121,7 @@ describe("who is dialled", () => {
     return [rig, peer];
   }
 
-  test("hears CONNECT when it has said who it is, and gets what it wants", async () => {
+  test("sends CONNECT after the remote's INFO, and forwards messages that have remote interest", async () => {
     const [rig, peer] = await dialled();
     expect(peer.heard()).toEqual(["CONNECT", "INFO"]);
     peer.send("A- $G\r\nA+ $G\r\nRS- $G a\r\nRS+ $G a\r\nRS+ $G w q 1\r\n");
@@ -135,7 +135,7 @@ describe("who is dialled", () => {
     expect(peer.heard().filter(isNews)).toEqual(["RMSG $G a 1", "x", "RMSG $G w | q 1", "z"]);
   });
 
-  test("gets nothing but pings of a million subjects that nobody wants there", async () => {
+  test("sends only pings while a million subjects without remote interest are published", async () => {
     const [rig, peer] = await dialled();
     peer.send("RS+ $G wanted.*\r\nRS+ $G news q 1\r\n");
     const client = rig.client("one");
@@ -153,7 +153,7 @@ describe("who is dialled", () => {
     expect(all.filter((line) => line !== "PING")).toEqual(["RMSG $G wanted.x 1", "x"]);
   });
 
-  test("may be another cluster than was meant", async () => {
+  test("detects that it reached a different cluster than intended", async () => {
     const [rig, peer] = await dialled({ gateway: "other" });
     const text = 'Connection from "c" rejected, wanted to connect to "far", this is "other"';
     expect(peer.heard()).toEqual([`-ERR '${text}'`]);
@@ -161,13 +161,13 @@ describe("who is dialled", () => {
     expect(peer.connections).toBe(2);
   });
 
-  test("may be no gateway", async () => {
+  test("detects that the remote is not a gateway", async () => {
     const [, peer] = await dialled({ gateway: "" });
     const text = 'Attempt to connect to gateway "far" using wrong port';
     expect(peer.heard()).toEqual([`-ERR '${text}'`]);
   });
 
-  test("tells of clusters that nobody configured, and so do those that come in", async () => {
+  test("discovers unconfigured clusters through gossip, as inbound connections do", async () => {
     const [rig, peer] = await dialled();
     const third = peerOf("third");
     rig.listen(third, 7333);

@@ -13,7 +13,7 @@ const cases: readonly (readonly [name: string, told: string, kept: string])[] = 
   ],
   ["other spellings", info('{"acc":"A","ACC":"B","\\u0061cc":"B"}'), own],
   ["a second line", own + info('{"acc":"B"}'), own],
-  ["a line behind a bare line feed", `X: y\n${info('{"acc":"B"}')}`, `X: y\n${own}`],
+  ["a line after a bare line feed", `X: y\n${info('{"acc":"B"}')}`, `X: y\n${own}`],
   ["no JSON", info('{"acc":"B"} x'), own],
   ["deep nesting", info(`{"x":${"[".repeat(15_000)}${"]".repeat(15_000)}}`), own],
   ["a huge one", info(`{"x":"${"x".repeat(40_000)}"}`), own],

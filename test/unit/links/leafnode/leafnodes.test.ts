@@ -7,8 +7,8 @@ import { interesting, LeafnodeRig, remoteAt } from "./leafnode-rig.ts";
 
 const hubHost = "10.0.0.9";
 
-describe("a leaf node that comes in", () => {
-  test("is told what is wanted, and exchanges messages", async () => {
+describe("an inbound leaf node", () => {
+  test("receives the hub's interest and exchanges messages", async () => {
     const rig = new LeafnodeRig();
     const client = rig.client();
     const heard: string[] = [];
@@ -48,7 +48,7 @@ describe("a leaf node that comes in", () => {
     expect(rig.links).toEqual([]);
   });
 
-  test("must say in time who it is, and nothing before", async () => {
+  test("must send CONNECT in time and before any other operation", async () => {
     const rig = new LeafnodeRig();
     const [silent, hasty] = [await rig.dial(null), await rig.dial(null)];
     hasty.send("LMSG a 1\r\nx\r\n");
@@ -57,7 +57,7 @@ describe("a leaf node that comes in", () => {
     expect(hasty.heard().at(-1)).toBe("-ERR 'Authorization Violation'");
   });
 
-  test("may tell of itself once before CONNECT", async () => {
+  test("may send one INFO before CONNECT", async () => {
     const rig = new LeafnodeRig();
     const leaf = await rig.dial(null);
     leaf.tell();
@@ -69,7 +69,7 @@ describe("a leaf node that comes in", () => {
     expect(leaf.isClosed).toBeTrue();
   });
 
-  test("takes the place of the same one that was lost without a word", async () => {
+  test("replaces its own stale connection", async () => {
     const rig = new LeafnodeRig();
     const former = await rig.dial();
     const other = await rig.dial({ name: "other" });
@@ -79,7 +79,7 @@ describe("a leaf node that comes in", () => {
     expect(rig.links).toEqual(["other", "leaf"]);
   });
 
-  test("finds no place in a full account", async () => {
+  test("is rejected if the account is at its connection limit", async () => {
     const account = {
       ...emptyAccount("A"),
       limits: { ...emptyAccount("A").limits, maxLeafnodes: 1 },
@@ -95,7 +95,7 @@ describe("a leaf node that comes in", () => {
     expect(stranger.heard().at(-1)).toBe("-ERR 'Authorization Violation'");
   });
 
-  test("that gives back our own loop subject has a loop", async () => {
+  test("that echoes this server's loop detection subject is reported as a loop", async () => {
     const rig = new LeafnodeRig();
     const leaf = await rig.dial();
     const own = leaf.heard().find((line) => line.startsWith("LS+ $LDS"));
@@ -117,7 +117,7 @@ describe("a leaf node that comes in", () => {
     'INFO {"server_id":5}\r\n',
     "CONNECT []\r\n",
   ];
-  test.each(garbage)("that says %j harms nobody else", async (text) => {
+  test.each(garbage)("that sends %j does not affect other connections", async (text) => {
     const rig = new LeafnodeRig();
     const leaf = await rig.dial();
     const other = await rig.dial({ name: "other" });
@@ -132,8 +132,8 @@ describe("a leaf node that comes in", () => {
   });
 });
 
-describe("a hub that is dialled", () => {
-  test("is told who comes, and obeyed in what may pass", async () => {
+describe("a connection to a hub", () => {
+  test("identifies the leaf node and enforces the hub's permissions", async () => {
     const rig = new LeafnodeRig({ remotes: [remoteAt(hubHost, { denyExports: ["own.>"] })] });
     const hub = rig.hub();
     const client = rig.client();
@@ -159,7 +159,7 @@ describe("a hub that is dialled", () => {
     expect(hub.heard()).toEqual(["LMSG out.a 1", "x"]);
   });
 
-  test("that says nothing is given up, and dialled again", async () => {
+  test("is closed and redialled if the hub stays silent", async () => {
     const rig = new LeafnodeRig({ remotes: [remoteAt(hubHost)] });
     const hub = rig.hub();
     await rig.run(10_000);
@@ -173,7 +173,7 @@ describe("a hub that is dialled", () => {
     ['connection rejected since minimum version required is "2.99.0"', 5],
     ["Authorization Violation", 0],
   ];
-  test.each(pauses)("that says %j is left alone for %d seconds", async (text, seconds) => {
+  test.each(pauses)("that receives %j is not redialled for %d seconds", async (text, seconds) => {
     const rig = new LeafnodeRig({ remotes: [remoteAt(hubHost)] });
     const hub = await rig.dialled(rig.hub());
     const before = hub.connections;
@@ -187,7 +187,7 @@ describe("a hub that is dialled", () => {
     expect(hub.connections).toBeGreaterThan(before);
   });
 
-  test("is left when a reload takes it away, and dialled when one brings it", async () => {
+  test("is closed when a reload removes the remote, and dialled when a reload adds it", async () => {
     const remote = remoteAt(hubHost);
     const rig = new LeafnodeRig();
     const hub = rig.hub();
@@ -212,7 +212,7 @@ describe("a hub that is dialled", () => {
     expect([hub.connections, hub.isClosed]).toEqual([2, true]);
   });
 
-  test("tells where else one may go on", async () => {
+  test("fails over to other URLs that the hub advertised", async () => {
     const rig = new LeafnodeRig({ remotes: [remoteAt(hubHost)] });
     const [hub, second] = [rig.hub(), rig.hub(7423)];
     await rig.dialled(hub);
@@ -224,23 +224,26 @@ describe("a hub that is dialled", () => {
   });
 });
 
-test.each([2, 3])("%d servers that lead in a circle do not send for ever", async (count) => {
-  const addresses = Array.from({ length: count }, (_, index) => `10.0.0.${index + 1}`);
-  const next = (index: number): string => addresses[(index + 1) % count] ?? "";
-  const rig = new LeafnodeRig({ remotes: [remoteAt(next(0))] });
-  const complaints = [rig.host.log.complaints];
-  for (const [index, address] of [...addresses.entries()].slice(1)) {
-    const host = rig.simulation.machine(address).begin();
-    complaints.push(host.log.complaints);
-    rig.start(host, `s${index}`, { remotes: [remoteAt(next(index))] });
-  }
-  await rig.run(20_000);
-  expect(complaints.flat().some((line) => line.includes("Loop detected"))).toBeTrue();
-  const client = rig.client();
-  const heard: string[] = [];
-  client.subscribe("a", ({ body }) => heard.push(body));
-  await rig.run(100);
-  client.publish("a", "once");
-  await rig.run(1000);
-  expect(heard).toEqual(["once"]);
-});
+test.each([2, 3])(
+  "%d servers connected in a loop do not forward messages forever",
+  async (count) => {
+    const addresses = Array.from({ length: count }, (_, index) => `10.0.0.${index + 1}`);
+    const next = (index: number): string => addresses[(index + 1) % count] ?? "";
+    const rig = new LeafnodeRig({ remotes: [remoteAt(next(0))] });
+    const complaints = [rig.host.log.complaints];
+    for (const [index, address] of [...addresses.entries()].slice(1)) {
+      const host = rig.simulation.machine(address).begin();
+      complaints.push(host.log.complaints);
+      rig.start(host, `s${index}`, { remotes: [remoteAt(next(index))] });
+    }
+    await rig.run(20_000);
+    expect(complaints.flat().some((line) => line.includes("Loop detected"))).toBeTrue();
+    const client = rig.client();
+    const heard: string[] = [];
+    client.subscribe("a", ({ body }) => heard.push(body));
+    await rig.run(100);
+    client.publish("a", "once");
+    await rig.run(1000);
+    expect(heard).toEqual(["once"]);
+  },
+);

@@ -5,8 +5,8 @@ import { defaultOptions, emptyAccount } from "../../../../src/config/options/opt
 import { PlayedPeer } from "./played-peer.ts";
 import { peerUrl, RouteRig } from "./route-rig.ts";
 
-describe("who comes in", () => {
-  test("is told who is here, and what is wanted", async () => {
+describe("an inbound route", () => {
+  test("receives this server's INFO and interest", async () => {
     const rig = new RouteRig();
     rig.client("one").subscribe("a", () => undefined);
     await rig.run();
@@ -87,7 +87,7 @@ describe("who comes in", () => {
     expect([peer.isClosed, rig.others]).toEqual([true, []]);
   });
 
-  test("garbage, half lines and endless lines end one connection, and no other", async () => {
+  test("garbage, partial lines and overlong lines close only that connection", async () => {
     const rig = new RouteRig();
     const good = await rig.join("good");
     for (const bytes of [
@@ -107,7 +107,7 @@ describe("who comes in", () => {
     expect([half.isClosed, good.isClosed, rig.others]).toEqual([true, false, ["good"]]);
   });
 
-  test("a login that is configured must be right", async () => {
+  test("must present the configured credentials", async () => {
     const rig = new RouteRig({ login: { user: "u", password: "p" } });
     const wrong = await rig.dial(new PlayedPeer("b"));
     wrong.introduce({ user: "u", password: "q" });
@@ -118,7 +118,7 @@ describe("who comes in", () => {
     expect([wrong.isClosed, right.isClosed]).toEqual([true, false]);
   });
 
-  test("a second connection of the same server ends, and so does a namesake's", async () => {
+  test("is closed if it duplicates a connection or another server's name", async () => {
     const rig = new RouteRig();
     const first = await rig.join("b");
     const second = await rig.join("b");
@@ -165,7 +165,7 @@ describe("who comes in", () => {
     expect(listening.connections).toBe(2);
   });
 
-  test("of two servers with streams of their own one stays away", async () => {
+  test("is rejected if both servers run standalone JetStream", async () => {
     const jetStream = { ...defaultOptions.jetStream, isEnabled: true, storeDir: "/data" };
     const rig = new RouteRig({}, { jetStream });
     await rig.run(1000);
@@ -177,7 +177,7 @@ describe("who comes in", () => {
     );
   });
 
-  test("who switches streams on parts from those that have some", async () => {
+  test("is closed when a reload enables standalone JetStream and the peer also has JetStream", async () => {
     const rig = new RouteRig();
     const plain = await rig.join("plain");
     const storing = await rig.join("storing", { jetstream: true });
@@ -187,7 +187,7 @@ describe("who comes in", () => {
     expect([plain.isClosed, storing.isClosed]).toEqual([false, true]);
   });
 
-  test("a connection that was lost without a word gives its place to the next soon", async () => {
+  test("a stale connection is soon replaced by a new one", async () => {
     const rig = new RouteRig();
     const lost = await rig.join("b");
     lost.answersPings = false;
@@ -198,8 +198,8 @@ describe("who comes in", () => {
   });
 });
 
-describe("a cluster of several", () => {
-  test("others are told of a newcomer, and where it is", async () => {
+describe("a cluster of several servers", () => {
+  test("existing members are sent a new server's identity and address", async () => {
     const rig = new RouteRig();
     const first = await rig.join("b");
     first.heard();
@@ -213,7 +213,7 @@ describe("a cluster of several", () => {
     ]);
   });
 
-  test("who is told of another dials it, unless it is there or itself", async () => {
+  test("a server dials a gossiped peer, unless it is already connected or is the server itself", async () => {
     const rig = new RouteRig();
     const third = new PlayedPeer("d", { port: 7001 });
     rig.listen(third, 7001);
@@ -231,7 +231,7 @@ describe("a cluster of several", () => {
     expect([third.connections, rig.others]).toEqual([1, ["b", "d"]]);
   });
 
-  test("very much gossip is borne", async () => {
+  test("a flood of gossip is tolerated", async () => {
     const rig = new RouteRig();
     const peer = await rig.join("b");
     for (let count = 0; count < 5000; count++) {
@@ -244,7 +244,7 @@ describe("a cluster of several", () => {
     expect([peer.isClosed, rig.others]).toEqual([false, ["b"]]);
   });
 
-  test("a configured server is dialled until it is there, and again when it left", async () => {
+  test("a configured route is dialled until it connects, and again after a disconnect", async () => {
     const rig = new RouteRig({ routes: [peerUrl] });
     const peer = new PlayedPeer("b");
     await rig.run(3000);
@@ -260,13 +260,13 @@ describe("a cluster of several", () => {
     expect(peer.connections).toBe(2);
   });
 
-  test("a server that dials itself notices, and ceases", async () => {
+  test("a server that dials itself detects it and stops", async () => {
     const rig = new RouteRig({ routes: [{ ...peerUrl, host: "127.0.0.1" }] });
     await rig.run(5000);
     expect([rig.others, rig.complaints]).toEqual([[], []]);
   });
 
-  test("a name that was made up is given up for a configured one", async () => {
+  test("a generated cluster name is replaced by a peer's configured one", async () => {
     const rig = new RouteRig({}, { clusterName: null });
     const before = rig.server.clusterName.text;
     const peer = await rig.join("b");
@@ -275,13 +275,13 @@ describe("a cluster of several", () => {
   });
 });
 
-describe("what may pass", () => {
+describe("route permissions", () => {
   const permissions = {
     import: { allow: null, deny: ["secret"] },
     export: { allow: ["out.>"], deny: ["out.no"] },
   };
 
-  test("only what may be asked for is, on either side", async () => {
+  test("restrict the interest that is sent and the interest that is accepted", async () => {
     const rig = new RouteRig({ permissions });
     const client = rig.client("one");
     for (const subject of ["secret", "open"]) {
@@ -299,10 +299,10 @@ describe("what may pass", () => {
   });
 });
 
-describe("while it runs", () => {
+describe("a running cluster", () => {
   const urls = { connectUrls: ["10.0.0.9:4222"] };
 
-  test("clients are told of all servers, and when one leaves", async () => {
+  test("clients are sent all server URLs, and an update when a server leaves", async () => {
     const rig = new RouteRig({}, { client: { host: "10.0.0.1", port: 4222 } });
     const client = await rig.dial(new PlayedPeer("client"), 4222);
     client.send('CONNECT {"verbose":false,"protocol":1}\r\nPING\r\n');
@@ -321,7 +321,7 @@ describe("while it runs", () => {
     expect(client.info()).toMatchObject({ ldm: true, connect_urls: ["10.0.0.9:4222"] });
   });
 
-  test("other servers are told when it leaves", async () => {
+  test("a server notifies its peers when it leaves", async () => {
     const rig = new RouteRig();
     rig.client("one");
     const peer = await rig.join("b");
@@ -330,7 +330,7 @@ describe("while it runs", () => {
     expect(peer.info()).toMatchObject({ ldm: true, server_name: "own" });
   });
 
-  test("a reload dials new routes, and leaves those that are gone", async () => {
+  test("a reload dials added routes and drops removed ones", async () => {
     const rig = new RouteRig();
     const peer = new PlayedPeer("b");
     rig.listen(peer);
@@ -344,7 +344,7 @@ describe("while it runs", () => {
     expect([rig.others, peer.isClosed, peer.connections]).toEqual([[], true, 1]);
   });
 
-  test("traffic of routes is told from that of clients", async () => {
+  test("route traffic is counted separately from client traffic", async () => {
     const rig = new RouteRig();
     const client = rig.client("one");
     client.subscribe("near", () => undefined);
@@ -363,7 +363,7 @@ describe("while it runs", () => {
     expect(broker.status().ofLinks).toMatchObject(ofRoutes);
   });
 
-  test("a server that stops reading is cut, and others keep their rate", async () => {
+  test("a server that stops reading is disconnected, and other connections keep their throughput", async () => {
     const rig = new RouteRig({ writeDeadlineMillis: 4000 });
     const client = rig.client("one");
     const [stuck, good] = [await rig.join("stuck"), await rig.join("good")];
@@ -385,7 +385,7 @@ describe("while it runs", () => {
     expect(rig.others).toEqual(["good"]);
   });
 
-  test("interest in an account that comes later counts from then on", async () => {
+  test("interest in an account that is added later takes effect from then on", async () => {
     const rig = new RouteRig();
     const peer = await rig.join("b");
     peer.send("RS+ NEW a\r\nRS+ NEW b q 2\r\nRS+ NEW c\r\nRS- NEW c\r\n");

@@ -68,7 +68,7 @@ class Table {
   }
 }
 
-test("each server is sent a hop of its own, and who knows no traces is named", async () => {
+test("each server gets its own hop id, and a server without tracing support is noted in the event", async () => {
   const table = await Table.set();
   const [able, old] = [await table.member("able", 3), await table.member("old", 2)];
   table.client.send(message("HPUB both", [dest]));
@@ -83,7 +83,7 @@ test("each server is sent a hop of its own, and who knows no traces is named", a
   expect(old.heard().join("\r\n")).toContain(`${dest}\r\nNats-Trace-Hop: 2\r\n\r\nhi`);
 });
 
-test("a server that knows no traces is not sent what is only to be traced", async () => {
+test("a trace-only message is not sent to a server without tracing support", async () => {
   const table = await Table.set();
   const [able, old] = [await table.member("able", 3), await table.member("old", 2)];
   table.client.send(message("HPUB both", [dest, only]));
@@ -98,7 +98,7 @@ test("a server that knows no traces is not sent what is only to be traced", asyn
   expect(old.heard()).toEqual([]);
 });
 
-test("what a server sends is told here, and goes to no other server", async () => {
+test("a traced message from a route produces a local event and is not forwarded to other routes", async () => {
   const table = await Table.set();
   const [from, other] = [await table.member("from", 3), await table.member("other", 3)];
   from.send(message("HMSG $G both", [dest, "Nats-Trace-Hop: 2.1"]));
@@ -110,7 +110,7 @@ test("what a server sends is told here, and goes to no other server", async () =
   expect(other.heard()).toEqual([]);
 });
 
-test("destinations that nobody may publish to are refused, and the link stays", async () => {
+test("a trace destination that is not a valid publish subject is rejected, and the route stays open", async () => {
   const table = await Table.set();
   const from = await table.member("from", 3);
   from.send(message("HMSG $G both", ["Nats-Trace-Dest: _GR_.x"]));
@@ -123,7 +123,7 @@ test("destinations that nobody may publish to are refused, and the link stays", 
 });
 
 test.each([[[dest]], [[dest, only]]])(
-  "behind an import to another account, traces of other servers find back (%j)",
+  "trace events from other servers return across an import to another account (%j)",
   async (lines) => {
     const table = await Table.set({ accounts }, ',"user":"a","pass":"p"');
     const peer = await table.member("far away", 3);

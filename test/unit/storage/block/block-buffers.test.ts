@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { BlockBuffers } from "../../../../src/storage/block/block-buffers.ts";
 import { BlockMemory } from "../../../../src/storage/block/block-memory.ts";
 
-test("a buffer that was given comes back, but not before the turn is over", () => {
+test("a returned buffer is reused, but not before the turn ends", () => {
   const buffers = new BlockBuffers();
   const first = buffers.take(20_000);
   expect(first.length).toBe(24_576);
@@ -13,7 +13,7 @@ test("a buffer that was given comes back, but not before the turn is over", () =
   expect(buffers.take(22_000)).not.toBe(first);
 });
 
-test("lengths do not mix", () => {
+test("buffers of different lengths are pooled separately", () => {
   const buffers = new BlockBuffers();
   const large = buffers.take(100_000);
   expect(large.length).toBe(114_688);
@@ -23,7 +23,7 @@ test("lengths do not mix", () => {
   expect(buffers.take(114_688)).toBe(large);
 });
 
-test("what is kept has a limit, and buffers of others are not kept", () => {
+test("the pool is limited, and foreign buffers are not kept", () => {
   const buffers = new BlockBuffers();
   for (let count = 0; count < 1000; count++) {
     buffers.give(new Uint8Array(1 << 20));
@@ -36,7 +36,7 @@ test("what is kept has a limit, and buffers of others are not kept", () => {
   expect(others.keptBytes).toBe(0);
 });
 
-test("buffers are pieces of the room until it is used up, and pieces come back to whoever wants them", () => {
+test("buffers come from the shared memory until it is used up, and returned ones go to any pool", () => {
   const room = new BlockMemory(new Uint8Array(40_960));
   const [buffers, others] = [new BlockBuffers(room), new BlockBuffers(room)];
   const first = buffers.take(20_000);

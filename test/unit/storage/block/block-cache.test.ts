@@ -20,7 +20,7 @@ class Entry implements Cached {
   }
 }
 
-test("what is above the limit leaves, but not what is new, pinned or was used", () => {
+test("entries above the limit are evicted, except new, pinned or recently used ones", () => {
   const cache = new BlockCache(100);
   const [pinned, used, idle] = [new Entry(40), new Entry(30), new Entry(30)];
   pinned.isPinned = true;
@@ -39,7 +39,7 @@ test("what is above the limit leaves, but not what is new, pinned or was used", 
   expect(pinned.evictions).toBe(0);
 });
 
-test("an entry is in once, and what was taken out is forgotten without a word", () => {
+test("an entry is cached once, and removing it does not count as an eviction", () => {
   const cache = new BlockCache(100);
   const entries = [new Entry(10), new Entry(20), new Entry(30)];
   for (const entry of [...entries, ...entries]) {
@@ -54,7 +54,7 @@ test("an entry is in once, and what was taken out is forgotten without a word", 
   expect(entries.map(({ evictions }) => evictions)).toEqual([0, 0, 0]);
 });
 
-test("large ones have a limit of their own, beyond that of the others", () => {
+test("large entries have their own limit, in addition to the general one", () => {
   const cache = new BlockCache(320);
   const usual = [new Entry(160), new Entry(160)];
   const large = [new Entry(6, true), new Entry(6, true)];
@@ -65,7 +65,7 @@ test("large ones have a limit of their own, beyond that of the others", () => {
   expect(cache.bytes).toBe(326);
 });
 
-test("with no room at all the newest is there until the next one comes", () => {
+test("with a limit of zero the newest entry stays until the next one is added", () => {
   const cache = new BlockCache(0);
   const [first, second] = [new Entry(10), new Entry(10)];
   cache.add(first);
@@ -81,7 +81,7 @@ function blockIn(cache: BlockCache): Block {
   return block;
 }
 
-test("a block that is added twice leaves once, and its buffer is given once", () => {
+test("a block that is added twice is evicted once, and its buffer is returned once", () => {
   const cache = new BlockCache(40_000);
   const first = blockIn(cache);
   const { bytes } = first;
@@ -99,7 +99,7 @@ test("a block that is added twice leaves once, and its buffer is given once", ()
   expect(taken.filter((buffer) => buffer === bytes).length).toBe(1);
 });
 
-test("a block that left has nothing to read any more", () => {
+test("an evicted block has no data to read", () => {
   const cache = new BlockCache(40_000);
   const first = blockIn(cache);
   for (let count = 0; count < 20; count++) {

@@ -55,7 +55,7 @@ const isIn = (part: Uint8Array, whole: Uint8Array): boolean =>
   Buffer.from(whole).includes(Buffer.from(part));
 
 describe("sealers", () => {
-  test("are not there when nothing is to be done", () => {
+  test("are not created without compression or encryption", () => {
     expect(new Asset().open({})).toBeNull();
   });
 
@@ -84,7 +84,7 @@ describe("sealers", () => {
     expect(asset.saves).toBe(1);
   });
 
-  test("open what another cipher sealed", () => {
+  test("decrypt data that was encrypted with another cipher", () => {
     const asset = new Asset();
     const sealed = asset.sealer({ key: "k", cipher: "aes-256-gcm" }).seal(secret).slice();
     expect(asset.sealer({ key: "k" }).open(sealed)).toEqual(secret);
@@ -102,7 +102,7 @@ describe("sealers", () => {
     expect(heads.size).toBe(400);
   });
 
-  test("open with the former key, and seal the asset's key with the present one", () => {
+  test("decrypt with the previous key, and re-encrypt the asset's key with the current one", () => {
     const asset = new Asset();
     const sealed = asset.sealer({ key: "old" }).seal(secret).slice();
     expect(asset.sealer({ key: "new", previousKey: "old" }).open(sealed)).toEqual(secret);
@@ -114,7 +114,7 @@ describe("sealers", () => {
     expect(asset.saves).toBe(2);
   });
 
-  test("say what is wrong with a key", () => {
+  test("report what is wrong with a key", () => {
     const asset = new Asset();
     asset.sealer({ key: "right" });
     expect(() => asset.open({ key: "wrong", previousKey: "wrong too" })).toThrow(SealError);
@@ -127,7 +127,7 @@ describe("sealers", () => {
     expect(() => asset.open({ key: "right" })).toThrow("damaged");
   });
 
-  test("open nothing that was changed in a single bit", () => {
+  test("reject data with a single changed bit", () => {
     for (const compression of ["none", "s2"] as const) {
       const sealer = new Asset().sealer({ key: "k" }, compression);
       const sealed = sealer.seal(secret).slice();

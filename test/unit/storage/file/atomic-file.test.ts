@@ -18,7 +18,7 @@ async function replaced(rig: StorageRig, directory: string, text: string): Promi
   return result ?? null;
 }
 
-test("a file is replaced whole, in folders that are made for it", async () => {
+test("a file is replaced atomically, and missing directories are created", async () => {
   const rig = storageRig();
   expect(await replaced(rig, "/data/a/b", "first")).toBeNull();
   expect(await replaced(rig, "/data/a/b", "second")).toBeNull();
@@ -26,7 +26,7 @@ test("a file is replaced whole, in folders that are made for it", async () => {
   expect(rig.disk.list("/data/a/b")).toEqual(["meta"]);
 });
 
-test("what was replaced survives a loss of power, the folders above it too", async () => {
+test("a replaced file and its parent directories survive a power failure", async () => {
   for (const isNow of [true, false]) {
     const rig = storageRig();
     if (isNow) {
@@ -40,7 +40,7 @@ test("what was replaced survives a loss of power, the folders above it too", asy
   }
 });
 
-test("a failure is told, never before the call is over", async () => {
+test("a failure is reported, but never before the call returns", async () => {
   for (const action of ["open", "write", "sync", "rename"]) {
     const rig = storageRig();
     rig.disk.fault = (asked) => (asked === action ? "EIO" : null);
@@ -48,7 +48,7 @@ test("a failure is told, never before the call is over", async () => {
   }
 });
 
-test("what was damaged, cut or is missing is not read", async () => {
+test("a damaged, truncated or missing file is not read", async () => {
   const rig = storageRig();
   await replaced(rig, "/data", "the text");
   const whole = rig.disk.readBytes("/data/meta");

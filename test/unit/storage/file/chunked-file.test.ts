@@ -12,7 +12,7 @@ const parts = [3, 0, 1000, 70, 5000, 1].map((length, part) =>
 for (const sealer of [null, new ToySealer()]) {
   const how = sealer === null ? "plain" : "sealed";
 
-  test(`what was written in parts is read in parts, whatever the chunks (${how})`, () => {
+  test(`data written in parts is read back in parts, for any chunking (${how})`, () => {
     for (const chunkBytes of [1, 64, 999, 1 << 20]) {
       using file = disk.openFile("/data/chunks", "create");
       const writer = new ChunkedWriter(file, checksum, chunkBytes, sealer);
@@ -28,7 +28,7 @@ for (const sealer of [null, new ToySealer()]) {
     }
   });
 
-  test(`nothing is read from a chunk that was changed or cut (${how})`, () => {
+  test(`nothing is read from a corrupted or truncated chunk (${how})`, () => {
     using file = disk.openFile("/data/changed", "create");
     const writer = new ChunkedWriter(file, checksum, 64, sealer);
     writer.write(new Uint8Array(200).fill(9));

@@ -7,7 +7,7 @@ import { SimulatedDisk } from "../../../simulation/host/simulated-disk.ts";
 import { SimulatedRandom } from "../../../simulation/host/simulated-random.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 
-test("a folder that was settled survives a loss of power, also one right below the root", () => {
+test("a synced directory survives a power failure, even directly below the root", () => {
   const time = new SimulatedTime();
   for (let seed = 1; seed <= 20; seed++) {
     const disk = new SimulatedDisk({ random: new SimulatedRandom(seed), timers: time });

@@ -25,7 +25,7 @@ async function countsUntilGone(): Promise<number[]> {
   return counts;
 }
 
-test("a folder loses its name at once, and what is in it goes in the background, one folder after the other", async () => {
+test("a directory disappears immediately, and its contents are removed in the background, one directory at a time", async () => {
   const names = ["a", "b", "c"];
   const answers: (string | null)[] = [];
   for (const name of names) {
@@ -39,7 +39,7 @@ test("a folder loses its name at once, and what is in it goes in the background,
   expect(answers).toEqual([null, null, null]);
 });
 
-test("a folder that cannot be removed does not keep the others from going", async () => {
+test("a directory that cannot be removed does not block the others", async () => {
   fill("/data/stays", 1, 1);
   fill("/data/goes", 1, 1);
   let syncs = 0;
@@ -57,13 +57,13 @@ test("a folder that cannot be removed does not keep the others from going", asyn
   expect(disk.list("/data")).toEqual([]);
 });
 
-test("what a loss of power left goes at the next start", async () => {
+test("leftovers from a power failure are removed at the next start", async () => {
   fill("/data/.gone-7", 3, 10);
   removal.sweep("/data");
   expect(await countsUntilGone()).toEqual([1, 0]);
 });
 
-test("a folder that is not there is gone already", async () => {
+test("removing a missing directory succeeds", async () => {
   const answers: (string | null)[] = [];
   removal.remove("/data", "missing", (failure) => answers.push(failure));
   expect(answers).toEqual([]);

@@ -20,7 +20,7 @@ class Written implements Committed {
   }
 }
 
-test("the end of a turn is asked for once, and flushes everybody who changed", () => {
+test("one end-of-turn callback is requested, and it flushes every changed writer", () => {
   let wakes = 0;
   const group = new GroupCommit(new SimulatedTime(), 100, () => {
     wakes++;
@@ -36,7 +36,7 @@ test("the end of a turn is asked for once, and flushes everybody who changed", (
   expect(wakes).toBe(2);
 });
 
-test("a part of a turn flushes those who need no sync, and its end the others", () => {
+test("a mid-turn commit flushes the writers that need no sync, and the end of the turn flushes the rest", () => {
   const group = new GroupCommit(new SimulatedTime(), 100, () => undefined);
   const [synced, relaxed] = [new Written(false), new Written(true)];
   group.mark(synced);
@@ -49,7 +49,7 @@ test("a part of a turn flushes those who need no sync, and its end the others", 
   expect([synced.flushes, relaxed.flushes]).toEqual([1, 2]);
 });
 
-test("who marks himself while others are flushed is flushed with the next turn", () => {
+test("a writer that is marked during a flush is flushed in the next turn", () => {
   const group = new GroupCommit(new SimulatedTime(), 100, () => undefined);
   const late = new Written();
   const early = { flush: () => group.mark(late), syncWritten: () => undefined };
@@ -60,7 +60,7 @@ test("who marks himself while others are flushed is flushed with the next turn",
   expect(late.flushes).toBe(1);
 });
 
-test("what is written without a sync is synced once an interval, all of it at once", async () => {
+test("unsynced writes are synced together once per interval", async () => {
   const time = new SimulatedTime();
   const group = new GroupCommit(time, 100, () => undefined);
   const [first, second, gone] = [new Written(), new Written(), new Written()];
@@ -81,7 +81,7 @@ test("what is written without a sync is synced once an interval, all of it at on
   expect(first.syncs).toBe(1);
 });
 
-test("who has enough for a sync of its own is flushed when the call that brought it is over", async () => {
+test("a writer with enough data for its own sync is flushed as soon as the current call returns", async () => {
   const group = new GroupCommit(new SimulatedTime(), 1000, () => undefined);
   const committed = new Written();
   group.mark(committed);

@@ -11,7 +11,7 @@ function filesWith(limit: number, names: readonly string[]): OpenFiles {
   return new OpenFiles(disk, limit);
 }
 
-test("no more files are open than the limit, the one used longest ago is closed", () => {
+test("open files are limited, and the least recently used one is closed", () => {
   const files = filesWith(2, ["a", "b", "c"]);
   const first = files.file("/data/a");
   files.file("/data/b");
@@ -21,7 +21,7 @@ test("no more files are open than the limit, the one used longest ago is closed"
   expect(files.file("/data/a")).toBe(first);
 });
 
-test("a pinned file stays open until it is unpinned, and goes then if others need its place", () => {
+test("a pinned file stays open until it is unpinned, and can then be evicted", () => {
   const files = filesWith(1, ["a", "b"]);
   const pinned = files.pin("/data/a");
   files.file("/data/b");
@@ -32,7 +32,7 @@ test("a pinned file stays open until it is unpinned, and goes then if others nee
   expect(files.size).toBe(1);
 });
 
-test("a pinned file that was closed is not what its path names any more", () => {
+test("a pinned file that was closed is no longer returned for its path", () => {
   const files = filesWith(4, ["a"]);
   const pinned = files.pin("/data/a");
   files.close("/data/a");
@@ -55,11 +55,11 @@ test("opening to create empties the file that was open", () => {
   expect(files.size).toBe(0);
 });
 
-test("a file that is not there fails as the disk does", () => {
+test("a missing file fails with the disk's error", () => {
   expect(() => filesWith(1, []).file("/data/a")).toThrow(DiskError);
 });
 
-test("when the system gives no more files, the one used longest ago is closed for another", () => {
+test("when the system runs out of descriptors, the least recently used file is closed", () => {
   const { disk } = storageRig();
   for (const name of ["a", "b", "c"]) {
     disk.writeText(`/data/${name}`, name);
@@ -73,7 +73,7 @@ test("when the system gives no more files, the one used longest ago is closed fo
   expect(files.file("/data/a")).not.toBe(first);
 });
 
-test("a read that fails is tried again with the file opened anew, and fails if that fails too", () => {
+test("a failed read is retried once with the file reopened", () => {
   const { disk } = storageRig();
   disk.writeText("/data/a", "text");
   const files = new OpenFiles(disk, 100);

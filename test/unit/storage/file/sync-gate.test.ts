@@ -18,7 +18,7 @@ function rig(max: number) {
   };
 }
 
-test("who comes when too many are in waits, and goes in as they came", () => {
+test("callers beyond the limit wait, and enter in arrival order", () => {
   const { gate, begun, enter, pass } = rig(2);
   [1, 2, 3, 4, 5].forEach(enter);
   expect(begun).toEqual([1, 2]);
@@ -33,7 +33,7 @@ test("who comes when too many are in waits, and goes in as they came", () => {
   expect(gate.waits).toEqual({ waiters: 0, waits: 3, waitMillis: 40, maxWaitMillis: 15 });
 });
 
-test("when all have left, it is as new", () => {
+test("the gate is reset once all callers have left", () => {
   const { gate, begun, enter } = rig(1);
   [1, 2].forEach(enter);
   gate.leave();
@@ -43,7 +43,7 @@ test("when all have left, it is as new", () => {
   expect(gate.waits.waiters).toBe(1);
 });
 
-test("a hundred thousand that leave as soon as they are in let each other in", () => {
+test("a hundred thousand callers that leave immediately all get through", () => {
   const { gate, enter } = rig(1);
   let passed = 0;
   enter(0);

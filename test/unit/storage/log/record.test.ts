@@ -36,7 +36,7 @@ function written(subject: string, headers: string, body: string): Uint8Array {
 }
 
 describe("a record", () => {
-  test("has every number up to 2^53 - 1", () => {
+  test("can hold every number up to 2^53 - 1", () => {
     const view = new DataView(new ArrayBuffer(8));
     fc.assert(
       fc.property(fc.nat({ max: Number.MAX_SAFE_INTEGER }), (value) => {
@@ -61,7 +61,7 @@ describe("a record", () => {
     }
   });
 
-  test("is right under its own salt only", () => {
+  test("is valid only with its own salt", () => {
     const record = written("a", "", "body");
     const view = new DataView(record.buffer);
     expect(checksum.isSound(record, view, 0, record.length, 5n)).toBe(true);
@@ -69,7 +69,7 @@ describe("a record", () => {
     expect(checksum.isSound(record, view, 0, record.length - 1, 5n)).toBe(false);
   });
 
-  test("that is erased keeps what it was counted by, and nothing else", () => {
+  test("that is erased keeps its subject and lengths, and has its headers and body zeroed", () => {
     const record = written("a.b", "headers", "body");
     const view = new DataView(record.buffer);
     eraseMessage(record, view, 0);
@@ -79,7 +79,7 @@ describe("a record", () => {
     expect(String.fromCharCode(...content)).toBe(`a.b${"\0".repeat(11)}`);
   });
 
-  test("of a change has no content, and what is no record is not plausible", () => {
+  test("of a change has no content, and arbitrary bytes are not a plausible record", () => {
     const bytes = new Uint8Array(recordOverhead);
     const view = new DataView(bytes.buffer);
     writeChange(bytes, view, 0, recordOverhead, recordKind.removed, 3, 9);

@@ -26,16 +26,16 @@ function writeMany(sizeOf: (count: number) => number, everyMillis: number): numb
   return slack;
 }
 
-test("a log that is synced for every few messages gets zeros written ahead of it", () => {
+test("a log that is synced every few messages gets zeros written ahead of it", () => {
   expect(writeMany(() => 100, 1)).toBeGreaterThan(10_000);
 });
 
-test("a log that is written now and then, or in large batches, gets none", () => {
+test("a log that is written rarely, or in large batches, gets no zeros", () => {
   expect(writeMany(() => 100, 1000)).toBe(0);
   expect(writeMany(() => 40_000, 1)).toBe(0);
 });
 
-test("a disk without room for zeros still takes the records", () => {
+test("a disk without space for the zeros still accepts the records", () => {
   const { disk } = storageRig();
   using file = disk.openFile("/data/log", "create");
   const ahead = new WriteAhead();

@@ -9,7 +9,7 @@ test("a block ends where the next one begins, or with the file", () => {
   expect([table.endOf(0), table.endOf(1)]).toEqual([400, 700]);
 });
 
-test("a block that is only being filled does not hide the one before it", () => {
+test("a block that is still being filled does not hide the one before it", () => {
   const table = new SegmentTable();
   table.add(1, 100);
   table.end = 400;

@@ -154,7 +154,7 @@ function written(stream: ApiStream, step = 4096, hasConsumers = true): Uint8Arra
 }
 
 describe("a backup", () => {
-  test.each([1, 100, 5000])("comes back as it was, in pieces of %d bytes", (step) => {
+  test.each([1, 100, 5000])("is restored unchanged from chunks of %d bytes", (step) => {
     const store = emptyStore();
     fill(store, step === 1 ? 60 : 3000);
     store.remove(10, false);
@@ -174,7 +174,7 @@ describe("a backup", () => {
     expect(tagged).toBeGreaterThan(5);
   });
 
-  test("of an empty stream keeps its numbers", () => {
+  test("of an empty stream keeps its sequence numbers", () => {
     const store = emptyStore();
     store.removeBelow(500);
     const restored = new Restored();
@@ -183,13 +183,13 @@ describe("a backup", () => {
     expect(restored.store.state.lastSequence).toBe(499);
   });
 
-  test("leaves out consumers when it is asked to", () => {
+  test("omits consumers on request", () => {
     const restored = new Restored();
     read(restored, written(streamOf(emptyStore(), ["C"]), 100, false));
     expect(restored.consumers).toEqual([]);
   });
 
-  test("leaves out what expired meanwhile, but for its number", () => {
+  test("is restored without expired messages, but keeps their sequence numbers", () => {
     const store = emptyStore();
     for (const [index, ttl] of ["10s", "never", "1h"].entries()) {
       const headers = text(`NATS/1.0\r\nNats-TTL: ${ttl}\r\n\r\n`);
@@ -209,7 +209,7 @@ describe("a backup", () => {
     expect(restored.store.nextExpiryMicros).toBe(time + 3_600_000_000);
   });
 
-  test("that is cut short anywhere is refused", () => {
+  test("that is truncated anywhere is rejected", () => {
     const store = emptyStore();
     fill(store, 40);
     const whole = written(streamOf(store, ["C"]));
@@ -218,7 +218,7 @@ describe("a backup", () => {
     }
   });
 
-  test("with a changed byte is refused, or the same", () => {
+  test("with a corrupted byte is either rejected or restored unchanged", () => {
     const store = emptyStore();
     fill(store, 20);
     const whole = written(streamOf(store, ["C"]));
@@ -232,7 +232,7 @@ describe("a backup", () => {
     }
   });
 
-  test("ends when the account is full", () => {
+  test("fails to restore when the account's storage is full", () => {
     const store = emptyStore();
     fill(store, 20);
     const restored = new Restored();
@@ -243,7 +243,7 @@ describe("a backup", () => {
   });
 });
 
-describe("an archive that a backup is not", () => {
+describe("an archive that is not a valid backup", () => {
   const entry = (name: string, sequence: number, content: string, nanos = 0n): Uint8Array => {
     const head = { timeNanos: nanos, sequence, headerLength: 0, bodyLength: content.length };
     return new Uint8Array(Buffer.concat([archiveHead(text(name), head), text(content)]));
@@ -295,11 +295,11 @@ describe("an archive that a backup is not", () => {
       archive(plain, new Uint8Array([0, 0, ...new Array(8).fill(0xff), 0x7f, 0, 0])),
       "exceeds the maximum that this server supports",
     ],
-  ])("%s", (_, bytes, refusal) => {
+  ])("is rejected if it %s", (_, bytes, refusal) => {
     expect(refusalOf(new Restored(), bytes)).toContain(refusal);
   });
 
-  test("what stands behind its end is ignored", () => {
+  test("data after the end of the archive is ignored", () => {
     const restored = new Restored();
     read(restored, archive(plain, entry("s", 5, "x"), ending, entry("s", 5, "y")));
     expect(restored.store.state.messages).toBe(1);
@@ -307,7 +307,7 @@ describe("an archive that a backup is not", () => {
   });
 });
 
-describe("a backup of the first version", () => {
+describe("a backup in the version 1 format", () => {
   const meta = `{"Created":"2026-11-23T03:26:00.5Z","name":"S","subjects":["s.>"]}`;
   const files = (
     stored: readonly (readonly [string, Uint8Array])[],
@@ -331,7 +331,7 @@ describe("a backup of the first version", () => {
     ["msgs/index.db", text("not read")],
   ] as const;
 
-  test("is read, with deletions wherever they stand", () => {
+  test("is read wherever its deletion records appear", () => {
     const restored = new Restored();
     read(restored, files(blocks), 700, 2, 12);
     const at = 1_700_000_000_000_000_123n;
@@ -355,7 +355,7 @@ describe("a backup of the first version", () => {
     expect(refusalOf(new Restored(), files(blocks, ...consumer), 2, 12)).toContain("corrupt state");
   });
 
-  test("brings its consumers, long names too", () => {
+  test("restores its consumers, including those with long names", () => {
     const long = "c".repeat(120);
     const described = (name: string): string =>
       `{"Created":"2026-11-23T03:26:01Z","Name":"${name}","durable_name":"${name}","ack_policy":"explicit"}`;

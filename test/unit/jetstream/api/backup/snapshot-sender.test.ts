@@ -26,8 +26,8 @@ function sending(): {
   return { accountClient, time, ends };
 }
 
-describe("a backup waits for who asked for it", () => {
-  test("and comes within milliseconds of their subscription", () => {
+describe("a backup waits for the requester to subscribe", () => {
+  test("and starts within milliseconds of the subscription", () => {
     const { accountClient, time, ends } = sending();
     time.advance(2);
     expect(accountClient.published).toEqual([]);

@@ -14,7 +14,7 @@ function sequencesOf(pending: Pending): readonly number[] {
   return found;
 }
 
-test("entries are found by their sequence, in order, whatever goes between them", () => {
+test("entries are found by sequence and stay ordered when others are removed", () => {
   const pending = new Pending();
   const model: Map<number, number> = new Map();
   let sequence = 0;
@@ -42,7 +42,7 @@ test("entries are found by their sequence, in order, whatever goes between them"
   expect(sequencesOf(pending)).toEqual([...model.keys()]);
 });
 
-test("a sequence that comes late finds its place", () => {
+test("a sequence that is added late is inserted in order", () => {
   const pending = new Pending();
   for (const sequence of [5, 9, 7, 1]) {
     pending.add(sequence, sequence, 0);
@@ -52,7 +52,7 @@ test("a sequence that comes late finds its place", () => {
   expect(pending.firstFrom(10)).toBe(-1);
 });
 
-test("one that stays does not keep room for all that came after it", () => {
+test("one old entry does not retain memory for all later entries", () => {
   const pending = new Pending();
   pending.add(1, 1, 0);
   for (let sequence = 2; sequence < 200_000; sequence++) {
@@ -62,7 +62,7 @@ test("one that stays does not keep room for all that came after it", () => {
   expect(pending.memoryBytes).toBeLessThan(10_000);
 });
 
-test("a million take what their columns take, and give it back", () => {
+test("a million entries use only the memory of their columns, and release it", () => {
   const pending = new Pending();
   const redelivery = new Redelivery(pending);
   redelivery.setWaits(1000, []);
@@ -86,7 +86,7 @@ test("a million take what their columns take, and give it back", () => {
   expect(pending.memoryBytes + redelivery.memoryBytes).toBe(0);
 });
 
-test("waits are over in the order of their ends", () => {
+test("ack waits expire in deadline order", () => {
   const pending = new Pending();
   const redelivery = new Redelivery(pending);
   redelivery.setWaits(100, []);
@@ -101,7 +101,7 @@ test("waits are over in the order of their ends", () => {
   expect(redelivery.nextDue).toBe(Number.POSITIVE_INFINITY);
 });
 
-test("other waits count for what is delivered already", () => {
+test("changed ack wait and backoff values apply to messages already delivered", () => {
   const pending = new Pending();
   const redelivery = new Redelivery(pending);
   redelivery.setWaits(100, []);
@@ -114,7 +114,7 @@ test("other waits count for what is delivered already", () => {
   expect(redelivery.nextDue).toBe(501);
 });
 
-test("who is put off while it waits in the queue comes by its new turn", () => {
+test("a message that is postponed while queued for redelivery moves to its new position", () => {
   const pending = new Pending();
   const redelivery = new Redelivery(pending);
   redelivery.setWaits(100, []);
@@ -133,7 +133,7 @@ test("who is put off while it waits in the queue comes by its new turn", () => {
   expect(order).toEqual([2, 3, 1]);
 });
 
-test("heap and queue do not grow with what clients say again and again", () => {
+test("the heap and queue do not grow when clients repeatedly postpone a message", () => {
   const pending = new Pending();
   const redelivery = new Redelivery(pending);
   redelivery.setWaits(1_000_000, []);

@@ -107,11 +107,11 @@ test.each<readonly [number, Changes, Partial<StreamConfig>?]>([
   [10162, { priorityPolicy: "overflow", priorityGroups: ["a b"] }],
   [10196, { priorityGroups: ["g"] }],
   [10197, { priorityTimeoutNanos: seconds(1) }],
-])("refused with %d", (errCode, changes, stream = {}) => {
+])("an invalid configuration is rejected with error %d", (errCode, changes, stream = {}) => {
   expect(refusal(changes, stream)).toBe(errCode);
 });
 
-test("limits of server and account count, the lower one first where nothing was said", () => {
+test("server and account limits both apply, and the lower one is the default", () => {
   const result = withConsumerDefaults(askedConfig, plainConfig, limits, false);
   expect(result.ok ? result.value : null).toMatchObject({
     maxAckPending: 400,
@@ -124,7 +124,7 @@ test("limits of server and account count, the lower one first where nothing was 
   expect(check({ maxAckPending: 5, maxRequestBatch: 51 })).toBe(10125);
 });
 
-test("where nothing was said, this is so", () => {
+test("unset fields get their defaults", () => {
   expect(filled({})).toMatchObject({
     ackWaitNanos: seconds(30),
     maxDeliver: -1,
@@ -166,7 +166,7 @@ test.each<readonly [string, Changes]>([
   ["priority_timeout must not be negative", { priorityTimeoutNanos: -1n }],
   ["first backoff value has to equal batch AckWait", { backoffNanos: [seconds(1)] }],
   ["max_request_batch must be set if it's JetStream limits are set", {}],
-])("a pedantic server says: %s", (complaint, changes) => {
+])("pedantic mode reports: %s", (complaint, changes) => {
   const result = withConsumerDefaults({ ...askedConfig, ...changes }, plainConfig, limits, true);
   expect(result.ok ? null : result.refusal).toMatchObject({
     errCode: 10157,
@@ -187,7 +187,7 @@ test.each<readonly [string | number, Changes]>([
   ["max waiting can not be updated", { maxWaiting: 7 }],
   [10116, { maxDeliver: 1, backoffNanos: [1n, 2n] }],
   [0, { filterSubject: "s.a", maxAckPending: 5, description: "other", metadata: { a: "b" } }],
-])("a change: %s", (expected, changes) => {
+])("an update is rejected with: %s", (expected, changes) => {
   const old = filled({});
   const found = checkConsumerUpdate(old, { ...old, ...changes }, false);
   if (typeof expected === "string") {
@@ -197,7 +197,7 @@ test.each<readonly [string | number, Changes]>([
   }
 });
 
-test("a deliver subject changes only while nobody listens", () => {
+test("the deliver subject can change only while it has no subscribers", () => {
   const old = filled(push);
   const next = { ...old, deliverSubject: "other" };
   expect(checkConsumerUpdate(old, next, true)?.errCode).toBe(10013);
@@ -207,14 +207,14 @@ test("a deliver subject changes only while nobody listens", () => {
   );
 });
 
-test("the same configuration is the same, whatever the order of its metadata", () => {
+test("configurations are equal regardless of the order of their metadata", () => {
   const old = filled({ metadata: { a: "1", b: "2" } });
   expect(sameConsumerConfig(old, { ...old, metadata: { b: "2", a: "1" } })).toBe(true);
   expect(sameConsumerConfig(old, { ...old, metadata: { b: "2" } })).toBe(false);
   expect(sameConsumerConfig(filled({}), filled({ metadata: {} }))).toBe(true);
 });
 
-test("a work queue has one consumer for each message", () => {
+test("consumers of a work queue cannot overlap", () => {
   const a = { name: "A", config: filled({ filterSubject: "s.a" }) };
   const code = (changes: Changes, others = [a]): number =>
     checkNewOnWorkQueue(filled(changes), others)?.errCode ?? 0;

@@ -21,7 +21,7 @@ function request(config: string): string {
   return `{"stream_name":"S","config":${config},"action":"create","pedantic":true}`;
 }
 
-test("every field comes out as it came in, digit by digit and in order", () => {
+test("every field round-trips with exact digits and in order", () => {
   const decoded = decodeConsumerRequest(request(whole), { isStrict: true });
   const json = decoded.ok ? goJson(consumerConfigJson(decoded.value.config)) : decoded.refusal;
   expect(json).toBe(whole);
@@ -32,7 +32,7 @@ test("every field comes out as it came in, digit by digit and in order", () => {
   });
 });
 
-test("a description on disk is read back, with the name the server gave", () => {
+test("a stored configuration is read back with its server-assigned name", () => {
   const decoded = decodeConsumerRequest(request(whole), { isStrict: true });
   if (!decoded.ok) {
     throw new Error(decoded.refusal);
@@ -45,7 +45,7 @@ test("a description on disk is read back, with the name the server gave", () => 
   expect(decodeConsumerDescription(new TextEncoder().encode("{}")).ok).toBe(false);
 });
 
-test("what is not said is zero, and is left out where the reference leaves it out", () => {
+test("unset fields are zero, and are omitted where nats-server omits them", () => {
   const decoded = decodeConsumerRequest('{"stream_name":"S"}', { isStrict: true });
   const json = decoded.ok ? goJson(consumerConfigJson(decoded.value.config)) : decoded.refusal;
   expect(json).toBe(
@@ -60,7 +60,7 @@ test("an old client's undefined policy is the default", () => {
   expect(decoded.ok && decoded.value.config.deliverPolicy).toBe("all");
 });
 
-test("words that are none are told as they were written", () => {
+test("errors quote invalid enum values as they were written", () => {
   const refusal = (text: string): string => {
     const decoded = decodeConsumerRequest(text, { isStrict: true });
     return decoded.ok ? "" : decoded.refusal;

@@ -18,7 +18,7 @@ function refusal(subject: string, config: Partial<typeof askedConfig> = {}): str
   return fault === null ? null : fault.description.replace("consumer dead letter subject ", "");
 }
 
-test("a subject that a stream covers is fine, also of the consumer's own when it is not given it", () => {
+test("a subject that a stream captures is accepted, even in the consumer's own stream if its filter excludes it", () => {
   expect(refusal("dead.orders")).toBeNull();
   expect(refusal("orders.dead", { filterSubject: "orders.new" })).toBeNull();
   expect(refusal("")).toBeNull();
@@ -39,7 +39,7 @@ test.each([
   expect(refusal(subject, config)).toBe(why);
 });
 
-test("a stream that takes its messages from the one for dead letters leads them back", () => {
+test("a stream that sources from the dead letter stream is rejected as a cycle", () => {
   const metadata = { "midge.dead_letter.subject": "dead.orders" };
   const origin = {
     name: "DEAD",
@@ -60,7 +60,7 @@ test("a stream that takes its messages from the one for dead letters leads them 
   expect(checked("", "orders.new")).toBeUndefined();
 });
 
-test("a field of the request stands in the metadata from then on", () => {
+test("the request's dead_letter_subject is stored in the metadata", () => {
   const config = { durable_name: "C", dead_letter_subject: "dead.orders", metadata: { a: "b" } };
   const text = JSON.stringify({ stream_name: "S", config });
   const decoded = decodeConsumerRequest(text, { isStrict: true });

@@ -9,7 +9,7 @@ test.each([
   ["", "NATS/1.0\r\n"],
   ["NATS/1.0\r\nA: b\r\n\r\n", "NATS/1.0\r\nA: b\r\n"],
   ["NATS/1.0\r\nNats-Msg-Size: 70\r\nA: b\r\nNats-Pin-Id: x\r\n\r\n", "NATS/1.0\r\nA: b\r\n"],
-])("a header is added once, whatever the message brings: %j", (own, kept) => {
+])("a header is added once, whatever headers the message has: %j", (own, kept) => {
   const header = new TextEncoder().encode(own);
   const added = new AddedHeader();
   added.write(header, 0, header.length, messageSizeKey, "3");

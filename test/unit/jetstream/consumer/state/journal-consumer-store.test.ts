@@ -49,7 +49,7 @@ class Stage {
   }
 }
 
-test("after a rest a change is written at the end of its turn, the next ones a little later together", () => {
+test("after an idle period a change is written at the end of its turn, and later changes are batched", () => {
   const stage = new Stage();
   stage.turn(1);
   expect([stage.written, stage.later.length]).toEqual([1, 0]);
@@ -63,7 +63,7 @@ test("after a rest a change is written at the end of its turn, the next ones a l
   expect(stage.written).toBe(3);
 });
 
-test("who waits until a change is durable does not wait for others", () => {
+test("a caller that waits for durability skips the batching delay", () => {
   const stage = new Stage();
   stage.turn(1);
   stage.turn(2);
@@ -76,7 +76,7 @@ test("who waits until a change is durable does not wait for others", () => {
   expect(stage.written).toBe(2);
 });
 
-test("many changes do not wait, and what waits is written when the consumer stops", async () => {
+test("a large batch of changes is written without delay, and buffered changes are written on stop", async () => {
   const stage = new Stage();
   stage.turn(1);
   for (let sequence = 1000; stage.written < 2 && sequence < 60_000_000; sequence += 1000) {
@@ -89,7 +89,7 @@ test("many changes do not wait, and what waits is written when the consumer stop
   expect(stage.written).toBe(3);
 });
 
-test("a message that is gone is written down when that is durable", () => {
+test("a message's removal is written once the stream has made it durable", () => {
   const stage = new Stage();
   stage.turn(1);
   stage.ledger.dropRemoved(stage.ledger.pending.find(1), 7);
@@ -101,7 +101,7 @@ test("a message that is gone is written down when that is durable", () => {
   expect(stage.written).toBe(2);
 });
 
-test("what is put off is not written when the consumer has stopped meanwhile", async () => {
+test("a deferred write is dropped if the consumer has stopped meanwhile", async () => {
   const stage = new Stage();
   stage.turn(1);
   stage.turn(2);
@@ -115,7 +115,7 @@ test("what is put off is not written when the consumer has stopped meanwhile", a
   expect(stage.written).toBe(written);
 });
 
-test("a snapshot waits until messages that it leaves out are gone for good", () => {
+test("a snapshot waits until the removal of the messages it omits is durable", () => {
   const stage = new Stage();
   const longest = (): number => {
     let max = 0;

@@ -44,7 +44,7 @@ const fewBatches = {
   timeoutMillis: 10_000,
 };
 
-test("nothing of a batch is stored before it is committed, then all of it", () => {
+test("nothing of a batch is stored before the commit, and all of it afterwards", () => {
   const rig = new BatchRig();
   expect(rig.add("b", 1)).toEqual([""]);
   expect(rig.add("b", 2)).toEqual([""]);
@@ -58,7 +58,7 @@ test("nothing of a batch is stored before it is committed, then all of it", () =
   });
 });
 
-test("an end of batch is not stored, and the last message bears the commit", () => {
+test("an end-of-batch marker is not stored, and the last message carries the commit header", () => {
   const rig = new BatchRig();
   rig.add("b", 1);
   rig.add("b", 2);
@@ -70,7 +70,7 @@ test("an end of batch is not stored, and the last message bears the commit", () 
   ]);
 });
 
-test("a batch of one message, and batches side by side", () => {
+test("single-message batches and interleaved batches are stored", () => {
   const rig = new BatchRig();
   rig.add("b", 1);
   expect(rig.commit("a", 1)).toEqual(['{"stream":"S","seq":1,"batch":"a","count":1}']);
@@ -79,7 +79,7 @@ test("a batch of one message, and batches side by side", () => {
   expect(rig.bodies).toEqual(["a1", "plain", "b1", "b2"]);
 });
 
-test("all messages of a batch but the last are tagged, so that a recovery can tell a half one", () => {
+test("all messages of a batch but the last are tagged, so that recovery can detect a partial batch", () => {
   const rig = new BatchRig();
   rig.add("b", 1);
   rig.add("b", 2);
@@ -93,7 +93,7 @@ test("all messages of a batch but the last are tagged, so that a recovery can te
   expect(rig.stream.store.read(3, new MessageView())).toBe(true);
 });
 
-test("a gap, and a batch that never began, are incomplete", () => {
+test("a batch with a gap or without a first message is rejected as incomplete", () => {
   const rig = new BatchRig();
   expect(rig.refusalOf(rig.add("b", 2))).toBe(10176);
   rig.add("c", 1);
@@ -104,7 +104,7 @@ test("a gap, and a batch that never began, are incomplete", () => {
   expect(rig.abandoned).toEqual(["c incomplete", "d incomplete"]);
 });
 
-test("what is wrong by itself is refused for its reason", () => {
+test("each kind of invalid batch message is rejected with its own error", () => {
   const rig = new BatchRig();
   const off = new FeatureRig();
   off.open({});
@@ -122,13 +122,13 @@ test("what is wrong by itself is refused for its reason", () => {
   expect(rig.refusalOf(small.add("b", 1))).toBe(10054);
 });
 
-test("an API level that we serve is asked for and not stored", () => {
+test("a header that requires a supported API level is accepted and not stored", () => {
   const rig = new BatchRig();
   rig.commit("b", 1, { "Nats-Required-Api-Level": "2" });
   expect(rig.stored(rig.stream)[0]?.headers["Nats-Required-Api-Level"]).toBeUndefined();
 });
 
-test("batches have a largest size", () => {
+test("batches have a maximum size", () => {
   const rig = new BatchRig({}, { batches: fewBatches });
   for (const sequence of [1, 2, 3]) {
     rig.add("b", sequence);
@@ -143,7 +143,7 @@ test("batches have a largest size", () => {
   expect(rig.abandoned).toEqual(["b large"]);
 });
 
-test("a stream and a server bear so many open batches", () => {
+test("open batches are limited per stream and per server", () => {
   const rig = new BatchRig({}, { batches: fewBatches });
   rig.open({ name: "T", subjects: ["t.>"], allowAtomic: true }, { batches: fewBatches });
   rig.add("a", 1);
@@ -155,7 +155,7 @@ test("a stream and a server bear so many open batches", () => {
   expect(rig.refusalOf(rig.add("b", 1, {}, "t.a"))).toBe(0);
 });
 
-test("what is kept aside is bounded", () => {
+test("the bytes buffered for open batches are limited", () => {
   const rig = new BatchRig({}, { maxBufferedBytes: 200 });
   const long = { "X-Long": "x".repeat(60) };
   expect(rig.refusalOf(rig.add("a", 1, long))).toBe(0);
@@ -164,7 +164,7 @@ test("what is kept aside is bounded", () => {
   expect(rig.refusalOf(rig.add("b", 1, long))).toBe(0);
 });
 
-test("an idle batch is given up, one that goes on is not", () => {
+test("an idle batch is abandoned, and an active one is not", () => {
   const rig = new BatchRig();
   rig.add("a", 1);
   rig.add("b", 1);
@@ -179,7 +179,7 @@ test("an idle batch is given up, one that goes on is not", () => {
   expect(rig.time.armedCount).toBe(0);
 });
 
-test("one refused message refuses all", () => {
+test("one rejected message rejects the whole batch", () => {
   const rig = new BatchRig({
     maxMessagesPerSubject: 1,
     discard: "new",
@@ -198,7 +198,7 @@ test("a batch does not fill a stream above its limits", () => {
   expect(rig.bodies).toEqual(["x"]);
 });
 
-test("message ids count within the batch and before it", () => {
+test("duplicate ids are detected within the batch and against earlier messages", () => {
   const rig = new BatchRig();
   rig.publish("s.a", { "Nats-Msg-Id": "known" }, "x");
   rig.add("a", 1, { "Nats-Msg-Id": "one" });
@@ -227,7 +227,7 @@ test("only the first message of a batch may expect a last sequence", () => {
   );
 });
 
-test("a subject that the batch wrote cannot be expected any more", () => {
+test("an expected subject sequence is rejected for a subject that the batch already wrote", () => {
   const rig = new BatchRig();
   rig.publish("s.a", {}, "x");
   const first = { "Nats-Expected-Last-Subject-Sequence": "1" };
@@ -240,7 +240,7 @@ test("a subject that the batch wrote cannot be expected any more", () => {
   expect(rig.refusalOf(rig.commit("c", 2, first))).toBe(0);
 });
 
-test("an expected last message id is not for batches", () => {
+test("an expected last message id is not allowed in a batch", () => {
   const rig = new BatchRig();
   rig.add("a", 1, { "Nats-Expected-Last-Msg-Id": "x" });
   expect(rig.commit("a", 2)[0]).toContain(
@@ -248,7 +248,7 @@ test("an expected last message id is not for batches", () => {
   );
 });
 
-test("rollups stand where they take nothing of the batch away", () => {
+test("a rollup is allowed only if it removes no earlier message of the batch", () => {
   const rig = new BatchRig({ allowRollup: true });
   rig.publish("s.a", {}, "old");
   rig.add("a", 1);
@@ -278,14 +278,14 @@ test("counters add up within a batch", () => {
   expect(rig.bodies).toEqual(['{"val":"1"}', '{"val":"6"}', '{"val":"11"}', '{"val":"16"}']);
 });
 
-test("a batch is stored under the subjects that the stream gives", () => {
+test("the stream's subject transform applies to a batch", () => {
   const rig = new BatchRig({ subjectTransform: { src: "s.*", dest: "t.{{wildcard(1)}}" } });
   rig.add("a", 1, {}, "s.x");
   rig.commit("a", 2, {}, "s.y");
   expect(rig.stored(rig.stream).map(({ subject }) => subject)).toEqual(["t.x", "t.y"]);
 });
 
-test("a stream that stops forgets its batches", () => {
+test("a stopped stream discards its open batches", () => {
   const rig = new BatchRig();
   rig.add("a", 1);
   rig.stream.stop();

@@ -46,7 +46,7 @@ const ack = (sequence: number, messages: number): string =>
 const done = (sequence: number, count: number, id = "b"): string =>
   `{"stream":"S","seq":${sequence},"batch":"${id}","count":${count}}`;
 
-test("the publisher hears how far it is stored, and in the end of the whole", () => {
+test("the publisher gets progress acknowledgements and a final one for the whole batch", () => {
   const rig = new FastRig();
   expect(rig.sendBatch("start", 1)).toEqual([ack(0, 2)]);
   expect(rig.sendBatch("append", 2)).toEqual([ack(2, 2)]);
@@ -57,7 +57,7 @@ test("the publisher hears how far it is stored, and in the end of the whole", ()
   expect(rig.maker.batchTotals.fast).toBe(0);
 });
 
-test("an end of batch is not stored", () => {
+test("an end-of-batch marker is not stored", () => {
   const rig = new FastRig();
   rig.sendBatch("start", 1);
   rig.sendBatch("append", 2);
@@ -70,14 +70,14 @@ test("a batch of one message is answered once", () => {
   expect(rig.sendBatch("commit", 1)).toEqual([done(1, 1)]);
 });
 
-test("a ping says again how far it is", () => {
+test("a ping repeats the progress acknowledgement", () => {
   const rig = new FastRig();
   rig.sendBatch("start", 1, { flow: 10 });
   rig.sendBatch("append", 2, { flow: 10 });
   expect(rig.sendBatch("ping", 2, { flow: 10 })).toEqual([ack(0, 10)]);
 });
 
-test("a gap ends a batch that bears none, with what was stored before", () => {
+test("a gap ends a batch that does not allow gaps, and keeps the messages stored before it", () => {
   const rig = new FastRig();
   rig.sendBatch("start", 1);
   expect(rig.sendBatch("append", 4)).toEqual(['{"type":"gap","last_seq":2,"seq":4}', done(1, 1)]);
@@ -85,7 +85,7 @@ test("a gap ends a batch that bears none, with what was stored before", () => {
   expect(rig.bodies).toEqual(["b1"]);
 });
 
-test("a gap is told and borne where the publisher wishes so", () => {
+test("a gap is reported and tolerated if the publisher allows gaps", () => {
   const rig = new FastRig();
   const sending = { gaps: "ok" } as const;
   rig.sendBatch("start", 1, sending);
@@ -97,7 +97,7 @@ test("a gap is told and borne where the publisher wishes so", () => {
   expect(rig.bodies).toEqual(["b1", "b4", "b5"]);
 });
 
-test("a ping finds a gap too", () => {
+test("a ping also detects a gap", () => {
   const strict = new FastRig();
   strict.sendBatch("start", 1);
   expect(strict.sendBatch("ping", 3)).toEqual(['{"type":"gap","last_seq":2,"seq":4}', done(1, 1)]);
@@ -109,7 +109,7 @@ test("a ping finds a gap too", () => {
   ]);
 });
 
-test("a message that comes again ends the batch", () => {
+test("a repeated message ends the batch", () => {
   const rig = new FastRig();
   rig.sendBatch("start", 1, { gaps: "ok" });
   rig.sendBatch("append", 2, { gaps: "ok" });
@@ -119,7 +119,7 @@ test("a message that comes again ends the batch", () => {
   ]);
 });
 
-test("a refused message is told, and ends the batch unless gaps are borne", () => {
+test("a rejected message is reported, and ends the batch unless gaps are allowed", () => {
   const expected = { headers: { "Nats-Expected-Last-Sequence": "9" } };
   const strict = new FastRig();
   strict.sendBatch("start", 1);
@@ -147,7 +147,7 @@ test("a batch whose first message is refused is answered as a plain publish", ()
   ]);
 });
 
-test("what is known already counts as stored", () => {
+test("a duplicate message counts as stored", () => {
   const rig = new FastRig();
   const known = { headers: { "Nats-Msg-Id": "x" } };
   rig.sendBatch("start", 1, known);
@@ -156,7 +156,7 @@ test("what is known already counts as stored", () => {
   expect(rig.bodies).toEqual(["b1", "b3"]);
 });
 
-test("what is wrong by itself is refused for its reason", () => {
+test("each kind of invalid batch message is rejected with its own error", () => {
   const off = new FeatureRig();
   off.open({});
   const rig = new FastRig();
@@ -171,7 +171,7 @@ test("what is wrong by itself is refused for its reason", () => {
   expect(rig.bodies).toEqual([]);
 });
 
-test("a stream and a server bear so many open batches", () => {
+test("open batches are limited per stream and per server", () => {
   const fastBatches = { maxInflightPerStream: 2, maxInflightTotal: 2 };
   const rig = new FastRig({}, { fastBatches });
   rig.sendBatch("start", 1, { id: "a" });
@@ -181,7 +181,7 @@ test("a stream and a server bear so many open batches", () => {
   expect(rig.sendBatch("start", 1, { id: "c" })).toEqual([ack(0, 1), ack(1, 2)]);
 });
 
-test("publishers side by side share what is allowed to be under way", () => {
+test("concurrent publishers share the in-flight allowance", () => {
   const rig = new FastRig();
   expect(rig.sendBatch("start", 1, { id: "a", flow: 1000 })).toEqual([ack(0, 500)]);
   expect(rig.sendBatch("start", 1, { id: "b", flow: 1000 })).toEqual([ack(0, 1), ack(1, 2)]);
@@ -189,7 +189,7 @@ test("publishers side by side share what is allowed to be under way", () => {
   expect(rig.sendBatch("append", 3, { id: "b", flow: 1000 })).toEqual([ack(3, 4)]);
 });
 
-test("behind a service import the publisher's reply stands in its request information", () => {
+test("through a service import, the publisher's reply subject is taken from the request info header", () => {
   const rig = new FastRig();
   const info = '{"acc":"B","reply":"in.b.2.fail.1.2.$FI"}';
   const answers = rig.publish("s.a", { "Nats-Request-Info": info }, "x", "_R_.one.two");

@@ -62,7 +62,7 @@ function refusal(
 }
 
 describe("a new stream", () => {
-  test("gets defaults for what was not said", () => {
+  test("gets defaults for unset fields", () => {
     expect(kept({})).toEqual({
       ...asked,
       subjects: ["S"],
@@ -79,7 +79,7 @@ describe("a new stream", () => {
     expect(kept({ sources: [origin] }).subjects).toEqual([]);
   });
 
-  test("may not have any name, description or metadata", () => {
+  test("is rejected with an invalid name, description or metadata", () => {
     const names = "stream name is required and can not contain '.', '*', '>', '\\', '/'";
     for (const name of ["", "a.b", "a*", "a>", "a/b", "a\\b", "a b"]) {
       expect(refusal({ name })).toBe(`10052 ${names}`);
@@ -95,7 +95,7 @@ describe("a new stream", () => {
     );
   });
 
-  test("may not have contradicting ages and windows", () => {
+  test("is rejected if max_age and the duplicate window conflict", () => {
     expect(refusal({ maxAgeNanos: -1n })).toBe("10052 max age can not be negative");
     expect(refusal({ maxAgeNanos: 1000n })).toBe("10052 max age needs to be >= 100ms");
     expect(refusal({ duplicateWindowNanos: -1n })).toBe(
@@ -118,14 +118,14 @@ describe("a new stream", () => {
     expect(fitted).toMatchObject({ value: { duplicateWindowNanos: 60n * second } });
   });
 
-  test("may not begin where numbers are not exact any more", () => {
+  test("is rejected if its first sequence is too large to be exact", () => {
     expect(refusal({ firstSequence: 2 ** 53 - 1 })).toBe(
       "10052 first sequence above 9007194959773696 is not supported",
     );
     expect(refusal({ firstSequence: 2 ** 53 - 2 ** 32 })).toBe("ok");
   });
 
-  test("may not have features that exclude each other", () => {
+  test("is rejected with mutually exclusive features", () => {
     const cases: readonly (readonly [Partial<StreamConfig>, string])[] = [
       [{ denyPurge: true, allowRollup: true }, "roll-ups require the purge permission"],
       [{ allowCounter: true, discard: "new" }, "counter stream cannot use discard new"],
@@ -161,7 +161,7 @@ describe("a new stream", () => {
     expect(refusal({ replicas: -1 })).toBe("10133 replicas count cannot be negative");
   });
 
-  test("gets what its features need", () => {
+  test("gets the settings that its features require", () => {
     expect(kept({ subjectDeleteMarkerTtlNanos: second, denyPurge: true })).toMatchObject({
       allowMessageTtl: true,
       allowRollup: true,
@@ -170,7 +170,7 @@ describe("a new stream", () => {
     expect(kept({ placement: { cluster: "", tags: [], preferred: "" } }).placement).toBeNull();
   });
 
-  test("is told so instead where it is pedantic", () => {
+  test("gets an error instead of adjusted settings in pedantic mode", () => {
     expect(refusal({ maxMessages: -2 }, [], true)).toBe(
       "10157 pedantic mode: max_msgs must be set to -1",
     );
@@ -182,7 +182,7 @@ describe("a new stream", () => {
     );
   });
 
-  test("may not have any subjects", () => {
+  test("is rejected with invalid subjects", () => {
     expect(refusal({ subjects: ["a..b"] })).toBe("10052 invalid subject");
     expect(refusal({ subjects: ["a", "a"] })).toBe('10052 subject "a" overlaps with "a"');
     expect(refusal({ subjects: ["a.*", "a.b"] })).toBe('10052 subject "a.*" overlaps with "a.b"');
@@ -200,7 +200,7 @@ describe("a new stream", () => {
     expect(refusal({ subjects: ["$SYS.ACCOUNT.>"] })).toBe("ok");
   });
 
-  test("may not rewrite or republish its subjects in any way", () => {
+  test("is rejected with an invalid subject transform or republish setting", () => {
     expect(refusal({ subjects: ["a"], subjectTransform: { src: "a..b", dest: "b" } })).toBe(
       "10155 stream transform source: invalid subject a..b",
     );
@@ -217,7 +217,7 @@ describe("a new stream", () => {
     expect(kept({ subjects: ["a"], republish }).republish?.src).toBe(">");
   });
 
-  test("needs a limit of bytes where the account wants one, within the account's", () => {
+  test("needs max_bytes if the account requires it, within the account's limit", () => {
     const account = { ...context(), maxBytesRequired: true, maxStreamBytes: () => 100 };
     expect(checkStreamConfig(asked, account)).toMatchObject({ refusal: { errCode: 10113 } });
     expect(checkStreamConfig({ ...asked, maxBytes: 101 }, account)).toMatchObject({
@@ -228,7 +228,7 @@ describe("a new stream", () => {
 });
 
 describe("a mirror", () => {
-  test("has nothing of its own", () => {
+  test("cannot have its own subjects, sources, first sequence or other conflicting settings", () => {
     const mirror = origin;
     expect(refusal({ mirror, subjects: ["a"] })).toContain("10034");
     expect(refusal({ mirror, firstSequence: 5 })).toContain("10143");
@@ -245,7 +245,7 @@ describe("a mirror", () => {
     ).toContain("10150");
   });
 
-  test("answers direct gets as its origin does, and may not be narrower", () => {
+  test("inherits direct gets from its origin, and cannot have a smaller maximum message size", () => {
     const other = { ...plainConfig, name: "T", allowDirect: true, maxMessageSize: 100 };
     expect(kept({ mirror: origin }, [other]).mirrorDirect).toBe(true);
     expect(refusal({ mirror: origin, maxMessageSize: 99 }, [other])).toContain("10030");
@@ -253,7 +253,7 @@ describe("a mirror", () => {
 });
 
 describe("sources", () => {
-  test("are each something else", () => {
+  test("must be distinct", () => {
     expect(refusal({ sources: [origin, origin] })).toContain("10140");
     expect(refusal({ sources: [origin, { ...origin, filterSubject: "a" }] })).toBe("ok");
     expect(refusal({ sources: [{ ...origin, name: "" }] })).toContain("10141");
@@ -264,7 +264,7 @@ describe("sources", () => {
     expect(refusal({ sources: [{ ...origin, subjectTransforms: transforms }] })).toContain("10147");
   });
 
-  test("do not feed each other in a circle", () => {
+  test("must not form a cycle", () => {
     const other = { ...plainConfig, name: "T", sources: [{ ...origin, name: "S" }] };
     expect(refusal({ sources: [origin] }, [other])).toBe("10052 detected cycle");
     const apart = {
@@ -276,7 +276,7 @@ describe("sources", () => {
     expect(refusal({ subjects: ["a"], sources: [origin] }, [apart])).toBe("ok");
   });
 
-  test("behind a prefix are not behind the API's own", () => {
+  test("must have valid external prefixes that do not overlap $JS.API", () => {
     const external = { api: "$JS.API", deliver: "" };
     expect(refusal({ sources: [{ ...origin, external }] })).toBe(
       "10021 stream external api prefix $JS.API must not overlap with $JS.API",
@@ -295,7 +295,7 @@ describe("an update", () => {
     return checked.ok ? "ok" : `${checked.refusal.errCode} ${checked.refusal.description}`;
   };
 
-  test("may not change what a stream is", () => {
+  test("cannot change immutable settings", () => {
     const cannot = "10052 stream configuration update can not";
     expect(update({ name: "T" })).toBe("10052 stream configuration name must match original");
     expect(update({ storage: "memory" })).toBe(`${cannot} change storage type`);
@@ -319,14 +319,14 @@ describe("an update", () => {
     expect(update({ replicas: 3 })).toContain("10074");
   });
 
-  test("may take a mirror's origin away, but not exchange it", () => {
+  test("can remove a mirror's origin, but not replace it", () => {
     const from = { mirror: origin, subjects: [] };
     expect(update({ mirror: null, subjects: ["a"] }, from)).toBe("ok");
     expect(update({ mirror: { ...origin, name: "U" } }, from)).toContain("10055");
     expect(update({ mirror: { ...origin } }, from)).toBe("ok");
   });
 
-  test("that seals closes every way out", () => {
+  test("that seals the stream disables every way of removing messages", () => {
     const checked = checkStreamUpdate(
       former,
       { ...former, sealed: true, allowRollup: true, maxAgeNanos: 200n * second },

@@ -26,13 +26,13 @@ function refusalOf(text: string, isStrict = true): string {
   return decoded.ok ? "" : decoded.refusal;
 }
 
-test("every field comes out as it came in, digit by digit and in order", () => {
+test("every field round-trips with exact digits and in order", () => {
   const decoded = decodeStreamRequest(whole, { isStrict: true });
   const json = decoded.ok ? goJson(streamConfigJson(decoded.value.config)) : decoded.refusal;
   expect(json).toBe(whole.replace("<é>", "\\u003cé\\u003e").replace("\\u00fc", "ü"));
 });
 
-test("a description on disk is read back", () => {
+test("a stored configuration is read back", () => {
   const decoded = decodeStreamRequest(whole, { isStrict: true });
   if (!decoded.ok) {
     throw new Error(decoded.refusal);
@@ -44,7 +44,7 @@ test("a description on disk is read back", () => {
   });
 });
 
-test("a description of a later server, or a damaged one, is not taken", () => {
+test("a stored configuration from a later version, or a damaged one, is rejected", () => {
   const description = (text: string) => decodeStreamDescription(new TextEncoder().encode(text));
   expect(description('{"created":"2024-01-02T03:04:05Z","config":{"name":"S","new":1}}')).toEqual({
     ok: false,
@@ -54,7 +54,7 @@ test("a description of a later server, or a damaged one, is not taken", () => {
   expect(description("").ok).toBe(false);
 });
 
-test("names of fields match in any case; null says nothing", () => {
+test("field names match case-insensitively, and null counts as unset", () => {
   const decoded = decodeStreamRequest('{"NAME":"S","Max_Msgs":null,"PEDANTIC":true}', {
     isStrict: true,
   });
@@ -64,7 +64,7 @@ test("names of fields match in any case; null says nothing", () => {
   });
 });
 
-test("wrong types are told with place and type", () => {
+test("type errors name the field and the type", () => {
   const field = "json: cannot unmarshal string into Go struct field StreamConfigRequest";
   expect(refusalOf('{"max_msgs":"x"}')).toBe(`${field}.max_msgs of type int64`);
   expect(refusalOf('{"placement":{"tags":"x"}}')).toBe(`${field}.placement.tags of type []string`);
@@ -80,17 +80,17 @@ test("wrong types are told with place and type", () => {
   );
 });
 
-test("the first fault in the text is the one that is told", () => {
+test("the first error in the text is the one reported", () => {
   expect(refusalOf('{"x":1,"max_msgs":"y"}')).toBe('json: unknown field "x"');
   expect(refusalOf('{"max_msgs":true,"x":1}')).toContain("max_msgs");
 });
 
-test("without strictness unknown fields pass, wrong types do not", () => {
+test("outside strict mode unknown fields are accepted, but wrong types are not", () => {
   expect(refusalOf('{"name":"S","x":1}', false)).toBe("");
   expect(refusalOf('{"name":1}', false)).toContain("cannot unmarshal number");
   expect(refusalOf('{"name"', false)).toBe("unexpected end of JSON input");
 });
 
-test("a first sequence that could not be counted on from is refused", () => {
+test("a first sequence that is too large to increment is rejected", () => {
   expect(refusalOf('{"first_seq":9007199254740992}')).toContain("9007199254740991");
 });

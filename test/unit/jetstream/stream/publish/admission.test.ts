@@ -10,8 +10,8 @@ function outcome(answer: string): string {
 const of = (rig: StreamRig, subject: string, headers = {}, body = ""): string =>
   outcome(rig.publish(subject, body, headers));
 
-describe("expected headers", () => {
-  test("of another stream are refused", () => {
+describe("Nats-Expected headers", () => {
+  test("that name another stream are rejected", () => {
     const rig = new StreamRig();
     expect(of(rig, "s.a", { "Nats-Expected-Stream": "T" })).toBe(
       "10060 expected stream does not match",
@@ -19,7 +19,7 @@ describe("expected headers", () => {
     expect(of(rig, "s.a", { "Nats-Expected-Stream": "S" })).toBe("ok");
   });
 
-  test("of the last sequence hold for the stream", () => {
+  test("for the last sequence are checked against the stream", () => {
     const rig = new StreamRig();
     rig.publish("s.a");
     expect(of(rig, "s.a", { "Nats-Expected-Last-Sequence": "0" })).toBe(
@@ -32,7 +32,7 @@ describe("expected headers", () => {
     expect(of(rig, "s.a", { "Nats-Expected-Last-Sequence": "2" })).toBe("ok");
   });
 
-  test("of the last sequence of a subject hold for it, or for the subject they name", () => {
+  test("for the last subject sequence are checked against the message's subject or the one they name", () => {
     const rig = new StreamRig();
     rig.publish("s.a");
     rig.publish("s.b");
@@ -51,7 +51,7 @@ describe("expected headers", () => {
     );
   });
 
-  test("of the last message's id hold for the message before, whatever it had", () => {
+  test("for the last message id are checked against the previous message, with or without an id", () => {
     const rig = new StreamRig();
     rig.publish("s.a", "", { "Nats-Msg-Id": "one" });
     expect(of(rig, "s.a", { "Nats-Expected-Last-Msg-Id": "two" })).toBe(
@@ -65,14 +65,14 @@ describe("expected headers", () => {
 });
 
 describe("sizes", () => {
-  test("above the stream's are refused, headers counted", () => {
+  test("above the stream's maximum are rejected, counting headers", () => {
     const rig = new StreamRig({ maxMessageSize: 40 });
     expect(of(rig, "s.a", {}, "x".repeat(41))).toBe("10054 message size exceeds maximum allowed");
     expect(of(rig, "s.a", {}, "x".repeat(40))).toBe("ok");
     expect(of(rig, "s.a", { A: "1" }, "x".repeat(30))).toContain("10054");
   });
 
-  test("above the stream's are refused before what headers ask for", () => {
+  test("above the stream's maximum are rejected before headers are checked", () => {
     const rig = new StreamRig({ maxMessageSize: 80 });
     rig.publish("s.a", "", { "Nats-Msg-Id": "one" });
     const long = "x".repeat(80);
@@ -93,15 +93,15 @@ describe("sizes", () => {
     );
   });
 
-  test("of records above 32 MiB are refused in files, and taken in memory", () => {
+  test("of records above 32 MiB are rejected by file storage and accepted by memory storage", () => {
     const body = "x".repeat(32 * 1024 * 1024);
     expect(of(new StreamRig(), "s.a", {}, body)).toBe("10077 message too large");
     expect(of(new StreamRig({ storage: "memory" }), "s.a", {}, body)).toBe("ok");
   });
 });
 
-describe("a full stream that discards what is new", () => {
-  test("refuses by messages, unless the message replaces one of its subject", () => {
+describe("a full stream with discard policy new", () => {
+  test("rejects at max_msgs, unless the message replaces one on its subject", () => {
     const rig = new StreamRig({ discard: "new", maxMessages: 2, maxMessagesPerSubject: 1 });
     rig.publish("s.a");
     rig.publish("s.b");
@@ -110,7 +110,7 @@ describe("a full stream that discards what is new", () => {
     expect(rig.sequences).toEqual([2, 3]);
   });
 
-  test("refuses by bytes, unless what is replaced was as large", () => {
+  test("rejects at max_bytes, unless the replaced message was at least as large", () => {
     const rig = new StreamRig({ discard: "new", maxBytes: 80, maxMessagesPerSubject: 1 });
     rig.publish("s.a", "12345");
     rig.publish("s.b", "12345");
@@ -119,7 +119,7 @@ describe("a full stream that discards what is new", () => {
     expect(of(rig, "s.a", {}, "54321")).toBe("ok");
   });
 
-  test("refuses by subject where it shall, but takes what rolls up", () => {
+  test("rejects at the per-subject limit if so configured, but accepts rollups", () => {
     const rig = new StreamRig({
       discard: "new",
       discardNewPerSubject: true,
@@ -134,7 +134,7 @@ describe("a full stream that discards what is new", () => {
 });
 
 describe("roll-ups", () => {
-  test("replace all before them, or all of their subject", () => {
+  test("replace all earlier messages, or all on their subject", () => {
     const rig = new StreamRig({ allowRollup: true });
     for (const subject of ["s.a", "s.b", "s.a"]) {
       rig.publish(subject);
@@ -145,7 +145,7 @@ describe("roll-ups", () => {
     expect(rig.sequences).toEqual([5]);
   });
 
-  test("are refused where they are not allowed, or say something else", () => {
+  test("are rejected if they are not allowed or have an invalid value", () => {
     expect(of(new StreamRig(), "s.a", { "Nats-Rollup": "sub" })).toBe("10111 rollup not permitted");
     const rig = new StreamRig({ allowRollup: true });
     expect(of(rig, "s.a", { "Nats-Rollup": "some" })).toBe("10111 rollup value invalid: 'some'");
@@ -153,7 +153,7 @@ describe("roll-ups", () => {
   });
 });
 
-test("clients may not say where a message was sourced from, nor use features the stream has not", () => {
+test("clients cannot set the source header or use features that the stream has not enabled", () => {
   const rig = new StreamRig();
   expect(of(rig, "s.a", { "Nats-Stream-Source": "T 1 > > s.a" })).toBe(
     "10227 message stream source header is not allowed",

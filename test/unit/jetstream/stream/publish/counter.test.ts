@@ -42,7 +42,7 @@ function errorOf(answers: readonly string[]): number {
   return JSON.parse(answers[0] ?? "{}").error?.err_code ?? 0;
 }
 
-test("what cannot be an increment is refused, each for its reason", () => {
+test("each kind of invalid increment is rejected with its own error", () => {
   const rig = counterRig();
   expect(errorOf(rig.publish("s.a", {}))).toBe(10169);
   expect(errorOf(rig.publish("s.a", { "X-Other": "1" }))).toBe(10169);
@@ -66,14 +66,14 @@ test("what cannot be an increment is refused, each for its reason", () => {
   }
 });
 
-test("a stream without counters takes no increments, and other messages as ever", () => {
+test("a stream without counters rejects increments and accepts other messages", () => {
   const rig = new FeatureRig();
   rig.open({});
   expect(errorOf(rig.publish("s.a", { "Nats-Incr": "1" }))).toBe(10168);
   expect(rig.publish("s.a", {}, "x")).toEqual(['{"stream":"S","seq":1}']);
 });
 
-test("a counter that is none any more is broken", () => {
+test("a counter whose stored value is invalid is reported as broken", () => {
   const rig = new FeatureRig();
   const plain = rig.open({});
   rig.publish("s.a", {}, "hello");
@@ -97,7 +97,7 @@ test("totals are read in the forms that JSON allows", () => {
   expect(totalOf(bytes("{"))).toBeNull();
 });
 
-test("what sources had is written in order and read back", () => {
+test("per-source totals are serialized in sorted order and parsed back", () => {
   const text = '{"A":{"a":"1","b":"2"},"B":{"10":"3","9":"4"}}';
   const sources = sourcesIn(bytes('{"B":{"9":"4","10":"3"},"A":{"b":"2","a":"1"}}'));
   expect(sources && sourcesText(sources)).toBe(text);

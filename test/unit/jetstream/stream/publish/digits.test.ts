@@ -15,6 +15,6 @@ test("numbers of every length are written exactly", () => {
   }
 });
 
-test("a shorter number gets zeros before it", () => {
+test("a shorter number is padded with leading zeros", () => {
   expect(written(7, 3)).toBe(".007.");
 });

@@ -9,7 +9,7 @@ function knownSince(window: DuplicateWindow, id: string, since: number): number 
   return found > 0 && window.foundMicros >= since ? found : 0;
 }
 
-test("an id is known with its sequence from the time on that is asked for", () => {
+test("an id's sequence is returned only if it was added at or after the given time", () => {
   const window = new DuplicateWindow();
   window.add("a", 7, 1000);
   expect(knownSince(window, "a", 1000)).toBe(7);
@@ -17,14 +17,14 @@ test("an id is known with its sequence from the time on that is asked for", () =
   expect(knownSince(window, "b", 0)).toBe(0);
 });
 
-test("the last of several of an id counts", () => {
+test("the latest of several entries for an id wins", () => {
   const window = new DuplicateWindow();
   window.add("a", 1, 10);
   window.add("a", 2, 20);
   expect(knownSince(window, "a", 0)).toBe(2);
 });
 
-test("what is forgotten takes no memory once all is forgotten", () => {
+test("memory is released once all ids have expired", () => {
   const window = new DuplicateWindow();
   for (let at = 0; at < 100; at++) {
     window.add(`id-${at}`, at + 1, at);
@@ -38,7 +38,7 @@ test("what is forgotten takes no memory once all is forgotten", () => {
   expect(knownSince(window, "again", 0)).toBe(1);
 });
 
-test("it answers as a plain map would, while entries come and go", () => {
+test("the window behaves like a plain map while entries are added and expire", () => {
   const window = new DuplicateWindow();
   const plain = new Map<string, { readonly sequence: number; readonly time: number }>();
   let seed = 12_345;
@@ -63,7 +63,7 @@ test("it answers as a plain map would, while entries come and go", () => {
   expect(window.size).toBeLessThan(3001);
 });
 
-test("no more than a named number is remembered", () => {
+test("the number of remembered ids is limited", () => {
   expect(maxRememberedIds).toBe(8_388_608);
 });
 

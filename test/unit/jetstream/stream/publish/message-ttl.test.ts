@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { expiryOf, parseTtl } from "../../../../../src/jetstream/stream/publish/message-ttl.ts";
 
-test("a time to live is seconds, a duration of a second at least, or never", () => {
+test("a TTL is a number of seconds, a duration of at least one second, or never", () => {
   expect(
     ["", "never", "NEVER", "1", "90", "00", "1s", "1.9s", "2m", "1h0m1s"].map(parseTtl),
   ).toEqual([0, -1, -1, 1, 90, 0, 1, 1, 120, 3601]);
@@ -10,6 +10,6 @@ test("a time to live is seconds, a duration of a second at least, or never", () 
   );
 });
 
-test("it counts from the message's time", () => {
+test("a TTL counts from the message's timestamp", () => {
   expect([expiryOf(5, 0), expiryOf(5, -1), expiryOf(5, 2)]).toEqual([0, 0, 2_000_005]);
 });

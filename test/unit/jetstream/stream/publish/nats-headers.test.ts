@@ -29,13 +29,13 @@ test("every header the server knows is found by its name", () => {
   }
 });
 
-test("names are case-sensitive, the first counts, blanks before a value do not", () => {
+test("names are case-sensitive, the first occurrence wins, and spaces before a value are ignored", () => {
   const headers = read("NATS/1.0\r\nnats-ttl: 1\r\nNats-TTL:   2 \r\nNats-TTL: 3\r\n\r\n");
   expect([headers.count, headers.text(natsHeader.ttl)]).toEqual([1, "2 "]);
   expect(headers.text(natsHeader.messageId)).toBe("");
 });
 
-test("numbers are digits; what is none is told from what is not there", () => {
+test("numbers must be digits, and an invalid number is distinguished from a missing one", () => {
   const of = (value: string): number | null =>
     read(`NATS/1.0\r\nNats-Expected-Last-Sequence: ${value}\r\n\r\n`).number(
       natsHeader.expectedLastSequence,
@@ -51,7 +51,7 @@ test("numbers are digits; what is none is told from what is not there", () => {
   expect(read("NATS/1.0\r\n\r\n").number(natsHeader.ttl)).toBeNull();
 });
 
-test("an empty value is there and says nothing", () => {
+test("an empty value is distinguished from a missing header", () => {
   const headers = read("NATS/1.0 503 Busy\r\nNats-Rollup:\r\n\r\n");
   expect([headers.has(natsHeader.rollup), headers.hasValue(natsHeader.rollup)]).toEqual([
     true,
@@ -59,7 +59,7 @@ test("an empty value is there and says nothing", () => {
   ]);
 });
 
-test("blocks that are cut anywhere are read without a fault", () => {
+test("header blocks truncated at any point are parsed without throwing", () => {
   const whole = "NATS/1.0 503 Busy\r\nNats-Rollup: sub\r\nNats-Msg-Id: a:b\r\n\r\n";
   for (let length = 0; length <= whole.length; length++) {
     expect(read(whole.slice(0, length)).count).toBeLessThan(3);

@@ -40,7 +40,7 @@ class Sink {
 }
 
 describe("the queue of acknowledgements", () => {
-  test("lets go of what is durable, in order, and of nothing else", () => {
+  test("sends only the acknowledgements of durable messages, in order", () => {
     const sink = new Sink();
     sink.acknowledge(1, 9, "a");
     sink.queue.refuse(1, encoder.encode("b"), apiErrors.streamSealed);
@@ -67,7 +67,7 @@ describe("the queue of acknowledgements", () => {
     expect(sink.heard).toEqual(sequences.map((sequence) => `a {"stream":"S","seq":${sequence}}`));
   });
 
-  test("keeps thousands apart while they come and go", () => {
+  test("keeps thousands of entries separate while they are added and sent", () => {
     const sink = new Sink();
     const expected: string[] = [];
     let ticket = 0;
@@ -84,7 +84,7 @@ describe("the queue of acknowledgements", () => {
     expect(sink.heard).toEqual(expected);
   });
 
-  test("bears that a delivery queues more", () => {
+  test("allows more entries to be queued during a delivery", () => {
     const sink = new Sink();
     let left = 200;
     sink.onDelivery = (): void => {
@@ -99,7 +99,7 @@ describe("the queue of acknowledgements", () => {
     expect(sink.heard.at(-1)).toBe('again {"stream":"S","seq":0}');
   });
 
-  test("of a failed store says so instead of acknowledging; what would tell of lost messages is dropped", () => {
+  test("sends errors instead of acknowledgements after a store failure, and drops other queued messages", () => {
     const sink = new Sink();
     sink.acknowledge(1, 1, "a");
     sink.queue.acknowledgeWith(1, 2, encoder.encode("b"), ',"duplicate": true');

@@ -150,7 +150,7 @@ function compare(described: Case, seed: number): void {
   }
 }
 
-describe("publishes that come together are stored as if each came alone", () => {
+describe("publishes that arrive together are stored as if each arrived alone", () => {
   for (const [name, described] of Object.entries(cases)) {
     test(`in a stream ${name}`, () => {
       for (let seed = 1; seed <= 40; seed++) {
@@ -160,7 +160,7 @@ describe("publishes that come together are stored as if each came alone", () => 
   }
 });
 
-test("those on one subject take one ticket with the first of them", () => {
+test("consecutive publishes on one subject share a ticket", () => {
   const { rig } = new World({});
   const message = { subject: "s.a", body: "x", reply: "inbox.1" };
   rig.askTogether(Array.from({ length: 20 }, () => message));

@@ -35,7 +35,7 @@ test("an id is known after a crash when its message was removed in the last turn
   expect([publish(rig, "b"), publish(rig, "c")]).toEqual([known(2), known(3)]);
 });
 
-test("ids of a purge are known after a second, and those of a good end", async () => {
+test("the ids of purged messages survive a crash one second later, and a clean shutdown", async () => {
   const rig = new FeatureRig();
   const stream = rig.open({});
   for (let count = 1; count <= 40; count++) {
@@ -56,7 +56,7 @@ test("ids of a purge are known after a second, and those of a good end", async (
   expect([publish(rig, "id 1"), publish(rig, "last")]).toEqual([known(1), known(41)]);
 });
 
-test("an id leaves the window as those of messages that are there do", () => {
+test("a removed message's id expires from the window like that of a stored message", () => {
   const rig = new FeatureRig();
   const stream = rig.open({});
   publish(rig, "a");

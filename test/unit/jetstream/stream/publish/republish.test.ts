@@ -2,7 +2,7 @@ import { expect, test } from "bun:test";
 import { headerEntries } from "../../../../../src/protocol/headers.ts";
 import { StreamRig } from "../stream-rig.ts";
 
-test("what is stored is published once more, with its place and the one before on its subject", () => {
+test("a stored message is republished with its sequence and the previous sequence on its subject", () => {
   const rig = new StreamRig({ republish: { src: "s.>", dest: "copy.>", headersOnly: false } });
   const heard = rig.listen("copy.>");
   rig.publish("s.a", "one");
@@ -21,7 +21,7 @@ test("what is stored is published once more, with its place and the one before o
   ]);
 });
 
-test("what was republished before tells its new place alone", () => {
+test("an already republished message gets only the new stream's republish headers", () => {
   const rig = new StreamRig({ republish: { src: "s.>", dest: "copy.>", headersOnly: false } });
   const heard = rig.listen("copy.>");
   rig.publish("s.a", "one", { A: "1", ...facts("old", 7, 6), "Nats-Stream": "OLD" });
@@ -29,7 +29,7 @@ test("what was republished before tells its new place alone", () => {
   expect(entries).toEqual(Object.entries({ A: "1", ...facts("s.a", 1, 0) }));
 });
 
-test("headers alone tell the size of what was left out", () => {
+test("headers-only republishing reports the size of the omitted body", () => {
   const rig = new StreamRig({ republish: { src: ">", dest: "copy.>", headersOnly: true } });
   const heard = rig.listen("copy.>");
   rig.publish("s.a", "one");
@@ -40,7 +40,7 @@ test("headers alone tell the size of what was left out", () => {
   ]);
 });
 
-test("it leaves when the message is durable, before the acknowledgement; what does not match stays", () => {
+test("a message is republished once durable, before the acknowledgement, and only if it matches", () => {
   const rig = new StreamRig({ republish: { src: "s.a", dest: "copy", headersOnly: false } });
   const heard = rig.listen("copy");
   rig.isHolding = true;

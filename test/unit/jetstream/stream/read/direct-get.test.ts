@@ -25,7 +25,7 @@ const bodies = (rig: StreamRig, request: object): readonly string[] =>
   ask(rig, request).map(({ status, body }) => status || body);
 
 describe("a direct get of one message", () => {
-  test("by sequence tells where the message stands", () => {
+  test("by sequence returns the message with its metadata headers", () => {
     const rig = filled();
     expect(ask(rig, { seq: 3 })).toEqual([
       {
@@ -41,7 +41,7 @@ describe("a direct get of one message", () => {
     ]);
   });
 
-  test("keeps the message's own headers before those", () => {
+  test("puts the message's own headers before the metadata headers", () => {
     const rig = new StreamRig({ allowDirect: true });
     rig.publish("s.a", "", { A: "b" });
     expect(Object.keys(ask(rig, { seq: 1 })[0]?.headers ?? {})).toEqual([
@@ -53,7 +53,7 @@ describe("a direct get of one message", () => {
     ]);
   });
 
-  test("takes the last, the next, or the first after a time", () => {
+  test("selects the last message, the next one, or the first after a time", () => {
     const rig = filled();
     expect(bodies(rig, { last_by_subj: "s.a" })).toEqual(["3"]);
     expect(bodies(rig, { last_by_subj: "s.*" })).toEqual(["5"]);
@@ -63,7 +63,7 @@ describe("a direct get of one message", () => {
     expect(bodies(rig, { seq: 2, no_hdr: true })).toEqual(["2"]);
   });
 
-  test("by the subject behind the stream's name is the last of it", () => {
+  test("with a subject after the stream name returns the last message on that subject", () => {
     const rig = filled();
     expect(rig.send(`${get}.s.a`)[0]?.body).toBe("3");
     expect(rig.send(`${get}.s.a`, '{"no_hdr":true}')).toEqual([
@@ -73,7 +73,7 @@ describe("a direct get of one message", () => {
     expect(rig.send(`${get}.s.x`)[0]?.status).toBe("404 Message Not Found");
   });
 
-  test("says what is wrong with the request", () => {
+  test("reports why a request is invalid", () => {
     const rig = filled();
     const status = (body: string): string | undefined => rig.send(get, body)[0]?.status;
     expect(status("")).toBe("408 Empty Request");
@@ -90,7 +90,7 @@ describe("a direct get of one message", () => {
     expect(rig.send(get, '{"seq":1}', { "Nats-Required-Api-Level": "4" })[0]?.body).toBe("1");
   });
 
-  test("of what is not durable yet is answered when it is; of the rest at once", () => {
+  test("waits for a message that is not yet durable, and answers immediately otherwise", () => {
     const rig = new StreamRig({ allowDirect: true });
     rig.publish("s.a", "old");
     rig.isHolding = true;
@@ -103,7 +103,7 @@ describe("a direct get of one message", () => {
     expect(waiting[0]?.body).toBe("new");
   });
 
-  test("is answered only where the stream allows it, under the domain too", () => {
+  test("is answered only if the stream allows it, also under the domain prefix", () => {
     const rig = new StreamRig({ allowDirect: true }, { domain: "hub" });
     rig.publish("s.a", "1");
     expect(rig.send("$JS.hub.API.DIRECT.GET.S.s.a")[0]?.body).toBe("1");
@@ -112,8 +112,8 @@ describe("a direct get of one message", () => {
   });
 });
 
-describe("a direct get of many", () => {
-  test("counts down what is left, names the one before, and ends", () => {
+describe("a batched direct get", () => {
+  test("reports the pending count and the previous sequence, and ends with an end-of-batch status", () => {
     const rig = filled();
     const answers = ask(rig, { seq: 1, batch: 3 });
     expect(answers.map(({ body, headers }) => [body, headers["Nats-Num-Pending"]])).toEqual([
@@ -131,7 +131,7 @@ describe("a direct get of many", () => {
     expect(answers.at(-1)?.status).toBe("204 EOB");
   });
 
-  test("steps over what is gone, and ends early where there is no more", () => {
+  test("skips removed messages, and ends early when there are no more", () => {
     const rig = filled();
     rig.stream.removeMessage(2, false, () => {});
     expect(bodies(rig, { seq: 2, batch: 9 })).toEqual(["3", "4", "5", "204 EOB"]);
@@ -139,12 +139,12 @@ describe("a direct get of many", () => {
     expect(bodies(rig, { seq: 9, batch: 2 })).toEqual(["404 Message Not Found"]);
   });
 
-  test("stops behind the message that fills the bytes asked for", () => {
+  test("stops after the message that reaches max_bytes", () => {
     const rig = filled();
     expect(bodies(rig, { seq: 1, batch: 5, max_bytes: 5 })).toEqual(["1", "2", "204 EOB"]);
   });
 
-  test("of the last messages of subjects gives them in order, up to a sequence or a time", () => {
+  test("of the last message per subject returns them in order, up to a sequence or a time", () => {
     const rig = filled();
     const all = { multi_last: ["s.a", "s.>"] };
     expect(bodies(rig, all)).toEqual(["3", "4", "5", "204 EOB"]);
@@ -165,7 +165,7 @@ describe("a direct get of many", () => {
     });
   });
 
-  test("of more subjects than a named number is refused", () => {
+  test("is rejected if it matches too many subjects", () => {
     const rig = new StreamRig({ allowDirect: true });
     for (let at = 0; at < 1025; at++) {
       rig.client.publish(`s.${at}`, "");

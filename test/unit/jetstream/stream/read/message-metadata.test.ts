@@ -9,7 +9,7 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 const none = new Uint8Array(0);
 
-test("a block stands behind the message's own headers", () => {
+test("metadata headers are appended after the message's own headers", () => {
   const metadata = new MessageMetadata("S");
   const own = encoder.encode("..NATS/1.0\r\nA: b\r\n\r\n..");
   metadata.begin(own, 2, own.length - 4, "get");
@@ -22,7 +22,7 @@ test("a block stands behind the message's own headers", () => {
   );
 });
 
-test("what a message brings under the same keys gives way", () => {
+test("metadata replaces message headers with the same keys", () => {
   const metadata = new MessageMetadata("S");
   const before =
     "Nats-Stream: A\r\nNats-Msg-Size: 3\r\nNats-Last-Sequence: 7\r\nNats-Streams: x\r\n";
@@ -39,7 +39,7 @@ test("what a message brings under the same keys gives way", () => {
   expect(kept("bare")).toBe(`NATS/1.0\r\n${rest}`);
 });
 
-test("times are printed as everywhere else", () => {
+test("timestamps use the standard format", () => {
   const metadata = new MessageMetadata("S");
   const times: readonly (readonly [number, number])[] = [
     [0, 0],
@@ -61,7 +61,7 @@ test("times are printed as everywhere else", () => {
   }
 });
 
-test("it grows with what it is given", () => {
+test("the buffer grows to fit its input", () => {
   const metadata = new MessageMetadata("S");
   const subject = "s.".padEnd(5000, "x");
   metadata.begin(none, 0, 0, "get");

@@ -24,21 +24,21 @@ test.each([
   ["0 0 0 31 * *", "2024-04-01T00:00:00Z", "2024-05-31T00:00:00Z"],
   ["59 59 23 31 12 *", "2024-12-31T23:59:59Z", "2025-12-31T23:59:59Z"],
   ["0 0 12 1,15 JAN,Jul *", "2024-01-15T12:00:00Z", "2024-07-01T12:00:00Z"],
-])("%s behind %s is %s", (expression, after, expected) => {
+])("the next firing of %s after %s is %s", (expression, after, expected) => {
   expect(next(expression, after)).toBe(expected);
 });
 
-test("a day of the month and a weekday, both named, are alternatives", () => {
+test("if both day of month and weekday are set, either one matches", () => {
   expect(next("0 0 0 13 * fri", "2024-04-25T00:00:00Z")).toBe("2024-04-26T00:00:00Z");
   expect(next("0 0 0 13 * fri", "2024-05-10T00:00:00Z")).toBe("2024-05-13T00:00:00Z");
 });
 
-test("a star with a step leaves the field closed", () => {
+test("a star with a step counts as a restricted field", () => {
   expect(next("0 0 0 */30 * fri", "2024-04-25T00:00:00Z")).toBe("2024-04-26T00:00:00Z");
   expect(next("0 0 0 */1 * fri", "2024-04-26T00:00:00Z")).toBe("2024-05-03T00:00:00Z");
 });
 
-test("the shorthands stand for their expressions", () => {
+test("shorthands are equivalent to their expressions", () => {
   const after = "2024-04-25T10:20:30Z";
   expect(next("@yearly", after)).toBe("2025-01-01T00:00:00Z");
   expect(next("@annually", after)).toBe("2025-01-01T00:00:00Z");
@@ -49,7 +49,7 @@ test("the shorthands stand for their expressions", () => {
   expect(next("@hourly", after)).toBe("2024-04-25T11:00:00Z");
 });
 
-test("hours are those of the zone", () => {
+test("hours are interpreted in the time zone", () => {
   expect(next("0 0 9 * * *", "2024-07-01T00:00:00Z", "Europe/Amsterdam")).toBe(
     "2024-07-01T07:00:00Z",
   );
@@ -61,13 +61,13 @@ test("hours are those of the zone", () => {
   );
 });
 
-test("an hour that a clock skips comes on no day, or on the next", () => {
+test("an hour skipped by daylight saving time does not fire on that day", () => {
   expect(next("0 30 2 * * *", "2024-03-30T12:00:00Z", "Europe/Amsterdam")).toBe(
     "2024-04-01T00:30:00Z",
   );
 });
 
-test("an hour that comes twice is met twice", () => {
+test("an hour repeated by daylight saving time fires twice", () => {
   const first = next("0 30 2 * * *", "2024-10-26T12:00:00Z", "Europe/Amsterdam");
   expect(first).toBe("2024-10-27T00:30:00Z");
   expect(next("0 30 2 * * *", first ?? "", "Europe/Amsterdam")).toBe("2024-10-27T01:30:00Z");
@@ -76,13 +76,13 @@ test("an hour that comes twice is met twice", () => {
   );
 });
 
-test("a day that begins at one o'clock still comes", () => {
+test("a day whose midnight is skipped by daylight saving time still fires", () => {
   expect(next("0 30 1 8 9 *", "2024-09-01T00:00:00Z", "America/Santiago")).toBe(
     "2024-09-08T04:30:00Z",
   );
 });
 
-test("what names nothing within five years is null", () => {
+test("an expression with no match within five years returns null", () => {
   expect(next("0 0 0 30 2 *", "2024-01-01T00:00:00Z")).toBeNull();
   expect(next(", * * * * *", "2024-01-01T00:00:00Z")).toBeNull();
 });
@@ -106,11 +106,11 @@ test.each([
   "@sometimes",
   "constructor",
   "__proto__",
-])("%p is no expression", (expression) => {
+])("%p is not a valid expression", (expression) => {
   expect(parseCron(expression)).toBeNull();
 });
 
-test("zones go by their own names only", () => {
+test("time zones are accepted only by their canonical names", () => {
   for (const name of ["Local", "Nope/Zone", "europe/amsterdam", "+01:00", "", "../etc"]) {
     expect(ScheduleZone.named(name)).toBeNull();
   }
@@ -119,7 +119,7 @@ test("zones go by their own names only", () => {
   }
 });
 
-test("what a wall shows in UTC agrees with the calendar", () => {
+test("wall-clock fields in UTC agree with the calendar", () => {
   for (const text of ["1970-01-01T00:00:00Z", "2000-02-29T23:59:59Z", "2099-12-31T12:34:56Z"]) {
     const instant = Number((parseGoTime(text) ?? 0n) / 1_000_000_000n);
     const { year, month, day, hour, minute, second } = ScheduleZone.utc.localTime(instant);

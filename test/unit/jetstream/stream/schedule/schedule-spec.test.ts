@@ -32,7 +32,7 @@ test("@at fires at its time, even when that has passed", () => {
   );
 });
 
-test("@every fires on whole seconds, an interval behind the last time", () => {
+test("@every fires on whole seconds, one interval after the last firing", () => {
   expect(firing("@every 10s", "2024-04-25T10:00:00.499Z", "2024-04-25T10:00:00.6Z")).toBe(
     "2024-04-25T10:00:10Z",
   );
@@ -41,7 +41,7 @@ test("@every fires on whole seconds, an interval behind the last time", () => {
   );
 });
 
-test("missed ticks are left out", () => {
+test("missed firings are skipped", () => {
   expect(firing("@every 10s", "2024-04-25T10:00:00Z", "2024-04-25T12:00:03.2Z")).toBe(
     "2024-04-25T12:00:13Z",
   );
@@ -50,11 +50,11 @@ test("missed ticks are left out", () => {
   );
 });
 
-test("an expression that names nothing has no firing", () => {
+test("an expression that never matches has no next firing", () => {
   expect(firing("0 0 0 30 2 *", "2024-04-25T10:00:00Z", "2024-04-25T10:00:00Z")).toBeNull();
 });
 
-test("intervals below a second, zones where they do not belong, and nonsense are refused", () => {
+test("sub-second intervals, misplaced time zones and invalid specifications are rejected", () => {
   const utc = ScheduleZone.utc;
   for (const text of [
     "@every 999ms",
@@ -72,7 +72,7 @@ test("intervals below a second, zones where they do not belong, and nonsense are
   expect(parseSchedule("@hourly", utc)).not.toBeNull();
 });
 
-test("the next firing is written as the zone shows it", () => {
+test("the next firing is formatted in the schedule's time zone", () => {
   const nanos = parseGoTime("2024-07-01T07:00:00Z") ?? 0n;
   expect(firingText(spec("@hourly"), nanos)).toBe("2024-07-01T07:00:00Z");
   expect(firingText(spec("@hourly", "Europe/Amsterdam"), nanos)).toBe("2024-07-01T09:00:00+02:00");

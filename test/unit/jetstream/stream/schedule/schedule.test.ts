@@ -43,7 +43,7 @@ function refusalOf(answers: readonly string[]): number {
   return JSON.parse(answers[0] || "{}").error?.err_code ?? 0;
 }
 
-test("a message comes at its time, and the schedule goes", () => {
+test("a one-time schedule publishes its message on time and is then removed", () => {
   const rig = new ScheduleRig();
   const headers = { "X-Own": "1", "Nats-Msg-Id": "id", "Nats-Schedule-TTL": "5m" };
   expect(refusalOf(rig.schedule(rig.at(2000), headers))).toBe(0);
@@ -68,7 +68,7 @@ test("a message comes at its time, and the schedule goes", () => {
   expect(rig.fired).toHaveLength(1);
 });
 
-test("a schedule is stored with a rollup of its subject: the last one counts", () => {
+test("a schedule rolls up its subject, so the last one wins", () => {
   const rig = new ScheduleRig();
   rig.schedule(rig.at(1000), {}, "first");
   rig.schedule(rig.at(3000), {}, "second");
@@ -77,14 +77,14 @@ test("a schedule is stored with a rollup of its subject: the last one counts", (
   expect(rig.fired.map(({ body }) => body)).toEqual(["second"]);
 });
 
-test("what is due already fires at once", () => {
+test("a schedule that is already due fires immediately", () => {
   const rig = new ScheduleRig();
   rig.schedule("@at 2001-01-01T00:00:00Z");
   rig.time.advance(10);
   expect(rig.fired).toHaveLength(1);
 });
 
-test("an interval fires again and again, and says when next", () => {
+test("an interval schedule fires repeatedly and reports its next firing", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 2s", { "Nats-Schedule-Rollup": "sub" });
   rig.time.advance(2000);
@@ -100,7 +100,7 @@ test("an interval fires again and again, and says when next", () => {
   expect(rig.waiting).toHaveLength(1);
 });
 
-test("an expression fires at its seconds, in its zone", () => {
+test("a cron schedule fires at the specified seconds in its time zone", () => {
   const rig = new ScheduleRig();
   rig.schedule("*/30 * * * * *", { "Nats-Schedule-Time-Zone": "Asia/Kolkata" });
   rig.time.advance(60_000);
@@ -108,7 +108,7 @@ test("an expression fires at its seconds, in its zone", () => {
   expect(rig.fired[0]?.headers["Nats-Schedule-Next"]).toEndWith("+05:30");
 });
 
-test("a source lends its last message, headers and all", () => {
+test("a schedule with a source publishes that subject's last message, including headers", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 1s", { "Nats-Schedule-Source": "s.source" }, "own");
   rig.time.advance(1000);
@@ -129,7 +129,7 @@ test("another message on the subject ends the schedule, with headers or without"
   }
 });
 
-test("a removed or purged schedule fires no more", () => {
+test("a removed or purged schedule no longer fires", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 1s");
   rig.stream.removeMessage(1, false, () => {});
@@ -143,7 +143,7 @@ test("a removed or purged schedule fires no more", () => {
   expect(rig.time.armedCount).toBe(0);
 });
 
-test("a client ends a schedule by its subject", () => {
+test("a client can cancel a schedule by its subject", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 1s");
   const ends = { "Nats-Schedule-Next": "purge", "Nats-Scheduler": "s.schedule" };
@@ -153,7 +153,7 @@ test("a client ends a schedule by its subject", () => {
   expect(rig.fired).toEqual([]);
 });
 
-test("schedules go on after a restart, where they were", () => {
+test("schedules resume after a restart", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 10s");
   rig.publish("s.other", {}, "x");
@@ -166,7 +166,7 @@ test("schedules go on after a restart, where they were", () => {
   expect(rig.fired).toHaveLength(2);
 });
 
-test("what was due while nobody was there fires once", () => {
+test("a schedule that came due during downtime fires once", () => {
   const rig = new ScheduleRig();
   rig.schedule("@every 2s", {}, "every");
   rig.publish(
@@ -209,7 +209,7 @@ test.each([
   [10203, "s.schedule", { "Nats-Schedule-Source": "elsewhere" }, {}],
   [10223, "s.schedule", { "Nats-Schedule-Time-Zone": "Mars/Olympus" }, {}],
   [10189, "s.schedule", { "Nats-Schedule-Time-Zone": "UTC" }, {}],
-])("%d for %s with %p", (code, subject, more, config) => {
+])("error %d is returned for a schedule on %s with %p", (code, subject, more, config) => {
   const rig = new ScheduleRig(config);
   const headers = { "Nats-Schedule": "@every 1s", "Nats-Schedule-Target": "s.target", ...more };
   expect(refusalOf(rig.publish(subject, headers))).toBe(code);
@@ -223,13 +223,13 @@ test.each([
   [{ "Nats-Schedule-Next": "purge", "Nats-Scheduler": "s.x" }],
   [{ "Nats-Schedule-Next": "purge", "Nats-Scheduler": "s.*" }],
   [{ "Nats-Schedule-Next": "purge", "Nats-Scheduler": "s.plain" }],
-])("nobody but the server schedules with %p", (headers) => {
+])("a client's publish with the scheduler headers %p is rejected", (headers) => {
   const rig = new ScheduleRig();
   rig.publish("s.plain", {}, "no schedule");
   expect(refusalOf(rig.publish("s.x", headers))).toBe(10212);
 });
 
-test("schedules of a batch count from its commit", () => {
+test("schedules in a batch take effect at its commit", () => {
   const rig = new ScheduleRig({ allowAtomic: true });
   const add = (sequence: number, more: Headers): readonly string[] =>
     rig.publish(`s.${sequence}`, {

@@ -44,7 +44,7 @@ class MirrorRig extends FeatureRig {
   }
 }
 
-test("a mirror asks its origin for a consumer of its own", () => {
+test("a mirror creates its own consumer on the origin", () => {
   const rig = new MirrorRig();
   expect(rig.origin.requests).toHaveLength(1);
   expect(rig.origin.last.subject).toBe("$JS.API.CONSUMER.CREATE.O");
@@ -80,7 +80,7 @@ test("messages keep their sequence, time, subject, headers and body", () => {
   ]);
 });
 
-test("what the origin lacks is lacking here", () => {
+test("gaps in the origin are preserved in the mirror", () => {
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 3, consumerSequence: 1 });
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 2 });
@@ -89,7 +89,7 @@ test("what the origin lacks is lacking here", () => {
   expect(rig.origin.requests).toHaveLength(1);
 });
 
-test("an origin that begins far up is followed from there", () => {
+test("an origin with a high first sequence is mirrored from that sequence", () => {
   const rig = new MirrorRig({}, (twin) => {
     twin.deliveredSequence = 1_000_000;
   });
@@ -97,7 +97,7 @@ test("an origin that begins far up is followed from there", () => {
   expect(rig.sequences).toEqual([1_000_001]);
 });
 
-test("what another stream in the origin's place has comes behind what is here", () => {
+test("messages of a re-created origin are appended after the existing ones", () => {
   const rig = new MirrorRig({}, (twin) => {
     twin.identity = "one";
     twin.lastSequence = 5;
@@ -122,7 +122,7 @@ test("what another stream in the origin's place has comes behind what is here", 
   expect(rig.sequences).toEqual([4, 5, 6, 8, 9]);
 });
 
-test("a mirror that began far ahead of its origin waits for it there", () => {
+test("a mirror whose start sequence is ahead of its origin waits for that sequence", () => {
   const rig = new MirrorRig({ optStartSequence: 1000n }, (twin) => {
     twin.identity = "one";
     twin.lastSequence = 5;
@@ -138,7 +138,7 @@ test("a mirror that began far ahead of its origin waits for it there", () => {
   expect(rig.sequences).toEqual([1000]);
 });
 
-test("what was skipped is not stored later, whoever sends it", () => {
+test("a skipped sequence is not stored if it is delivered later", () => {
   const rig = new MirrorRig({}, (twin) => {
     twin.deliveredSequence = 999;
   });
@@ -152,7 +152,7 @@ test("what was skipped is not stored later, whoever sends it", () => {
   expect(rig.sequences).toEqual([1000]);
 });
 
-test("a missed delivery is asked for again, from behind what is stored", () => {
+test("after a missed delivery, the mirror resumes from its last stored message", () => {
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
   rig.origin.deliver({ streamSequence: 3, consumerSequence: 3 });
@@ -167,7 +167,7 @@ test("a missed delivery is asked for again, from behind what is stored", () => {
   expect(rig.sequences).toEqual([1, 2, 3]);
 });
 
-test("what comes again, from another consumer, or redelivered, is left alone", () => {
+test("duplicates, redeliveries and messages from another consumer are ignored", () => {
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1, consumer: "former" });
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1, deliveries: 2 });
@@ -179,7 +179,7 @@ test("what comes again, from another consumer, or redelivered, is left alone", (
   expect(rig.origin.requests).toHaveLength(1);
 });
 
-test("a heartbeat that knows of more than came makes it begin again", () => {
+test("a heartbeat that reveals missed messages restarts the consumer", () => {
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
   rig.origin.heartbeat(1, 1);
@@ -190,7 +190,7 @@ test("a heartbeat that knows of more than came makes it begin again", () => {
   expect(rig.origin.requests).toHaveLength(2);
 });
 
-test("silence makes it begin again, heartbeats do not", () => {
+test("silence restarts the consumer, and heartbeats prevent that", () => {
   const rig = new MirrorRig();
   for (let second = 0; second < 30; second++) {
     rig.time.advance(1000);
@@ -201,7 +201,7 @@ test("silence makes it begin again, heartbeats do not", () => {
   expect(rig.origin.requests.length).toBeGreaterThan(1);
 });
 
-test("flow control is answered when what came is durable, with how far it is", () => {
+test("flow control is answered with the current position once the received messages are durable", () => {
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 5, consumerSequence: 1 });
   rig.origin.flowControl();
@@ -229,7 +229,7 @@ test.each(["$JS.API.STREAM.PURGE.V", "orders.new", "$JS.FCX.a", "$JS.FC.a b", "$
   },
 );
 
-test("an origin that gets no answer to its flow control is reported, until it goes on", () => {
+test("an origin stalled on flow control is reported until it resumes", () => {
   const rig = new MirrorRig();
   const errors = [1, 2, 3].map(() => {
     rig.origin.heartbeat(0, 0, { "Nats-Consumer-Stalled": "$JS.FC.O.c.x" });
@@ -240,7 +240,7 @@ test("an origin that gets no answer to its flow control is reported, until it go
   expect(rig.status?.error).toBeNull();
 });
 
-test("a refusal is reported, and asked about again later and later", () => {
+test("an error from the origin is reported, and the request is retried with backoff", () => {
   const refusal = { code: 404, err_code: 10059, description: "stream not found" };
   const rig = new MirrorRig({}, (twin) => {
     twin.refusals.push(refusal, refusal, refusal);
@@ -262,7 +262,7 @@ test("a refusal is reported, and asked about again later and later", () => {
   expect(rig.status?.error).toBeNull();
 });
 
-test("a server of former years is asked in its own words", () => {
+test("an older server that rejects the request is sent the legacy form", () => {
   const rig = new MirrorRig({}, (twin) => {
     twin.refusals.push({ code: 400, err_code: 10025, description: "invalid JSON" });
   });
@@ -280,7 +280,7 @@ test("lag and time are those of the last message", () => {
   expect(rig.status?.lag).toBe(0);
 });
 
-test("where it begins is as configured, as long as it has nothing", () => {
+test("an empty mirror starts at its configured position", () => {
   const sequence = new MirrorRig({ optStartSequence: 18_446_744_073_709_551_615n });
   expect(sequence.origin.last.config["deliver_policy"]).toBe("by_start_sequence");
   const time = new MirrorRig({ optStartTimeNanos: 1_700_000_000_123_456_789n });
@@ -298,7 +298,7 @@ test("where it begins is as configured, as long as it has nothing", () => {
   });
 });
 
-test("filters go to the origin, subjects are rewritten here", () => {
+test("filters are sent to the origin, and subject transforms are applied locally", () => {
   const one = new MirrorRig({ filterSubject: "o.a" });
   expect(one.origin.last.subject).toBe("$JS.API.CONSUMER.CREATE.O.JS_MIRROR_#3.o.a");
   expect(one.origin.last.config["filter_subject"]).toBe("o.a");
@@ -315,7 +315,7 @@ test("filters go to the origin, subjects are rewritten here", () => {
   expect(several.stored(several.stream).map(({ subject }) => subject)).toEqual(["x.a", "p.a"]);
 });
 
-test("another account's origin is asked under its prefixes", () => {
+test("an origin in another account is reached through the external prefixes", () => {
   const rig = new FeatureRig();
   const twin = new OriginTwin(rig, "there.API");
   rig.open({
@@ -328,7 +328,7 @@ test("another account's origin is asked under its prefixes", () => {
   expect(twin.deliverSubject).toStartWith("mine.M.");
 });
 
-test("a consumer that stands already is reset, and must acknowledge by flow control", () => {
+test("an existing consumer is reset, and must have ack policy flow_control", () => {
   const consumer = { name: "C", deliverSubject: "to.me" };
   const wrong = new MirrorRig({ consumer });
   expect(wrong.origin.last.subject).toBe("$JS.API.CONSUMER.RESET.O.C");
@@ -342,7 +342,7 @@ test("a consumer that stands already is reset, and must acknowledge by flow cont
   expect(right.accountClient.hasInterest("to.me")).toBe(false);
 });
 
-test("a promoted mirror lets its origin go and takes publishes", () => {
+test("a promoted mirror stops following its origin and accepts publishes", () => {
   const rig = new MirrorRig();
   rig.origin.deliver({ streamSequence: 4, consumerSequence: 1 });
   const { consumerName } = rig.origin;
@@ -363,7 +363,7 @@ test("a stopped mirror leaves no timers and no subscriptions", () => {
   expect(rig.origin.requests).toHaveLength(1);
 });
 
-test("a mirror that has nearly all answers direct gets in its origin's place", () => {
+test("a nearly caught-up mirror answers direct gets for its origin", () => {
   const rig = new FeatureRig();
   const twin = new OriginTwin(rig);
   twin.pending = 30;
@@ -382,7 +382,7 @@ test("a mirror that has nearly all answers direct gets in its origin's place", (
   expect(get()).toEqual([]);
 });
 
-test("a mirror whose sequences are its own answers nothing in its origin's place", () => {
+test("a mirror whose sequences differ from its origin's does not answer direct gets for it", () => {
   const rig = new FeatureRig();
   const twin = new OriginTwin(rig);
   const config = { name: "M", subjects: [], mirror: origin, mirrorDirect: true };

@@ -52,7 +52,7 @@ class SourceRig extends FeatureRig {
   }
 }
 
-test("messages get our own sequences, and say where they came from", () => {
+test("sourced messages get local sequences and a header that names their origin", () => {
   const rig = new SourceRig();
   expect(rig.origin.last.config).toMatchObject({
     name: "JS_SRC_#3",
@@ -71,7 +71,7 @@ test("messages get our own sequences, and say where they came from", () => {
   ]);
 });
 
-test("the header has filter and destination of the source", () => {
+test("the source header includes the source's filter and destination", () => {
   const rig = new SourceRig({ subjectTransforms: [{ src: "o.*", dest: "n.{{wildcard(1)}}" }] });
   expect(rig.origin.last.subject).toBe("$JS.API.CONSUMER.CREATE.O.JS_SRC_#3.o.*");
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1, subject: "o.x" });
@@ -79,7 +79,7 @@ test("the header has filter and destination of the source", () => {
   expect(rig.stored(rig.stream)[0]?.subject).toBe("n.x");
 });
 
-test("after a restart it goes on behind the last message it has", () => {
+test("after a restart a source resumes after its last stored message", () => {
   const rig = new SourceRig();
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   rig.restart();
@@ -89,7 +89,7 @@ test("after a restart it goes on behind the last message it has", () => {
   });
 });
 
-test("while it cannot be read where it stands, it asks for nothing", () => {
+test("a source sends no request while its position cannot be read", () => {
   const rig = new SourceRig();
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   const first = rig.origin.last;
@@ -108,7 +108,7 @@ test("while it cannot be read where it stands, it asks for nothing", () => {
   expect(rig.origin.last.config["opt_start_seq"]).toBe(8);
 });
 
-test("it does so, too, when the messages are gone", () => {
+test("a source resumes from its position even if the sourced messages were removed", () => {
   const rig = new SourceRig();
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   rig.time.advance(1500);
@@ -118,7 +118,7 @@ test("it does so, too, when the messages are gone", () => {
   expect(rig.origin.last.config["opt_start_seq"]).toBe(8);
 });
 
-test("what it knows when it is closed is not forgotten", async () => {
+test("a source's position is persisted when the stream closes", async () => {
   const rig = new SourceRig();
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   rig.stream.purge({ filter: "", sequence: 0, keep: 0 }, () => {});
@@ -129,7 +129,7 @@ test("what it knows when it is closed is not forgotten", async () => {
   expect(rig.origin.last.config["opt_start_seq"]).toBe(8);
 });
 
-test("another stream in the origin's place is followed from its beginning", () => {
+test("a re-created origin is sourced from its beginning", () => {
   const rig = new SourceRig();
   rig.origin.identity = "one";
   rig.origin.lastSequence = 7;
@@ -150,7 +150,7 @@ test("another stream in the origin's place is followed from its beginning", () =
   expect(rig.origin.last).toMatchObject({ identity: "two", position: 1 });
 });
 
-test("an origin that lost its end is followed from what it has left", () => {
+test("an origin that lost its last messages is sourced from its new end", () => {
   const rig = new SourceRig();
   rig.origin.identity = "one";
   rig.origin.lastSequence = 7;
@@ -163,7 +163,7 @@ test("an origin that lost its end is followed from what it has left", () => {
   expect(rig.stored(rig.stream).map(({ body }) => body)).toEqual(["m7", "anew"]);
 });
 
-test("where nothing is known of the former stream, one that has less is another one", () => {
+test("without a stored identity, an origin with a lower last sequence is treated as re-created", () => {
   const rig = new SourceRig();
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   rig.origin.identity = "two";
@@ -172,7 +172,7 @@ test("where nothing is known of the former stream, one that has less is another 
   expect(rig.origin.last).toMatchObject({ position: 0, config: { deliver_policy: "all" } });
 });
 
-test("a consumer that stands at the origin already tells of another stream, too", () => {
+test("a re-created origin is also detected through an existing consumer", () => {
   const rig = new SourceRig({ consumer: { name: "C", deliverSubject: "to.me" } });
   rig.origin.ackPolicy = "flow_control";
   rig.origin.identity = "one";
@@ -185,7 +185,7 @@ test("a consumer that stands at the origin already tells of another stream, too"
   expect(rig.status[0]?.error).toBeNull();
 });
 
-test("headers of former years say enough, when they are all there is", () => {
+test("legacy source headers are sufficient when nothing else is stored", () => {
   const rig = new FeatureRig();
   const twin = new OriginTwin(rig);
   // A mirror stores headers as they come.
@@ -208,7 +208,7 @@ test("headers of former years say enough, when they are all there is", () => {
   ]);
 });
 
-test("sources of the same stream are told apart", () => {
+test("several sources of the same stream are tracked separately", () => {
   const rig = new SourceRig(
     {},
     {
@@ -223,7 +223,7 @@ test("sources of the same stream are told apart", () => {
   expect(rig.status.map(({ filterSubject }) => filterSubject)).toEqual(["o.a", "o.bb"]);
 });
 
-test("a source that comes is followed, one that goes is let go, one that stays is left alone", () => {
+test("an update starts added sources, stops removed ones and leaves the rest running", () => {
   const rig = new SourceRig();
   rig.origin.deliver({ streamSequence: 7, consumerSequence: 1 });
   const { consumerName } = rig.origin;
@@ -239,7 +239,7 @@ test("a source that comes is followed, one that goes is let go, one that stays i
   expect(rig.origin.last.config["opt_start_seq"]).toBe(8);
 });
 
-test("a stream that is deleted takes its consumers away, one that stops does not", () => {
+test("deleting a stream deletes its consumers on the origins, but stopping it does not", () => {
   const rig = new SourceRig();
   const { consumerName } = rig.origin;
   rig.stream.stop();
@@ -255,7 +255,7 @@ test("a stream that is deleted takes its consumers away, one that stops does not
   expect(rig.origin.last.subject).toBe(`$JS.API.CONSUMER.DELETE.O.${consumerName}`);
 });
 
-test("what is known by its id is passed over", () => {
+test("a message with a duplicate id is skipped", () => {
   const rig = new SourceRig();
   const headers = { "Nats-Msg-Id": "id" };
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1, headers });
@@ -264,7 +264,7 @@ test("what is known by its id is passed over", () => {
   expect(rig.stored(rig.stream).map(({ body }) => body)).toEqual(["m1", "m3"]);
 });
 
-test("a full stream asks again for what it could not take", () => {
+test("a full stream requests again the messages that it could not store", () => {
   const rig = new SourceRig({}, { maxMessages: 1, discard: "new" });
   rig.origin.deliver({ streamSequence: 1, consumerSequence: 1 });
   rig.origin.deliver({ streamSequence: 2, consumerSequence: 2 });
@@ -276,7 +276,7 @@ test("a full stream asks again for what it could not take", () => {
   expect(rig.stored(rig.stream).map(({ body }) => body)).toEqual(["m2"]);
 });
 
-test("a message that never fits is asked for again later and later", () => {
+test("a message that never fits is retried with backoff", () => {
   const rig = new SourceRig({}, { maxMessageSize: 40 });
   const counts: number[] = [];
   for (let second = 0; second < 20; second++) {
@@ -307,7 +307,7 @@ test("counters of several origins add up, each origin's total once", () => {
   });
 });
 
-test("index names say what makes a source", () => {
+test("a source's index name includes every setting that identifies it", () => {
   const name = (changes: Partial<StreamSourceConfig>): string =>
     sourceIndexName({ ...origin, ...changes }, hashOf);
   expect(name({})).toBe("O > >");
@@ -341,7 +341,7 @@ test("the header is written and read back in all its forms", () => {
   expect(parseSourceHeader("$JS.ACK.O.c")).toBeNull();
 });
 
-test("a delivery is read from its reply, in both forms", () => {
+test("delivery metadata is parsed from both forms of the reply subject", () => {
   const delivery = new SourceDelivery();
   const read = (text: string): boolean => {
     const bytes = new TextEncoder().encode(`xx${text}yy`);
