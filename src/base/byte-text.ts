@@ -34,9 +34,16 @@ export function byteTextAt(bytes: Uint8Array, start: number, length: number): st
 
 /** Decodes byte text as UTF-8 for display. Invalid sequences become replacement characters. */
 export function readableText(byteText: string): string {
-  return beyondAscii.test(byteText)
-    ? decoder.decode(Uint8Array.from(byteText, (character) => character.charCodeAt(0)))
-    : byteText;
+  return beyondAscii.test(byteText) ? decoder.decode(byteTextBytes(byteText)) : byteText;
+}
+
+/** Returns the bytes that a byte text represents. */
+export function byteTextBytes(byteText: string): Uint8Array {
+  const bytes = new Uint8Array(byteText.length);
+  for (let at = 0; at < byteText.length; at++) {
+    bytes[at] = byteText.charCodeAt(at);
+  }
+  return bytes;
 }
 
 /** Converts an ordinary string, for example from the configuration, to the byte text of its UTF-8 encoding. */

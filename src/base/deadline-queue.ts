@@ -76,6 +76,13 @@ export class DeadlineQueue {
     return ids;
   }
 
+  /** Removes the entry whose deadline `next` has just returned, and returns its ID. */
+  takeNext(): number {
+    const id = this.#heap[1] ?? 0;
+    this.#dropFirst();
+    return id;
+  }
+
   clear(): void {
     this.#heap = new Float64Array(fewest * entryNumbers);
     this.#size = 0;

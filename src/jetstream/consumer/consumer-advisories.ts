@@ -1,8 +1,9 @@
 // Builds a consumer's advisories and its acknowledgement metric: their subjects, types and fields. The receiver checks for
 // subscription interest. Fields are listed in the order in which they are serialized.
 
+import { omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
-import type { ConsumerEvents } from "./consumer-deps.ts";
+import type { ConsumerDeps } from "./consumer-deps.ts";
 
 const advisorySubject = "$JS.EVENT.ADVISORY.CONSUMER";
 const metricSubject = "$JS.EVENT.METRIC.CONSUMER";
@@ -11,86 +12,43 @@ const metricType = "io.nats.jetstream.metric.v1";
 /** Go's zero time, reported for a time that is not set. */
 const zeroTime = "0001-01-01T00:00:00Z";
 
-export class ConsumerAdvisories {
-  readonly #events: ConsumerEvents;
-  readonly #account: string;
-  readonly #stream: string;
-  readonly #consumer: string;
-  readonly #domain: string | undefined;
-  readonly #tokens: string;
+type EventFields = Readonly<Record<string, unknown>>;
 
-  constructor(
-    events: ConsumerEvents,
-    names: {
-      readonly account: string;
-      readonly stream: string;
-      readonly consumer: string;
-      readonly domain: string;
-    },
-  ) {
-    this.#events = events;
-    this.#account = names.account;
-    this.#stream = names.stream;
-    this.#consumer = names.consumer;
-    this.#domain = names.domain === "" ? undefined : names.domain;
-    this.#tokens = `${names.stream}.${names.consumer}`;
+export class ConsumerAdvisories {
+  readonly #deps: ConsumerDeps;
+
+  constructor(deps: ConsumerDeps) {
+    this.#deps = deps;
   }
 
   created(): void {
-    this.#action("CREATED", "create");
+    this.#send("CREATED", "consumer_action", { action: "create" });
   }
 
   deleted(): void {
-    this.#action("DELETED", "delete");
+    this.#send("DELETED", "consumer_action", { action: "delete" });
   }
 
   paused(isPaused: boolean, untilNanos: bigint | null): void {
-    this.#send("PAUSE", "consumer_pause", {
-      ...this.#names,
-      paused: isPaused,
-      pause_until: untilNanos === null ? zeroTime : goTime(untilNanos),
-      domain: this.#domain,
-    });
+    const until = untilNanos === null ? zeroTime : goTime(untilNanos);
+    this.#send("PAUSE", "consumer_pause", { paused: isPaused, pause_until: until });
   }
 
   pinned(group: string, pinId: string): void {
-    this.#send("PINNED", "consumer_group_pinned", {
-      account: this.#account,
-      ...this.#names,
-      domain: this.#domain,
-      group,
-      pinned_id: pinId,
-    });
+    this.#sendForGroup("PINNED", "consumer_group_pinned", { group, pinned_id: pinId });
   }
 
-  /** `reason` is "admin" or "timeout". */
-  unpinned(group: string, reason: string): void {
-    this.#send("UNPINNED", "consumer_group_unpinned", {
-      account: this.#account,
-      ...this.#names,
-      domain: this.#domain,
-      group,
-      reason,
-    });
+  unpinned(group: string, reason: "admin" | "timeout"): void {
+    this.#sendForGroup("UNPINNED", "consumer_group_unpinned", { group, reason });
   }
 
   maxDeliveries(streamSequence: number, deliveries: number): void {
-    this.#send("MAX_DELIVERIES", "max_deliver", {
-      ...this.#names,
-      stream_seq: streamSequence,
-      deliveries,
-      domain: this.#domain,
-    });
+    this.#send("MAX_DELIVERIES", "max_deliver", { stream_seq: streamSequence, deliveries });
   }
 
   naked(consumerSequence: number, streamSequence: number, deliveries: number): void {
-    this.#send("MSG_NAKED", "nak", {
-      ...this.#names,
-      consumer_seq: consumerSequence,
-      stream_seq: streamSequence,
-      deliveries,
-      domain: this.#domain,
-    });
+    const fields = { consumer_seq: consumerSequence, stream_seq: streamSequence, deliveries };
+    this.#send("MSG_NAKED", "nak", fields);
   }
 
   terminated(
@@ -99,14 +57,8 @@ export class ConsumerAdvisories {
     deliveries: number,
     reason: string,
   ): void {
-    this.#send("MSG_TERMINATED", "terminated", {
-      ...this.#names,
-      consumer_seq: consumerSequence,
-      stream_seq: streamSequence,
-      deliveries,
-      reason: reason === "" ? undefined : reason,
-      domain: this.#domain,
-    });
+    const fields = { consumer_seq: consumerSequence, stream_seq: streamSequence, deliveries };
+    this.#send("MSG_TERMINATED", "terminated", { ...fields, reason: omitEmpty(reason) });
   }
 
   /** `delayNanos` is the time from delivery to acknowledgement. */
@@ -116,26 +68,28 @@ export class ConsumerAdvisories {
     deliveries: number,
     delayNanos: number,
   ): void {
-    this.#events.advise(`${metricSubject}.ACK.${this.#tokens}`, `${metricType}.consumer_ack`, {
-      ...this.#names,
-      consumer_seq: consumerSequence,
-      stream_seq: streamSequence,
-      ack_time: delayNanos,
-      deliveries,
-      domain: this.#domain,
-    });
+    const sequences = { consumer_seq: consumerSequence, stream_seq: streamSequence };
+    const event = this.#event({ ...sequences, ack_time: delayNanos, deliveries });
+    this.#publish(`${metricSubject}.ACK`, `${metricType}.consumer_ack`, event);
   }
 
-  get #names(): { readonly stream: string; readonly consumer: string } {
-    return { stream: this.#stream, consumer: this.#consumer };
+  #send(subject: string, type: string, fields: EventFields): void {
+    this.#publish(`${advisorySubject}.${subject}`, `${advisoryType}.${type}`, this.#event(fields));
   }
 
-  #action(subject: string, action: string): void {
-    this.#send(subject, "consumer_action", { ...this.#names, action, domain: this.#domain });
+  /** The advisories of priority groups name the account, and have their own fields last. */
+  #sendForGroup(subject: string, type: string, fields: EventFields): void {
+    const event = { account: this.#deps.stream.account, ...this.#event({}), ...fields };
+    this.#publish(`${advisorySubject}.${subject}`, `${advisoryType}.${type}`, event);
   }
 
-  #send(subject: string, type: string, event: Readonly<Record<string, unknown>>): void {
-    const name = `${advisorySubject}.${subject}.${this.#tokens}`;
-    this.#events.advise(name, `${advisoryType}.${type}`, event);
+  #event(fields: EventFields): EventFields {
+    const { stream, name, settings } = this.#deps;
+    return { stream: stream.name, consumer: name, ...fields, domain: omitEmpty(settings.domain) };
+  }
+
+  #publish(subjectPrefix: string, type: string, event: EventFields): void {
+    const { stream, name, events } = this.#deps;
+    events.advise(`${subjectPrefix}.${stream.name}.${name}`, type, event);
   }
 }

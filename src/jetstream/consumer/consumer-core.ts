@@ -2,24 +2,20 @@
 // that more than one of them needs.
 
 import { nanosPerMilli } from "../../base/time-units.ts";
-import { firstExisting } from "../store/message-reads.ts";
+import type { AccountClient } from "../client/account-client.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
-import { type AckSubjectParts, flowControlPrefix } from "./ack/ack-subject.ts";
+import type { AckSubjectParts } from "./ack/ack-subject.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { ConsumerAdvisories } from "./consumer-advisories.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
 import type { LoggedConsumer } from "./consumer-log.ts";
 import { Cursor } from "./cursor.ts";
 import type { DeadLetterReason } from "./dead-letter.ts";
-import type { DeadLetters } from "./dead-letters.ts";
 import { MessageSender } from "./message-sender.ts";
 import type { Pacing } from "./pacing.ts";
-import type { PinnedClient } from "./receive/priority-group.ts";
-import type { PullReceiver } from "./receive/pull-receiver.ts";
-import type { PushReceiver } from "./receive/push-receiver.ts";
+import { idleHeartbeat } from "./receive/status-headers.ts";
 import { ConsumerLedger } from "./state/consumer-ledger.ts";
 import type { ConsumerStore } from "./state/consumer-store.ts";
-import { dropMissing } from "./state/missing-messages.ts";
 
 /** The reason given in the advisory when a pending message is deleted from the stream. */
 const deletedReason = "Unacknowledged message was deleted";
@@ -31,13 +27,16 @@ export interface CoreOwner extends StreamListener {
   wantPump(): void;
   /** A pull request has been queued. */
   onRequest(): void;
-  /** A pushed message reached no subscriber. */
-  onNoInterest(): void;
+  /** Null if no dead letter subject is configured. */
+  readonly deadLetters: {
+    add(sequence: number, reason: DeadLetterReason, description: string): void;
+  } | null;
 }
 
 export class ConsumerCore {
   readonly deps: ConsumerDeps;
   readonly owner: CoreOwner;
+  readonly accountClient: AccountClient;
   readonly sender: MessageSender;
   readonly ledger: ConsumerLedger = new ConsumerLedger();
   readonly cursor: Cursor;
@@ -45,11 +44,6 @@ export class ConsumerCore {
   /** Null if there is no rate limit or replay pacing. */
   pacing: Pacing | null = null;
   config: ConsumerConfig;
-  pull: PullReceiver | null = null;
-  push: PushReceiver | null = null;
-  pin: PinnedClient | null = null;
-  /** Null if no dead letter subject is configured. */
-  deadLetters: DeadLetters | null = null;
   /** The times of the last delivery and acknowledgement on the `now` clock, or 0 if there was none. */
   lastDelivered = 0;
   lastAcknowledged = 0;
@@ -65,6 +59,7 @@ export class ConsumerCore {
     this.deps = deps;
     this.owner = owner;
     this.config = deps.config;
+    this.accountClient = stream.accountClient;
     this.sender = new MessageSender(stream.accountClient, this);
     this.cursor = new Cursor(stream, owner);
     this.stateStore = deps.openStore(this);
@@ -82,13 +77,7 @@ export class ConsumerCore {
   }
 
   get advisories(): ConsumerAdvisories {
-    const { stream, name, settings, events } = this.deps;
-    return new ConsumerAdvisories(events, {
-      account: stream.account,
-      stream: stream.name,
-      consumer: name,
-      domain: settings.domain,
-    });
+    return new ConsumerAdvisories(this.deps);
   }
 
   // --- dependencies of the state store
@@ -130,8 +119,9 @@ export class ConsumerCore {
     return ackParts.namesDomain ? [{ ...ackParts, namesDomain: false }, ackParts] : [ackParts];
   }
 
-  get isExplicit(): boolean {
-    return this.config.ackPolicy === "explicit";
+  /** Whether the client acknowledges messages on their reply subjects, within the ack wait. */
+  get awaitsAcks(): boolean {
+    return this.config.ackPolicy === "explicit" || this.config.ackPolicy === "all";
   }
 
   get keepsUntilAcknowledged(): boolean {
@@ -144,52 +134,6 @@ export class ConsumerCore {
     return maxAckPending > 0 && this.ledger.pending.size >= maxAckPending;
   }
 
-  // --- dependencies of the pull and push receivers
-
-  get clock(): ConsumerDeps["clock"] {
-    return this.deps.clock;
-  }
-
-  get timers(): ConsumerDeps["timers"] {
-    return this.deps.timers;
-  }
-
-  get random(): ConsumerDeps["random"] {
-    return this.deps.random;
-  }
-
-  get pending(): number {
-    return this.cursor.pending;
-  }
-
-  get ackPending(): number {
-    return this.ledger.pending.size;
-  }
-
-  get queued(): number {
-    return this.ledger.redelivery.queued;
-  }
-
-  get lastConsumerSequence(): number {
-    return this.ledger.deliveredConsumer;
-  }
-
-  get lastStreamSequence(): number {
-    return this.cursor.next - 1;
-  }
-
-  hasInterest(subject: string): boolean {
-    return this.deps.stream.accountClient.hasInterest(subject);
-  }
-
-  get flowControlPrefix(): string {
-    return flowControlPrefix(this.ackParts);
-  }
-
-  onNoInterest(): void {
-    this.owner.onNoInterest();
-  }
-
   get logged(): LoggedConsumer {
     const { name, createdNanos } = this.deps;
     const { config, ledger, resume } = this;
@@ -198,9 +142,26 @@ export class ConsumerCore {
 
   // --- shared operations
 
+  warn(text: string): void {
+    this.deps.log.warn(`JetStream consumer ${this.where} ${text}`);
+  }
+
+  /** Sends an idle heartbeat and returns the number of its receivers. `stalled` is the subject of an open flow control request. */
+  sendHeartbeat(to: Uint8Array, stalled = ""): number {
+    const header = idleHeartbeat(this.ledger.deliveredConsumer, this.cursor.next - 1, stalled);
+    return this.sender.sendStatus(to, header);
+  }
+
   acknowledge(sequence: number): void {
+    const wasFull = this.isFull;
+    const wasExceeded = this.ledger.exceeded.has(sequence);
+    const wasPending = this.ledger.acknowledge(sequence);
     this.hasAcknowledged = true;
-    if (this.#letGo(sequence) && this.keepsUntilAcknowledged) {
+    if (wasFull) {
+      this.owner.wantPump();
+    }
+    this.owner.touch();
+    if ((wasPending || wasExceeded) && this.keepsUntilAcknowledged) {
       this.deps.stream.acknowledged(this.owner, sequence);
     }
   }
@@ -251,7 +212,7 @@ export class ConsumerCore {
     const { ledger } = this;
     const sequence = ledger.pending.sequence(index);
     ledger.exceed(index);
-    this.deadLetters?.add(sequence, reason, description);
+    this.owner.deadLetters?.add(sequence, reason, description);
     this.owner.touch();
   }
 
@@ -281,45 +242,11 @@ export class ConsumerCore {
     }
   }
 
-  /** Drops the pending messages that a purge removed. */
-  dropPurged(): void {
-    const { ledger } = this;
-    this.purgeBelowFirst();
-    dropMissing(ledger, this.deps.stream.store, (index) => ledger.dropPurged(index));
-  }
-
-  purgeBelowFirst(): void {
-    const { store } = this.deps.stream;
-    this.removedTicket = store.written;
-    this.ledger.purgeBelow(firstExisting(store));
-  }
-
-  /**
-   * At startup, drops the pending messages that the stream has lost or whose removal was never recorded in the consumer's state.
-   */
-  dropMissing(): void {
-    const { ledger } = this;
-    dropMissing(ledger, this.deps.stream.store, (_, sequence) => ledger.acknowledge(sequence));
-  }
-
   /** Applies the configured ack wait and backoff. */
   setWaits(): void {
-    const { ackWaitNanos, backoffNanos, ackPolicy } = this.config;
-    const isWaiting = ackPolicy === "explicit" || ackPolicy === "all";
-    const waitMillis = isWaiting ? Number(ackWaitNanos) / nanosPerMilli : 0;
+    const { ackWaitNanos, backoffNanos } = this.config;
+    const waitMillis = this.awaitsAcks ? Number(ackWaitNanos) / nanosPerMilli : 0;
     const backoff = backoffNanos.map((nanos) => Number(nanos) / nanosPerMilli);
     this.ledger.redelivery.setWaits(waitMillis, backoff);
-  }
-
-  /** Returns whether the message was pending or exceeded. */
-  #letGo(sequence: number): boolean {
-    const wasFull = this.isFull;
-    const wasExceeded = this.ledger.exceeded.has(sequence);
-    const wasPending = this.ledger.acknowledge(sequence);
-    if (wasFull) {
-      this.owner.wantPump();
-    }
-    this.owner.touch();
-    return wasPending || wasExceeded;
   }
 }

@@ -1,5 +1,8 @@
 // Defines the consumer status that the JetStream API and the monitoring endpoints report.
 
+import type { ConsumerConfig } from "./config/consumer-config.ts";
+import type { ConsumerLedger } from "./state/consumer-ledger.ts";
+
 export interface ConsumerPosition {
   readonly consumerSequence: number;
   readonly streamSequence: number;
@@ -33,4 +36,30 @@ export interface ConsumerStatus {
   readonly priorityGroups: readonly PriorityGroupStatus[];
   /** The dead letters that are not stored yet, or null if there are none. */
   readonly deadLetters?: DeadLetterStatus | null;
+}
+
+/** Returns the part of the status that follows from persisted state. A running consumer adds its clients and times of activity. */
+export function storedStatus(
+  config: ConsumerConfig,
+  ledger: ConsumerLedger,
+  pending: number,
+  wallNanos: bigint,
+): ConsumerStatus {
+  const pauseLeft = (config.pauseUntilNanos ?? wallNanos) - wallNanos;
+  const [group] = config.priorityGroups;
+  return {
+    delivered: positionOf(ledger.deliveredConsumer, ledger.deliveredStream),
+    ackFloor: positionOf(ledger.floorConsumer, ledger.floorStream),
+    ackPending: ledger.pending.size,
+    redelivered: config.maxDeliver === 1 ? 0 : ledger.redelivered,
+    waiting: 0,
+    pending,
+    isPushBound: false,
+    pauseRemainingNanos: pauseLeft > 0n ? pauseLeft : 0n,
+    priorityGroups: group === undefined ? [] : [{ group, pinnedClientId: "", pinnedNanos: null }],
+  };
+}
+
+function positionOf(consumerSequence: number, streamSequence: number): ConsumerPosition {
+  return { consumerSequence, streamSequence, lastActiveNanos: null };
 }

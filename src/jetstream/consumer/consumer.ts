@@ -1,6 +1,6 @@
 // Assembles a consumer from its components and manages its lifecycle. It uses its stream only through stream-access.ts.
 
-import { nanosPerMilli } from "../../base/time-units.ts";
+import { bigNanosPerMilli, nanosPerMilli } from "../../base/time-units.ts";
 import type { ApiError } from "../api-error.ts";
 import { firstExisting } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
@@ -9,43 +9,53 @@ import type { StreamListener } from "../stream/stream-listener.ts";
 import { AckHandler } from "./ack/ack-handler.ts";
 import { ackPattern, ackPrefix } from "./ack/ack-subject.ts";
 import { RedeliveryTimer } from "./ack/redelivery-timer.ts";
-import { applySettings } from "./config/apply-settings.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 import { filtersOf } from "./config/consumer-config-check.ts";
 import { checkConsumerUpdate } from "./config/consumer-update-check.ts";
+import { deadLetterSubjectOf } from "./config/dead-letter-config.ts";
 import { ConsumerCore, type CoreOwner } from "./consumer-core.ts";
 import type { ConsumerDeps } from "./consumer-deps.ts";
-import type { ConsumerStatus, PriorityGroupStatus } from "./consumer-status.ts";
+import { type ConsumerStatus, storedStatus } from "./consumer-status.ts";
+import { DeadLetters } from "./dead-letters.ts";
 import { Delivery } from "./delivery.ts";
-import { Inactivity } from "./inactivity.ts";
+import { OneShotTimer } from "./one-shot-timer.ts";
 import { Pacing } from "./pacing.ts";
-import { Pause } from "./pause.ts";
 import { NextHandler, nextSubject } from "./receive/next-handler.ts";
 import { PullReceiver, type StopReason } from "./receive/pull-receiver.ts";
-import { PushLifecycle } from "./receive/push-lifecycle.ts";
+import { PushReceiver } from "./receive/push-receiver.ts";
+import type { Receiver } from "./receive/receiver.ts";
 import { releaseUnwanted, startOfReset } from "./restart.ts";
 import { backupOf, type ConsumerBackup } from "./state/consumer-backup.ts";
+import { dropMissing } from "./state/missing-messages.ts";
 
 /** Why a consumer is deleted: by request, for inactivity, or together with its stream. */
 export type DeleteReason = "asked" | "inactive" | "stream";
 
 /** The longest that a new consumer delays delivery until its create request is answered. There may be no such request. */
 const beginAtLatestMillis = 1000;
+/** Pull consumers get a random grace period, for clients whose requests arrive at intervals equal to the inactive threshold. */
+const graceMillis = 100;
+const graceRangeMillis = 900;
 
 export class Consumer implements StreamListener, CoreOwner {
   readonly name: string;
   readonly createdNanos: bigint;
   /** Always empty, because an offline consumer is not represented by this class. */
   readonly offlineReason = "";
+  deadLetters: DeadLetters | null = null;
   readonly #deps: ConsumerDeps;
   readonly #core: ConsumerCore;
   readonly #acks: AckHandler;
   readonly #requests: NextHandler;
   readonly #delivery: Delivery;
-  readonly #push: PushLifecycle | null;
+  /** Exactly one of these two is set. */
+  readonly #pull: PullReceiver | null;
+  readonly #push: PushReceiver | null;
+  readonly #receiver: Receiver;
   readonly #redeliveryTimer: RedeliveryTimer;
-  readonly #inactivity: Inactivity;
-  readonly #pause: Pause;
+  readonly #beginTimer: OneShotTimer;
+  readonly #inactivityTimer: OneShotTimer;
+  readonly #pauseTimer: OneShotTimer;
   readonly #turn: () => void;
   #filter: SubjectFilter;
   /** The `resume` sequence from the stored state, or null if no state was recovered. */
@@ -54,10 +64,8 @@ export class Consumer implements StreamListener, CoreOwner {
   #listening: Disposable | null = null;
   #isRunning = false;
   #hasBegun = false;
-  #beginTimer: Disposable | null = null;
   #isTouched = false;
   #wantsPump = false;
-  #inactiveSince: number;
 
   /** Recovers the stored state. The consumer receives and sends nothing until `start` is called. */
   constructor(deps: ConsumerDeps) {
@@ -68,26 +76,17 @@ export class Consumer implements StreamListener, CoreOwner {
     const core = new ConsumerCore(deps, this);
     this.#core = core;
     this.#turn = (): void => this.#endTurn();
-    this.#requests = new NextHandler(core);
+    this.#pull = deps.config.deliverSubject === "" ? new PullReceiver(core) : null;
+    this.#requests = new NextHandler(core, this.#pull);
     this.#acks = new AckHandler(core, this.#requests);
-    if (deps.config.deliverSubject === "") {
-      this.#push = null;
-      core.pull = new PullReceiver(core);
-      this.#delivery = new Delivery(core, core.pull);
-    } else {
-      this.#push = new PushLifecycle(core, {
-        onActive: (isActive): void => this.#onActive(isActive),
-        onReceived: (stream, consumer): void => {
-          this.#acks.acknowledge(stream, consumer, false);
-        },
-      });
-      core.push = this.#push.receiver;
-      this.#delivery = new Delivery(core, core.push);
-    }
+    const receiver = this.#pull ?? new PushReceiver(core, this.#acks);
+    this.#push = receiver instanceof PushReceiver ? receiver : null;
+    this.#receiver = receiver;
+    this.#delivery = new Delivery(core, receiver);
     this.#redeliveryTimer = new RedeliveryTimer(core);
-    this.#inactivity = new Inactivity(deps.timers, deps.random, this);
-    this.#pause = new Pause(deps.clock, deps.timers, () => this.#onResumed());
-    this.#inactiveSince = core.now;
+    this.#beginTimer = new OneShotTimer(deps);
+    this.#inactivityTimer = new OneShotTimer(deps);
+    this.#pauseTimer = new OneShotTimer(deps);
     this.#recovered = core.stateStore.recover((problem) =>
       deps.log.warn(`JetStream consumer ${core.where}: ${problem}`),
     );
@@ -111,14 +110,14 @@ export class Consumer implements StreamListener, CoreOwner {
   /** Subscribes to the stream, pull requests and acknowledgements. A new consumer chooses its start position and persists it. */
   start(): void {
     const core = this.#core;
-    const { stream, name, timers } = this.#deps;
+    const { stream, name } = this.#deps;
     this.#isRunning = true;
     this.#listening = stream.listen(this);
-    this.#takePlace();
+    this.#choosePosition();
     core.stateStore.started();
-    applySettings(core, this.#acks);
+    this.#applySettings();
     const { accountClient } = stream;
-    if (core.config.ackPolicy === "explicit" || core.config.ackPolicy === "all") {
+    if (core.awaitsAcks) {
       for (const parts of core.acceptedAckSubjects) {
         const subscriber = this.#acks.subscriberFor(ackPrefix(parts).length);
         this.#owned.push(accountClient.subscribe(ackPattern(parts), subscriber));
@@ -126,15 +125,15 @@ export class Consumer implements StreamListener, CoreOwner {
     }
     this.#owned.push(accountClient.subscribe(nextSubject(stream.name, name), this.#requests));
     this.#push?.start();
-    this.#inactivity.setThreshold(core.config.inactiveThresholdNanos, this.#push === null);
-    this.#delivery.isPaused = this.#pause.set(core.config.pauseUntilNanos);
+    this.#watchInactivity();
+    this.#applyPause();
     this.#redeliveryTimer.arm();
     if (this.#recovered === null) {
       core.advisories.created();
       if (this.#delivery.isPaused) {
         core.advisories.paused(true, core.config.pauseUntilNanos);
       }
-      this.#beginTimer = timers.after(beginAtLatestMillis, () => this.begin());
+      this.#beginTimer.after(beginAtLatestMillis, () => this.begin());
     } else {
       this.begin();
     }
@@ -153,8 +152,7 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Starts delivery. Called once the create request has been answered. */
   begin(): void {
-    this.#beginTimer?.[Symbol.dispose]();
-    this.#beginTimer = null;
+    this.#beginTimer.stop();
     if (this.#isRunning && !this.#hasBegun) {
       this.#hasBegun = true;
       this.#delivery.start();
@@ -164,7 +162,9 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Stops the consumer and persists its state. Waiting pull requests receive a status for `reason`, unless it is "none". */
   stop(reason: StopReason = "none"): Promise<void> {
-    this.#core.pull?.endFor(reason);
+    if (reason !== "none") {
+      this.#pull?.endAll(reason);
+    }
     return this.#end();
   }
 
@@ -173,7 +173,7 @@ export class Consumer implements StreamListener, CoreOwner {
     const core = this.#core;
     if (this.#isRunning) {
       core.advisories.deleted();
-      core.pull?.endAll("409 Consumer Deleted", false);
+      this.#pull?.endAll("deleted");
       if (reason !== "stream") {
         this.#deps.stream.retire(this, core.ledger.firstNeeded);
       }
@@ -189,15 +189,14 @@ export class Consumer implements StreamListener, CoreOwner {
     this.#isRunning = false;
     const core = this.#core;
     core.hasEnded = true;
-    this.#beginTimer?.[Symbol.dispose]();
+    this.#beginTimer.stop();
     this.#delivery.stop();
-    core.pull?.stop();
-    core.pin?.clear("");
+    this.#pull?.stop();
     this.#push?.stop();
     this.#redeliveryTimer.stop();
-    core.deadLetters?.stop();
-    this.#inactivity.stop();
-    this.#pause.stop();
+    this.deadLetters?.stop();
+    this.#inactivityTimer.stop();
+    this.#pauseTimer.stop();
     for (const owned of this.#owned.splice(0)) {
       owned[Symbol.dispose]();
     }
@@ -222,12 +221,12 @@ export class Consumer implements StreamListener, CoreOwner {
       core.redeliverAll();
       this.#push.retarget();
     }
-    applySettings(core, this.#acks);
+    this.#applySettings();
     if (old.inactiveThresholdNanos !== config.inactiveThresholdNanos) {
-      this.#inactivity.setThreshold(config.inactiveThresholdNanos, this.#push === null);
+      this.#watchInactivity();
     }
     if (old.pauseUntilNanos !== config.pauseUntilNanos) {
-      this.#delivery.isPaused = this.#pause.set(config.pauseUntilNanos);
+      this.#applyPause();
       core.advisories.paused(this.#delivery.isPaused, config.pauseUntilNanos);
     }
     this.#refilter();
@@ -241,17 +240,31 @@ export class Consumer implements StreamListener, CoreOwner {
   /** Returns the reason why the consumer cannot be updated to this configuration, or null if it can. */
   mayBecome(config: ConsumerConfig): ApiError | null {
     const mayDeliver = this.#push !== null && !this.#push.isBarred;
-    const isBound = mayDeliver && this.#core.hasInterest(this.config.deliverSubject);
+    const isBound = mayDeliver && this.#core.accountClient.hasInterest(this.config.deliverSubject);
     return checkConsumerUpdate(this.config, config, isBound);
   }
 
-  /** Whether a push consumer's deliver subject has subscribers, or a pull consumer has waiting requests. */
-  get isActive(): boolean {
-    return this.#core.push?.isActive ?? (this.#core.pull?.waiting ?? 0) > 0;
-  }
-
   status(): ConsumerStatus {
-    return statusOf(this.#core);
+    const { config, ledger, cursor, now, lastDelivered, lastAcknowledged } = this.#core;
+    const wallNanos = this.#deps.clock.wallNanos();
+    const wallNanosOf = (time: number): bigint | null =>
+      time === 0 ? null : wallNanos - BigInt(Math.max(0, Math.round((now - time) * nanosPerMilli)));
+    const pin = this.#pull?.pin;
+    this.#pull?.dropDead(now);
+    const stored = storedStatus(config, ledger, cursor.pending, wallNanos);
+    return {
+      ...stored,
+      delivered: { ...stored.delivered, lastActiveNanos: wallNanosOf(lastDelivered) },
+      ackFloor: { ...stored.ackFloor, lastActiveNanos: wallNanosOf(lastAcknowledged) },
+      waiting: this.#pull?.waiting ?? 0,
+      isPushBound: this.#push?.isActive ?? false,
+      priorityGroups: stored.priorityGroups.map(({ group }) => ({
+        group,
+        pinnedClientId: pin?.id ?? "",
+        pinnedNanos: pin?.pinnedNanos ?? null,
+      })),
+      deadLetters: this.deadLetters?.status ?? null,
+    };
   }
 
   backup(lastSequence: number): ConsumerBackup {
@@ -265,11 +278,10 @@ export class Consumer implements StreamListener, CoreOwner {
 
   /** Unpins the client that is pinned to this group. Returns false if the group does not exist. */
   unpin(group: string): boolean {
-    const { config, pin } = this.#core;
-    if (!config.priorityGroups.includes(group)) {
+    if (!this.config.priorityGroups.includes(group)) {
       return false;
     }
-    pin?.clear("");
+    this.#pull?.pin?.clear();
     this.#core.advisories.unpinned(group, "admin");
     this.wantPump();
     return true;
@@ -316,19 +328,26 @@ export class Consumer implements StreamListener, CoreOwner {
       }
     }
     if (isPurged) {
-      core.purgeBelowFirst();
+      this.#purgeBelowFirst();
     }
   }
 
   onPurged(): void {
-    const core = this.#core;
-    core.dropPurged();
-    core.cursor.recount();
+    const { ledger, cursor } = this.#core;
+    this.#purgeBelowFirst();
+    dropMissing(ledger, this.#deps.stream.store, (index) => ledger.dropPurged(index));
+    cursor.recount();
     this.wantPump();
   }
 
+  #purgeBelowFirst(): void {
+    const { store } = this.#deps.stream;
+    this.#core.removedTicket = store.written;
+    this.#core.ledger.purgeBelow(firstExisting(store));
+  }
+
   needs(sequence: number): boolean {
-    return this.#core.ledger.needs(sequence, this.#core.isExplicit);
+    return this.#core.ledger.needs(sequence, this.#core.config.ackPolicy === "explicit");
   }
 
   // --- events from the consumer's components
@@ -348,33 +367,6 @@ export class Consumer implements StreamListener, CoreOwner {
   onRequest(): void {
     this.begin();
     this.#serve();
-  }
-
-  onNoInterest(): void {
-    this.#push?.onNoInterest();
-  }
-
-  get now(): number {
-    return this.#core.now;
-  }
-
-  /** The time of the last activity, or Infinity if the consumer is in use now. */
-  get lastUsed(): number {
-    const { pull, ledger } = this.#core;
-    if (this.#push !== null) {
-      return this.isActive || this.#push.isBarred ? Number.POSITIVE_INFINITY : this.#inactiveSince;
-    }
-    pull?.dropDead(this.now);
-    let last = (pull?.waiting ?? 0) > 0 ? Number.POSITIVE_INFINITY : (pull?.lastUsed ?? 0);
-    const { pending, redelivery } = ledger;
-    for (let index = pending.first(); index !== -1; index = pending.after(index)) {
-      last = Math.max(last, pending.time(index) + redelivery.waitAfter(pending.deliveries(index)));
-    }
-    return last;
-  }
-
-  onInactive(): void {
-    this.#deps.events.onInactive();
   }
 
   /**
@@ -411,8 +403,8 @@ export class Consumer implements StreamListener, CoreOwner {
     if (core.hasAcknowledged) {
       core.hasAcknowledged = false;
       core.lastAcknowledged = core.now;
-      if (core.pull !== null) {
-        core.pull.lastUsed = core.lastAcknowledged;
+      if (this.#pull !== null) {
+        this.#pull.lastUsed = core.lastAcknowledged;
       }
     }
     core.stateStore.settle();
@@ -423,32 +415,77 @@ export class Consumer implements StreamListener, CoreOwner {
     }
   }
 
-  #onActive(isActive: boolean): void {
-    if (isActive) {
-      this.wantPump();
+  // --- updatable settings
+
+  #applySettings(): void {
+    const core = this.#core;
+    const { config, deps } = core;
+    const { maxMessageSize } = deps.stream.config;
+    const burst = maxMessageSize > 0 ? maxMessageSize : deps.settings.maxPayload;
+    if (config.rateLimitBitsPerSecond > 0n || core.pacing !== null) {
+      core.pacing ??= new Pacing();
+      core.pacing.setRate(Number(config.rateLimitBitsPerSecond), burst, core.now);
+    }
+    core.setWaits();
+    this.#acks.setSampling(config.sampleFrequency);
+    this.#pull?.reconfigure();
+    const subject = deadLetterSubjectOf(config);
+    if (subject === "") {
+      this.deadLetters?.stop();
+      this.deadLetters = null;
     } else {
-      this.#inactiveSince = this.now;
+      this.deadLetters ??= new DeadLetters(core, subject);
+      this.deadLetters.sendTo(subject);
     }
   }
 
-  #onResumed(): void {
-    this.#delivery.isPaused = false;
-    this.#core.advisories.paused(false, this.config.pauseUntilNanos);
-    this.#pumpInTime();
+  /** Starts the timer that reports the consumer as inactive, if it has an inactive threshold. */
+  #watchInactivity(): void {
+    const { random, events } = this.#deps;
+    const { inactiveThresholdNanos } = this.config;
+    const grace = this.#pull === null ? 0 : graceMillis + random.below(graceRangeMillis);
+    const threshold = Number(inactiveThresholdNanos) / nanosPerMilli + grace;
+    const millisLeft = (): number => {
+      const { idleSince } = this.#receiver;
+      const isInUse = idleSince === Number.POSITIVE_INFINITY;
+      return isInUse ? threshold : idleSince + threshold - this.#core.now;
+    };
+    this.#inactivityTimer.stop();
+    if (inactiveThresholdNanos > 0n) {
+      this.#inactivityTimer.countDown(threshold, millisLeft, () => events.onInactive());
+    }
+  }
+
+  /** Pauses delivery until `pause_until`, or resumes it if that time is not set or has passed. */
+  #applyPause(): void {
+    const { pauseUntilNanos: until } = this.config;
+    // Checked again when the timer fires, because long timers are capped and the wall clock may have been adjusted.
+    const millisLeft = (): number => {
+      const left = until === null ? 0n : until - this.#deps.clock.wallNanos();
+      return left > 0n ? Number(left / bigNanosPerMilli) + 1 : 0;
+    };
+    const millis = millisLeft();
+    this.#delivery.isPaused = millis > 0;
+    this.#pauseTimer.stop();
+    if (millis > 0) {
+      this.#pauseTimer.countDown(millis, millisLeft, () => {
+        this.#delivery.isPaused = false;
+        this.#core.advisories.paused(false, until);
+        this.#pumpInTime();
+      });
+    }
   }
 
   // --- start position and filter changes
 
-  #takePlace(): void {
+  #choosePosition(): void {
     const core = this.#core;
     const { ledger, cursor, config } = core;
     const { store } = this.#deps.stream;
     if (this.#recovered === null) {
-      const { isAdopted = false, log } = this.#deps;
+      const { isAdopted = false } = this.#deps;
       if (isAdopted) {
-        log.warn(
-          `JetStream consumer ${core.where} has lost its state; it starts again from where it was created`,
-        );
+        core.warn("has lost its state; it starts again from where it was created");
       }
       ledger.startAt(cursor.begin(config, new MessageView(), isAdopted ? this.createdNanos : null));
       core.stateStore.moved();
@@ -456,8 +493,9 @@ export class Consumer implements StreamListener, CoreOwner {
       const { lastSequence } = store.state;
       const isAhead = ledger.deliveredConsumer === 0 && config.optStartSequence > 0n;
       if (ledger.deliveredStream > lastSequence && !isAhead) {
-        const what = `delivered sequence ${ledger.deliveredStream} past last stream sequence of ${lastSequence}`;
-        this.#deps.log.warn(`JetStream consumer ${core.where} ${what}`);
+        core.warn(
+          `delivered sequence ${ledger.deliveredStream} past last stream sequence of ${lastSequence}`,
+        );
         ledger.cutTo(lastSequence);
         core.stateStore.moved();
       }
@@ -467,7 +505,8 @@ export class Consumer implements StreamListener, CoreOwner {
       } else {
         ledger.dropBelow(firstSequence);
       }
-      core.dropMissing();
+      // The stream may have lost pending messages, or removed them before the consumer recorded that.
+      dropMissing(ledger, store, (_, sequence) => ledger.acknowledge(sequence));
       cursor.moveTo(ledger.deliveredStream + 1, this.#recovered);
     }
     if (config.replay === "original") {
@@ -503,49 +542,4 @@ export class Consumer implements StreamListener, CoreOwner {
 
 function sortedPatterns(filter: SubjectFilter): string {
   return filter.isAll ? ">" : [...filter.patterns].sort().join(" ");
-}
-
-function statusOf(core: ConsumerCore): ConsumerStatus {
-  const { ledger, config, pull, push, now } = core;
-  pull?.dropDead(now);
-  return {
-    delivered: {
-      consumerSequence: ledger.deliveredConsumer,
-      streamSequence: ledger.deliveredStream,
-      lastActiveNanos: wallNanosOf(core, core.lastDelivered),
-    },
-    ackFloor: {
-      consumerSequence: ledger.floorConsumer,
-      streamSequence: ledger.floorStream,
-      lastActiveNanos: wallNanosOf(core, core.lastAcknowledged),
-    },
-    ackPending: ledger.pending.size,
-    redelivered: config.maxDeliver === 1 ? 0 : ledger.redelivered,
-    waiting: pull?.waiting ?? 0,
-    pending: core.cursor.pending,
-    isPushBound: push?.isActive ?? false,
-    pauseRemainingNanos: pauseLeft(core),
-    priorityGroups: priorityGroups(core),
-    deadLetters: core.deadLetters?.status ?? null,
-  };
-}
-
-/** Converts a monotonic time to wall time. Returns null for 0, which means never. */
-function wallNanosOf(core: ConsumerCore, time: number): bigint | null {
-  const ago = Math.round((core.now - time) * nanosPerMilli);
-  return time === 0 ? null : core.deps.clock.wallNanos() - BigInt(Math.max(0, ago));
-}
-
-function pauseLeft(core: ConsumerCore): bigint {
-  const { pauseUntilNanos } = core.config;
-  const left = pauseUntilNanos === null ? 0n : pauseUntilNanos - core.deps.clock.wallNanos();
-  return left > 0n ? left : 0n;
-}
-
-function priorityGroups(core: ConsumerCore): readonly PriorityGroupStatus[] {
-  const [group] = core.config.priorityGroups;
-  const { pin } = core;
-  return group === undefined
-    ? []
-    : [{ group, pinnedClientId: pin?.id ?? "", pinnedNanos: pin?.pinnedNanos ?? null }];
 }

@@ -17,8 +17,10 @@ import type { StreamAccess } from "../stream/stream-access.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerConfig } from "./config/consumer-config.ts";
 
-/** Higher start sequences are clamped to this one, which no stream reaches. */
-const highestStart = BigInt(Number.MAX_SAFE_INTEGER - 1);
+/** Clamps a requested start sequence to a safe integer that no stream reaches. */
+export function startSequenceOf(requested: bigint): number {
+  return Math.min(Number(requested), Number.MAX_SAFE_INTEGER - 1);
+}
 
 export class Cursor {
   readonly #stream: StreamAccess;
@@ -182,7 +184,7 @@ export class Cursor {
       this.#basis--;
       return;
     }
-    const at = placeOf(lasts, this.#lastsAt, sequence);
+    const at = indexOf(lasts, this.#lastsAt, sequence);
     if (at !== -1) {
       lasts[at] = -sequence;
       this.#lastsLeft--;
@@ -199,9 +201,7 @@ export class Cursor {
     const { store } = this.#stream;
     const firstSequence = firstExisting(store);
     if (config.optStartSequence > 0n) {
-      return Number(
-        config.optStartSequence > highestStart ? highestStart : config.optStartSequence,
-      );
+      return startSequenceOf(config.optStartSequence);
     }
     switch (config.deliverPolicy) {
       case "last":
@@ -253,7 +253,7 @@ export class Cursor {
 }
 
 /** Binary search in sequences that are sorted by absolute value. Returns -1 if `wanted` is not there. */
-function placeOf(sequences: Float64Array, from: number, wanted: number): number {
+function indexOf(sequences: Float64Array, from: number, wanted: number): number {
   let low = from;
   let high = sequences.length;
   while (low < high) {

@@ -2,7 +2,7 @@
 // that describe its origin.
 
 import { readableText } from "../../base/byte-text.ts";
-import { utf8Text } from "../../base/bytes.ts";
+import { concatBytes, utf8Text } from "../../base/bytes.ts";
 import { Fields, parseJsonObject } from "../../base/decode.ts";
 import { goTime } from "../../base/go-time.ts";
 import { headerBlock, headerEntries, headerValue, withoutHeaders } from "../../protocol/headers.ts";
@@ -62,7 +62,7 @@ export function deadLetterHeaders(message: MessageView, origin: DeadLetterOrigin
  * Detects a dead letter loop. Republishing, sources, transforms and other consumers can route dead letters back to their origin.
  * All of these preserve headers, so each message carries a count of how often it has been dead-lettered.
  */
-export function goesRound(headers: Uint8Array): boolean {
+export function isLooping(headers: Uint8Array): boolean {
   return roundsOf(headers) >= maxRounds;
 }
 
@@ -79,12 +79,9 @@ export function letterIdPrefix(stream: string, consumer: string, createdNanos: b
 }
 
 /** Parses a publish acknowledgement. Returns null if the message was stored, and otherwise the reason why it was not. */
-export function refusalIn(answer: Uint8Array): string | null {
-  const parsed = parseJsonObject(utf8Text(answer));
-  if (!parsed.ok) {
-    return "the reply is not a publish acknowledgement from a stream";
-  }
-  const fields = new Fields(parsed.value);
+export function refusalIn(reply: Uint8Array): string | null {
+  const parsed = parseJsonObject(utf8Text(reply));
+  const fields = new Fields(parsed.ok ? parsed.value : {});
   const error = fields.object("error");
   if (error !== null) {
     return new Fields(error).string("description", "refused");
@@ -96,17 +93,7 @@ export function refusalIn(answer: Uint8Array): string | null {
 
 /** Concatenates the lines of two header blocks. */
 function joined(first: Uint8Array, second: Uint8Array): Uint8Array {
-  let from = 0;
-  while (from < second.length && second[from] !== lineEnd.charCodeAt(1)) {
-    from++;
-  }
-  const lines = second.subarray(from + 1);
-  if (lines.length === 0) {
-    return first;
-  }
-  const head = first.subarray(0, first.length - lineEnd.length);
-  const block = new Uint8Array(head.length + lines.length);
-  block.set(head);
-  block.set(lines, head.length);
-  return block;
+  const versionEnd = second.indexOf(lineEnd.charCodeAt(1));
+  const lines = second.subarray(versionEnd === -1 ? second.length : versionEnd + 1);
+  return lines.length === 0 ? first : concatBytes([first.subarray(0, -lineEnd.length), lines]);
 }

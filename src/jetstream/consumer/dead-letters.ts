@@ -15,7 +15,7 @@ import type { DeadLetterStatus } from "./consumer-status.ts";
 import {
   type DeadLetterReason,
   deadLetterHeaders,
-  goesRound,
+  isLooping,
   letterIdPrefix,
   refusalIn,
 } from "./dead-letter.ts";
@@ -24,7 +24,7 @@ import { StoredLetters } from "./stored-letters.ts";
 /** The most dead letters in flight per consumer. After this many consecutive failures, sending pauses until the next retry. */
 const maxInFlight = 64;
 /** The timeout for a publish acknowledgement. */
-const answerWithinMillis = 5000;
+const replyTimeoutMillis = 5000;
 /**
  * When #released grows beyond this, removed messages are pruned from it. A stream keeps at most this many expired messages
  * waiting for their dead letters (`maxHeld` in held-messages.ts).
@@ -33,7 +33,7 @@ const maxRemembered = 1000;
 /** The interval at which a persistent failure is logged. */
 const logIntervalMillis = 60_000;
 
-const noAnswer = "no stream responded";
+const noReply = "no stream responded";
 const reserved = "the subject is reserved by the server";
 const nothing: Disposable = { [Symbol.dispose]: (): void => undefined };
 
@@ -59,7 +59,7 @@ export class DeadLetters implements RemovalGuard {
   /** Undelivered messages whose dead letters are stored. Other consumers may still hold them. */
   readonly #released: Set<number> = new Set();
   readonly #keeping: Disposable | undefined;
-  readonly #onTheirWay: Map<number, Disposable> = new Map();
+  readonly #inFlight: Map<number, Disposable> = new Map();
   #subject: string;
   /** The sequences whose dead letters were already stored before this consumer started. Null until that has been looked up. */
   #stored: Set<number> | null = null;
@@ -68,7 +68,7 @@ export class DeadLetters implements RemovalGuard {
   #loggedAt = Number.NEGATIVE_INFINITY;
   #loopLoggedAt = Number.NEGATIVE_INFINITY;
   #problem = "";
-  #isWanted = false;
+  #isScheduled = false;
   #hasEnded = false;
 
   /** Starts with the messages that the ledger already lists as exceeded. */
@@ -78,12 +78,12 @@ export class DeadLetters implements RemovalGuard {
     this.#retry = new RetryTimer(core.deps.timers);
     this.#due = [...core.ledger.exceeded.keys()];
     this.#keeping = core.deps.stream.held?.keep(core.owner, this);
-    this.#want();
+    this.#schedule();
   }
 
   /** The number of dead letters that are not stored yet and the last error, or null if none is waiting. */
   get status(): DeadLetterStatus | null {
-    const waiting = this.#due.length + this.#failed.length + this.#onTheirWay.size;
+    const waiting = this.#due.length + this.#failed.length + this.#inFlight.size;
     return waiting === 0 ? null : { waiting, problem: this.#problem };
   }
 
@@ -101,17 +101,17 @@ export class DeadLetters implements RemovalGuard {
     this.#keeping?.[Symbol.dispose]();
     this.#search?.[Symbol.dispose]();
     this.#retry[Symbol.dispose]();
-    for (const request of this.#onTheirWay.values()) {
+    for (const request of this.#inFlight.values()) {
       request[Symbol.dispose]();
     }
-    this.#onTheirWay.clear();
+    this.#inFlight.clear();
   }
 
   /** Queues a dead letter. If the message has been delivered, the ledger must already list it as exceeded. */
   add(sequence: number, reason: DeadLetterReason, description = ""): void {
     this.#reasons.set(sequence, { reason, description });
     this.#due.push(sequence);
-    this.#want();
+    this.#schedule();
   }
 
   holds(sequence: number): boolean {
@@ -123,7 +123,7 @@ export class DeadLetters implements RemovalGuard {
       return true;
     }
     if (ledger.exceeded.has(sequence)) {
-      return !this.#isEnded(sequence);
+      return !this.#isLooping(sequence);
     }
     // Up to the sequence `resume`, a `last_per_subject` consumer delivers only the last message of each subject. Messages in
     // that range get no dead letter if they expire undelivered.
@@ -132,7 +132,7 @@ export class DeadLetters implements RemovalGuard {
       return false;
     }
     if (!this.#undelivered.has(sequence)) {
-      if (this.#isEnded(sequence)) {
+      if (this.#isLooping(sequence)) {
         return false;
       }
       this.#undelivered.add(sequence);
@@ -142,20 +142,20 @@ export class DeadLetters implements RemovalGuard {
   }
 
   /** Defers sending to the end of the turn, because a delivery may be in progress and nothing else may be published during it. */
-  #want(): void {
-    if (!this.#isWanted) {
-      this.#isWanted = true;
+  #schedule(): void {
+    if (!this.#isScheduled) {
+      this.#isScheduled = true;
       this.#core.deps.turns.add(() => {
-        this.#isWanted = false;
-        this.#go();
+        this.#isScheduled = false;
+        this.#sendDue();
       });
     }
   }
 
   /** A dead letter is sent only once the decision to give up is durable, so that the message is never delivered after it. */
-  #go(): void {
-    const room = maxInFlight - this.#onTheirWay.size;
-    if (this.#hasEnded || this.#failuresInRow >= maxInFlight || room <= 0) {
+  #sendDue(): void {
+    const free = maxInFlight - this.#inFlight.size;
+    if (this.#hasEnded || this.#failuresInRow >= maxInFlight || free <= 0) {
       return;
     }
     if (isReservedDestination(this.#subject)) {
@@ -166,9 +166,9 @@ export class DeadLetters implements RemovalGuard {
       this.#lookBack();
       return;
     }
-    const taken = this.#due.splice(0, room);
+    const taken = this.#due.splice(0, free);
     for (const sequence of taken) {
-      this.#onTheirWay.set(sequence, nothing);
+      this.#inFlight.set(sequence, nothing);
     }
     // This also runs with nothing to send, to make the acknowledgements of stored dead letters durable.
     this.#core.stateStore.whenDurable((failure) => {
@@ -209,9 +209,9 @@ export class DeadLetters implements RemovalGuard {
         this.#search = null;
         this.#stored = stored;
         if (stored === null) {
-          this.#warn(noAnswer);
+          this.#warn(noReply);
         } else {
-          this.#want();
+          this.#schedule();
         }
       },
     });
@@ -251,8 +251,8 @@ export class DeadLetters implements RemovalGuard {
       this.#settle(sequence);
       return;
     }
-    if (goesRound(view.headers)) {
-      this.#end(sequence);
+    if (isLooping(view.headers)) {
+      this.#abandon(sequence);
       return;
     }
     const given = this.#reasons.get(sequence);
@@ -267,19 +267,19 @@ export class DeadLetters implements RemovalGuard {
     const request = stream.accountClient.request(
       this.#subject,
       view.body,
-      answerWithinMillis,
-      (reply) => this.#answered(sequence, reply),
+      replyTimeoutMillis,
+      (reply) => this.#onReply(sequence, reply),
       headers,
     );
-    if (this.#onTheirWay.has(sequence)) {
-      this.#onTheirWay.set(sequence, request);
+    if (this.#inFlight.has(sequence)) {
+      this.#inFlight.set(sequence, request);
     }
   }
 
   /** Whether the message is in a dead letter loop. It then gets no dead letter and may expire. */
-  #isEnded(sequence: number): boolean {
+  #isLooping(sequence: number): boolean {
     const isRead = this.#core.deps.stream.store.read(sequence, this.#passing);
-    const isEnded = isRead && goesRound(this.#passing.headers);
+    const isEnded = isRead && isLooping(this.#passing.headers);
     if (isEnded) {
       this.#warnLoop(sequence);
     }
@@ -287,7 +287,7 @@ export class DeadLetters implements RemovalGuard {
   }
 
   /** Abandons the dead letter of a looping message. The message is left as it would be without a dead letter subject. */
-  #end(sequence: number): void {
+  #abandon(sequence: number): void {
     this.#warnLoop(sequence);
     this.#forget(sequence);
     this.#core.deps.stream.held?.release(sequence);
@@ -323,11 +323,11 @@ export class DeadLetters implements RemovalGuard {
     return endsMicros <= wallMillis * microsPerMilli ? "expired" : "terminated";
   }
 
-  #answered(sequence: number, reply: PassingMessage | null): void {
-    if (this.#hasEnded || !this.#onTheirWay.has(sequence)) {
+  #onReply(sequence: number, reply: PassingMessage | null): void {
+    if (this.#hasEnded || !this.#inFlight.has(sequence)) {
       return;
     }
-    const refusal = reply === null ? noAnswer : refusalIn(reply.body);
+    const refusal = reply === null ? noReply : refusalIn(reply.body);
     if (refusal === null) {
       this.#settle(sequence);
     } else {
@@ -368,19 +368,19 @@ export class DeadLetters implements RemovalGuard {
   }
 
   #forget(sequence: number): void {
-    this.#onTheirWay.delete(sequence);
+    this.#inFlight.delete(sequence);
     this.#undelivered.delete(sequence);
     this.#reasons.delete(sequence);
-    this.#want();
+    this.#schedule();
   }
 
   /** Leaves the message in the stream and schedules a retry. */
   #fail(sequence: number, problem: string): void {
-    this.#onTheirWay.delete(sequence);
+    this.#inFlight.delete(sequence);
     this.#failed.push(sequence);
     this.#failuresInRow++;
     this.#warn(problem);
-    this.#want();
+    this.#schedule();
   }
 
   #warn(problem: string): void {
@@ -402,6 +402,6 @@ export class DeadLetters implements RemovalGuard {
     this.#due = this.#due.concat(this.#failed);
     this.#failed = [];
     this.#failuresInRow = 0;
-    this.#want();
+    this.#schedule();
   }
 }

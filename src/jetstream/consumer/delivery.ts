@@ -2,11 +2,11 @@
 // until no message is left, no client is ready, or the limit for one turn is reached. This path allocates no object or string per
 // message.
 
-import type { AccountClient } from "../client/account-client.ts";
 import { RetryTimer } from "../retry-timer.ts";
 import { readMessage } from "../store/message-reads.ts";
 import { MessageView } from "../store/message-view.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
+import { OneShotTimer } from "./one-shot-timer.ts";
 import type { Receiver } from "./receive/receiver.ts";
 
 /** The limits for one consumer in one turn, so that other consumers are not starved. */
@@ -20,7 +20,7 @@ const outcome = {
   again: -1,
   nothingLeft: -2,
   tooManyUnacknowledged: -3,
-  nobodyTakesIt: -4,
+  noReceiver: -4,
   notYet: -5,
   cannotBeRead: -6,
 } as const;
@@ -31,14 +31,13 @@ const view: MessageView = new MessageView();
 export class Delivery {
   readonly #core: ConsumerCore;
   readonly #receiver: Receiver;
-  readonly #accountClient: AccountClient;
   #onWritable: (() => void) | null = null;
   #onRepaired: (() => void) | null = null;
   #isRunning = false;
   #isPumping = false;
   /** True while a subscriber's connection has too much buffered output. */
   #isStalled = false;
-  #pauseTimer: Disposable | null = null;
+  readonly #pacingTimer: OneShotTimer;
   /** Retries delivery after a disk read has failed. */
   readonly #retry: RetryTimer;
   /** True while the consumer is paused. */
@@ -47,7 +46,7 @@ export class Delivery {
   constructor(core: ConsumerCore, receiver: Receiver) {
     this.#core = core;
     this.#receiver = receiver;
-    this.#accountClient = core.deps.stream.accountClient;
+    this.#pacingTimer = new OneShotTimer(core.deps);
     this.#retry = new RetryTimer(core.deps.timers);
   }
 
@@ -57,17 +56,15 @@ export class Delivery {
 
   stop(): void {
     this.#isRunning = false;
-    this.#stopWaiting();
+    this.#pacingTimer.stop();
     this.#retry[Symbol.dispose]();
     this.#setAwake(false);
   }
 
   /** Delivers as many messages as possible in this turn. */
   pump(): void {
-    if (!this.#isRunning || this.isPaused || this.#isPumping || this.#isStalled) {
-      return;
-    }
-    if (this.#retry.isWaiting) {
+    const isBlocked = this.isPaused || this.#isStalled || this.#retry.isWaiting;
+    if (!this.#isRunning || this.#isPumping || isBlocked) {
       return;
     }
     if (this.#core.deps.stream.committer?.hasLease(this.#core.now) === false) {
@@ -76,7 +73,7 @@ export class Delivery {
       return;
     }
     this.#isPumping = true;
-    this.#stopWaiting();
+    this.#pacingTimer.stop();
     const ended = this.#run();
     this.#isPumping = false;
     if (ended === outcome.cannotBeRead) {
@@ -87,7 +84,7 @@ export class Delivery {
     if (ended === outcome.nothingLeft || ended === outcome.tooManyUnacknowledged) {
       this.#receiver.ranDry(ended === outcome.nothingLeft, this.#core.now);
     }
-    const waitsForMessages = ended === outcome.nothingLeft || ended === outcome.nobodyTakesIt;
+    const waitsForMessages = ended === outcome.nothingLeft || ended === outcome.noReceiver;
     this.#setAwake(waitsForMessages && this.#receiver.isReady);
   }
 
@@ -116,7 +113,7 @@ export class Delivery {
     let passed = 0;
     for (let messages = 0; messages < maxMessagesPerTurn && bytes < maxBytesPerTurn; ) {
       if (!receiver.isReady) {
-        return outcome.nobodyTakesIt;
+        return outcome.noReceiver;
       }
       const from = cursor.next;
       const step = this.#step(stored, now);
@@ -124,7 +121,7 @@ export class Delivery {
       if (step >= 0) {
         messages++;
         bytes += step;
-        if (this.#accountClient.mustWait(onWritable)) {
+        if (core.accountClient.mustWait(onWritable)) {
           this.#isStalled = true;
           return step;
         }
@@ -171,7 +168,7 @@ export class Delivery {
     }
     const size = this.#send(deliveries, cursor.pendingOf(stored) - (index === -1 ? 1 : 0), now);
     if (size >= 0) {
-      this.#note(index, now);
+      this.#record(index, now);
       this.#receiver.delivered(size, now);
     }
     return size;
@@ -192,13 +189,13 @@ export class Delivery {
     if (pacing !== null) {
       const wait = pacing.waitFor(view.sequence, view.timeMicros, size, now);
       if (wait > 0) {
-        this.#waitFor(wait);
+        this.#pumpAfter(wait);
         return outcome.notYet;
       }
     }
     const to = receiver.choose(size, now);
     if (to === null) {
-      return outcome.nobodyTakesIt;
+      return outcome.noReceiver;
     }
     if (receiver.pinId !== "") {
       size = sender.addPin(receiver.pinId);
@@ -212,7 +209,7 @@ export class Delivery {
   }
 
   /** Records a delivery. `index` is the pending entry of a redelivered message, or -1 for a first delivery. */
-  #note(index: number, now: number): void {
+  #record(index: number, now: number): void {
     const core = this.#core;
     const { ledger } = core;
     const { sequence } = view;
@@ -238,15 +235,7 @@ export class Delivery {
     this.#core.deps.stream.setAwake(this.#core.owner, isAwake);
   }
 
-  #waitFor(millis: number): void {
-    this.#pauseTimer = this.#core.deps.timers.after(Math.max(1, Math.ceil(millis)), () => {
-      this.#pauseTimer = null;
-      this.pump();
-    });
-  }
-
-  #stopWaiting(): void {
-    this.#pauseTimer?.[Symbol.dispose]();
-    this.#pauseTimer = null;
+  #pumpAfter(millis: number): void {
+    this.#pacingTimer.after(Math.ceil(millis), () => this.pump());
   }
 }

@@ -62,9 +62,9 @@ export class MessageSender {
 
   /** Sends the prepared message and returns the number of subscribers that received it. */
   send(to: Uint8Array): number {
-    const place = this.#ackSubject?.placeOf(to) ?? -1;
-    message.toBytes = place < 0 ? to : message.replyBytes;
-    message.toStart = Math.max(0, place);
+    const offset = this.#ackSubject?.offsetOf(to) ?? -1;
+    message.toBytes = offset < 0 ? to : message.replyBytes;
+    message.toStart = Math.max(0, offset);
     message.toLength = to.length;
     return this.#accountClient.deliver(message);
   }

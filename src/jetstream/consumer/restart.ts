@@ -6,11 +6,10 @@ import { MessageView } from "../store/message-view.ts";
 import { SubjectFilter } from "../store/subject-filter.ts";
 import type { StreamListener } from "../stream/stream-listener.ts";
 import type { ConsumerCore } from "./consumer-core.ts";
+import { startSequenceOf } from "./cursor.ts";
 
 /** The number of messages checked in one step. That takes a millisecond or two. */
 const releaseBatchSize = 500;
-
-const highest = BigInt(Number.MAX_SAFE_INTEGER - 1);
 
 /** Returns the start sequence for a reset, or the reason why it is not allowed. Sequence 0 means just after the ack floor. */
 export function startOfReset(core: ConsumerCore, sequence: bigint): number | string {
@@ -19,7 +18,7 @@ export function startOfReset(core: ConsumerCore, sequence: bigint): number | str
   }
   const { config } = core;
   const { store } = core.deps.stream;
-  const wanted = Number(sequence > highest ? highest : sequence);
+  const wanted = startSequenceOf(sequence);
   switch (config.deliverPolicy) {
     case "all":
       return wanted;
@@ -64,6 +63,6 @@ export function releaseUnwanted(
     return true;
   };
   if (step()) {
-    turns.addStep(step);
+    turns.add(step);
   }
 }

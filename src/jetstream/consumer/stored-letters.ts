@@ -10,7 +10,7 @@ import type { AccountClient } from "../client/account-client.ts";
 
 /** The most messages read. It is a few times the number of dead letters that a consumer can have in flight. */
 const maxScanned = 256;
-const answerWithinMillis = 5000;
+const replyTimeoutMillis = 5000;
 const noMessage = 404;
 
 export interface LetterSearch {
@@ -30,7 +30,7 @@ export class StoredLetters implements Disposable {
   readonly #stored: Set<number> = new Set();
   #request: Disposable | null = null;
   #isOver = false;
-  #looked = 0;
+  #scanned = 0;
 
   constructor(search: LetterSearch) {
     this.#search = search;
@@ -38,10 +38,10 @@ export class StoredLetters implements Disposable {
 
   start(): void {
     const subject = readableText(this.#search.subject);
-    this.#ask("STREAM.NAMES", { subject }, (answer) => {
-      const name: unknown = answer.array("streams")[0];
+    this.#call("STREAM.NAMES", { subject }, (response) => {
+      const name: unknown = response.array("streams")[0];
       if (typeof name === "string") {
-        this.#look(name, { last_by_subj: subject });
+        this.#scan(name, { last_by_subj: subject });
       } else {
         this.#end(null);
       }
@@ -54,10 +54,10 @@ export class StoredLetters implements Disposable {
   }
 
   /** Reads backwards from the last dead letter and stops at one that the consumer already knows is stored. */
-  #look(stream: string, wanted: { readonly seq?: number; readonly last_by_subj?: string }): void {
-    this.#ask(`STREAM.MSG.GET.${stream}`, wanted, (answer) => {
-      const error = answer.object("error");
-      const message = answer.object("message");
+  #scan(stream: string, wanted: { readonly seq?: number; readonly last_by_subj?: string }): void {
+    this.#call(`STREAM.MSG.GET.${stream}`, wanted, (response) => {
+      const error = response.object("error");
+      const message = response.object("message");
       if (error !== null && new Fields(error).integer("code", 0) !== noMessage) {
         this.#end(null);
         return;
@@ -69,11 +69,11 @@ export class StoredLetters implements Disposable {
         this.#stored.add(letter);
       }
       const isKnown = letter > 0 && !this.#stored.has(letter);
-      this.#looked += 1;
-      if (isKnown || sequence <= 1 || this.#looked >= maxScanned) {
+      this.#scanned += 1;
+      if (isKnown || sequence <= 1 || this.#scanned >= maxScanned) {
         this.#end(this.#stored);
       } else {
-        this.#look(stream, { seq: sequence - 1 });
+        this.#scan(stream, { seq: sequence - 1 });
       }
     });
   }
@@ -85,15 +85,15 @@ export class StoredLetters implements Disposable {
     return id.startsWith(idPrefix) ? Number(id.slice(idPrefix.length)) : 0;
   }
 
-  #ask(request: string, body: object, onAnswer: (answer: Fields) => void): void {
+  #call(request: string, body: object, onResponse: (response: Fields) => void): void {
     this.#request = this.#search.accountClient.request(
       `$JS.API.${request}`,
       JSON.stringify(body),
-      answerWithinMillis,
+      replyTimeoutMillis,
       (reply) => {
         const parsed = reply === null ? null : parseJsonObject(utf8Text(reply.body));
         if (parsed?.ok) {
-          onAnswer(new Fields(parsed.value));
+          onResponse(new Fields(parsed.value));
         } else {
           this.#end(null);
         }

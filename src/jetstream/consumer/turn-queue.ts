@@ -2,7 +2,7 @@
 // outboxes are flushed. Work that exceeds the turn's time budget is left for the next turn.
 
 import type { TurnClock } from "../../base/turn-budget.ts";
-import { TurnWork } from "../../base/turn-work.ts";
+import { type Step, TurnWork } from "../../base/turn-work.ts";
 import type { Timers } from "../../ports/timers.ts";
 
 /** How long non-urgent work is delayed so that it can be batched. */
@@ -19,13 +19,8 @@ export class TurnQueue {
     this.#timers = timers;
   }
 
-  /** Runs the action once at the end of a turn. An action added while the queue is running waits for the next turn. */
-  add(action: () => void): void {
-    this.#work.add(action);
-  }
-
-  /** Runs the step at most once per turn until it returns false. */
-  addStep(step: () => boolean): void {
+  /** Runs the step at the end of a turn, and again while it returns true. One added by another step waits for the next turn. */
+  add(step: Step): void {
     this.#work.add(step);
   }
 

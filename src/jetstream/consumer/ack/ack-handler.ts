@@ -6,12 +6,12 @@ import { nanosPerMilli } from "../../../base/time-units.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
-import type { NextHandler } from "../receive/next-handler.ts";
+import { type NextHandler, replyOf } from "../receive/next-handler.ts";
 import { AckNumbers } from "./ack-subject.ts";
 import { type AckVerb, ackArgument, ackVerbOf, delayOf } from "./ack-verb.ts";
 
 const noBytes: Uint8Array = new Uint8Array(0);
-const certainly = 100;
+const allPercent = 100;
 /** All consumers in the process share one parser, because its result is only used while one message is handled. */
 const numbers: AckNumbers = new AckNumbers();
 
@@ -79,7 +79,7 @@ export class AckHandler {
         this.#requests.take(message, bodyStart + "+NXT".length, bodyLength - "+NXT".length);
         break;
       case "nak":
-        this.#refuse();
+        this.#nak();
         this.#replyNow(message);
         break;
       case "progress":
@@ -141,11 +141,9 @@ export class AckHandler {
   }
 
   #isUnknown(sequence: number): false {
-    const { deps, where } = this.#core;
-    const { lastSequence } = deps.stream.store.state;
+    const { lastSequence } = this.#core.deps.stream.store.state;
     if (sequence > lastSequence) {
-      const what = `ACK sequence ${sequence} past last stream sequence of ${lastSequence}`;
-      deps.log.warn(`JetStream consumer ${where} ${what}`);
+      this.#core.warn(`ACK sequence ${sequence} past last stream sequence of ${lastSequence}`);
     }
     return false;
   }
@@ -154,7 +152,7 @@ export class AckHandler {
     const { ledger, deps, advisories, now } = this.#core;
     const index = ledger.pending.find(sequence);
     const isChosen =
-      this.#samplePercent >= certainly || deps.random.below(certainly) < this.#samplePercent;
+      this.#samplePercent >= allPercent || deps.random.below(allPercent) < this.#samplePercent;
     if (index !== -1 && isChosen) {
       const delayNanos = Math.round((now - ledger.pending.time(index)) * nanosPerMilli);
       advisories.acknowledged(consumerSequence, sequence, numbers.deliveries, delayNanos);
@@ -162,9 +160,9 @@ export class AckHandler {
   }
 
   /** Handles -NAK: redelivers the message immediately or after the requested delay. */
-  #refuse(): void {
+  #nak(): void {
     const core = this.#core;
-    const { ledger, advisories, deps } = core;
+    const { ledger, advisories } = core;
     const { streamSequence, consumerSequence, deliveries } = numbers;
     const shouldNotify =
       consumerSequence > ledger.floorConsumer && consumerSequence <= ledger.deliveredConsumer + 1;
@@ -176,8 +174,7 @@ export class AckHandler {
     const delay = this.#delayMillis;
     advisories.naked(consumerSequence, streamSequence, deliveries);
     if (argument !== "" && delay === null) {
-      const what = `bad NAK delay value: ${JSON.stringify(argument)}`;
-      deps.log.warn(`JetStream consumer ${core.where} ${what}`);
+      core.warn(`bad NAK delay value: ${JSON.stringify(argument)}`);
     }
     if (delay === null) {
       core.redeliver(index);
@@ -186,7 +183,6 @@ export class AckHandler {
       ledger.waitFrom(index, core.now + delay - wait);
     }
     core.owner.wantPump();
-    core.owner.touch();
   }
 
   /** Handles +WPI (work in progress): restarts the ack wait. */
@@ -203,12 +199,12 @@ export class AckHandler {
   #terminate(message: PassingMessage): void {
     const { streamSequence, consumerSequence, deliveries } = numbers;
     const reason = this.#argument;
-    const isAnswered =
-      this.#core.deadLetters === null
+    const shouldReply =
+      this.#core.owner.deadLetters === null
         ? this.acknowledge(streamSequence, consumerSequence, false)
         : this.#giveUp(streamSequence, consumerSequence, reason);
     this.#core.advisories.terminated(consumerSequence, streamSequence, deliveries, reason);
-    if (isAnswered) {
+    if (shouldReply) {
       this.#replyLater(message);
     }
   }
@@ -257,9 +253,4 @@ export class AckHandler {
       this.#core.owner.touch();
     }
   }
-}
-
-function replyOf(message: PassingMessage): Uint8Array {
-  const { bytes, replyStart, replyLength } = message;
-  return bytes.slice(replyStart, replyStart + replyLength);
 }

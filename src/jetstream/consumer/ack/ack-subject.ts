@@ -6,10 +6,10 @@
 //
 // In the long form, "_" means no domain, and more tokens may follow.
 
+import { byteTextBytes } from "../../../base/byte-text.ts";
 import { microsPerMilli, microsPerSecond, nanosPerMicro } from "../../../base/time-units.ts";
 import type { MessageView } from "../../store/message-view.ts";
 import { digitsOf, writeDigits, writeThreeDigits } from "../../stream/publish/digits.ts";
-import { latinBytes } from "../latin-bytes.ts";
 
 const dot = 0x2e;
 const zero = 0x30;
@@ -49,7 +49,7 @@ export class AckSubject {
   #receiverStart = receiverRoom;
 
   constructor(parts: AckSubjectParts) {
-    const prefix = latinBytes(ackPrefix(parts));
+    const prefix = byteTextBytes(ackPrefix(parts));
     this.bytes = new Uint8Array(receiverRoom + prefix.length + numbersRoom);
     this.bytes.set(prefix, receiverRoom);
     this.#numbersStart = receiverRoom + prefix.length;
@@ -77,7 +77,7 @@ export class AckSubject {
    * cached by identity, because most messages go to the same destination as the previous one, so its bytes must not change.
    * Returns its offset, or -1 if it does not fit.
    */
-  placeOf(receiver: Uint8Array): number {
+  offsetOf(receiver: Uint8Array): number {
     if (receiver !== this.#receiver) {
       this.#receiver = receiver;
       this.#receiverStart = this.start - receiver.length;

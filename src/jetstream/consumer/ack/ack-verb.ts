@@ -1,54 +1,36 @@
 // Parses the body of an acknowledgement. The verb is read from bytes; only its argument is converted to a string.
 
+import { utf8Text } from "../../../base/bytes.ts";
 import { parseJsonObject } from "../../../base/decode.ts";
 import { parseGoDuration } from "../../../base/parse-go-time.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 
 export type AckVerb = "ack" | "nak" | "progress" | "next" | "term" | "unknown";
 
-const plus = 0x2b;
-const minus = 0x2d;
-const upperA = 0x41;
-const upperN = 0x4e;
-const upperO = 0x4f;
-const upperT = 0x54;
-const upperW = 0x57;
+const otherVerbs = [
+  { word: "-NAK", verb: "nak", takesArgument: true },
+  { word: "+WPI", verb: "progress", takesArgument: false },
+  { word: "+NXT", verb: "next", takesArgument: true },
+  { word: "+TERM", verb: "term", takesArgument: true },
+  { word: "+OK", verb: "ack", takesArgument: false },
+] as const;
 
-const decoder: TextDecoder = new TextDecoder();
-
-/** -NAK, +NXT and +TERM may be followed by an argument. The other verbs must be the whole body. */
 export function ackVerbOf(bytes: Uint8Array, start: number, length: number): AckVerb {
-  if (length === 0) {
+  if (length === 0 || (length === 4 && startsWith(bytes, start, length, "+ACK"))) {
     return "ack";
   }
-  const first = bytes[start];
-  const second = bytes[start + 1];
-  if (first === minus) {
-    return startsWith(bytes, start, length, "-NAK") ? "nak" : "unknown";
+  for (const { word, verb, takesArgument } of otherVerbs) {
+    if ((takesArgument || length === word.length) && startsWith(bytes, start, length, word)) {
+      return verb;
+    }
   }
-  if (first !== plus) {
-    return "unknown";
-  }
-  switch (second) {
-    case upperA:
-      return length === 4 && startsWith(bytes, start, length, "+ACK") ? "ack" : "unknown";
-    case upperO:
-      return length === 3 && startsWith(bytes, start, length, "+OK") ? "ack" : "unknown";
-    case upperN:
-      return startsWith(bytes, start, length, "+NXT") ? "next" : "unknown";
-    case upperT:
-      return startsWith(bytes, start, length, "+TERM") ? "term" : "unknown";
-    case upperW:
-      return length === 4 && startsWith(bytes, start, length, "+WPI") ? "progress" : "unknown";
-    default:
-      return "unknown";
-  }
+  return "unknown";
 }
 
 /** Returns the text after the verb. */
 export function ackArgument(body: Uint8Array, verb: AckVerb): string {
   const word = verb === "term" ? "+TERM" : "-NAK";
-  return decoder.decode(body.subarray(word.length)).trim();
+  return utf8Text(body.subarray(word.length)).trim();
 }
 
 /** Parses `{"delay": nanoseconds}` or a duration such as "10s" into milliseconds. Returns null if it is neither. */

@@ -7,9 +7,11 @@ const firstCapacity = 32;
 /** An empty table releases its arrays if they are larger than this. */
 const keptCapacity = 4096;
 
-const bytesAnEntry = 33;
-const isGone = 1;
+const bytesPerEntry = 33;
+const isRemoved = 1;
 const hasOwnDue = 2;
+
+type Column = Float64Array | Uint32Array | Uint8Array;
 
 const noDoubles: Float64Array = new Float64Array(0);
 const noWords: Uint32Array = new Uint32Array(0);
@@ -44,13 +46,13 @@ export class Pending {
   }
 
   get memoryBytes(): number {
-    return this.#sequences.length * bytesAnEntry;
+    return this.#sequences.length * bytesPerEntry;
   }
 
   /** Adds a sequence that is not in the table yet and returns its index. `time` is the delivery time in milliseconds. */
   add(sequence: number, consumerSequence: number, time: number, deliveries = 1): number {
     if (this.#end === this.#sequences.length) {
-      this.#makeRoom();
+      this.#makeSpace();
     }
     let index = this.#end;
     if (index > this.#head && (this.#sequences[index - 1] ?? 0) >= sequence) {
@@ -74,7 +76,7 @@ export class Pending {
   find(sequence: number): number {
     const index = this.#lowerBound(sequence);
     const isHere = index < this.#end && this.#sequences[index] === sequence;
-    return isHere && ((this.#flags[index] ?? 0) & isGone) === 0 ? index : -1;
+    return isHere && ((this.#flags[index] ?? 0) & isRemoved) === 0 ? index : -1;
   }
 
   /** Returns the index of the first entry at or after this sequence, or -1 if there is none. */
@@ -92,7 +94,7 @@ export class Pending {
   }
 
   remove(index: number): void {
-    this.#flags[index] = isGone;
+    this.#flags[index] = isRemoved;
     this.#size--;
     if ((this.#deliveries[index] ?? 0) > 1) {
       this.#redelivered--;
@@ -165,7 +167,7 @@ export class Pending {
 
   #liveFrom(from: number): number {
     for (let index = from; index < this.#end; index++) {
-      if (((this.#flags[index] ?? 0) & isGone) === 0) {
+      if (((this.#flags[index] ?? 0) & isRemoved) === 0) {
         return index;
       }
     }
@@ -210,7 +212,7 @@ export class Pending {
     return index;
   }
 
-  #makeRoom(): void {
+  #makeSpace(): void {
     this.#closeHoles();
     const capacity = this.#sequences.length;
     if (this.#size * 2 > capacity || capacity === 0) {
@@ -221,7 +223,7 @@ export class Pending {
   #closeHoles(): void {
     let to = 0;
     for (let from = this.#head; from < this.#end; from++) {
-      if (((this.#flags[from] ?? 0) & isGone) !== 0) {
+      if (((this.#flags[from] ?? 0) & isRemoved) !== 0) {
         continue;
       }
       if (to !== from) {
@@ -239,28 +241,19 @@ export class Pending {
   }
 
   #resize(capacity: number): void {
-    const end = this.#end;
-    const sequences = new Float64Array(capacity);
-    sequences.set(this.#sequences.subarray(0, end));
-    this.#sequences = sequences;
-    const consumerSequences = new Float64Array(capacity);
-    consumerSequences.set(this.#consumerSequences.subarray(0, end));
-    this.#consumerSequences = consumerSequences;
-    const times = new Float64Array(capacity);
-    times.set(this.#times.subarray(0, end));
-    this.#times = times;
-    const deliveries = new Uint32Array(capacity);
-    deliveries.set(this.#deliveries.subarray(0, end));
-    this.#deliveries = deliveries;
-    const turns = new Uint32Array(capacity);
-    turns.set(this.#turns.subarray(0, end));
-    this.#turns = turns;
-    const flags = new Uint8Array(capacity);
-    flags.set(this.#flags.subarray(0, end));
-    this.#flags = flags;
+    const resized = <T extends Column>(from: T, to: T): T => {
+      to.set(from.subarray(0, this.#end));
+      return to;
+    };
+    this.#sequences = resized(this.#sequences, new Float64Array(capacity));
+    this.#consumerSequences = resized(this.#consumerSequences, new Float64Array(capacity));
+    this.#times = resized(this.#times, new Float64Array(capacity));
+    this.#deliveries = resized(this.#deliveries, new Uint32Array(capacity));
+    this.#turns = resized(this.#turns, new Uint32Array(capacity));
+    this.#flags = resized(this.#flags, new Uint8Array(capacity));
   }
 
-  #columns(): readonly (Float64Array | Uint32Array | Uint8Array)[] {
+  #columns(): readonly Column[] {
     return [
       this.#sequences,
       this.#consumerSequences,

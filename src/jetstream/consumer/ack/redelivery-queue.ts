@@ -96,8 +96,8 @@ export class RedeliveryQueue {
   #dropStale(): void {
     const mask = this.#sequences.length - 1;
     let kept = 0;
-    for (let place = 0; place < this.#entries; place++) {
-      const from = (this.#head + place) & mask;
+    for (let position = 0; position < this.#entries; position++) {
+      const from = (this.#head + position) & mask;
       if (this.#indexAt(from) !== -1) {
         const to = (this.#head + kept) & mask;
         this.#sequences[to] = this.#sequences[from] ?? 0;
@@ -113,10 +113,10 @@ export class RedeliveryQueue {
     const mask = this.#sequences.length - 1;
     const sequences = new Float64Array(capacity);
     const turns = new Uint32Array(capacity);
-    for (let place = 0; place < this.#entries; place++) {
-      const from = (this.#head + place) & mask;
-      sequences[place] = this.#sequences[from] ?? 0;
-      turns[place] = this.#turns[from] ?? 0;
+    for (let position = 0; position < this.#entries; position++) {
+      const from = (this.#head + position) & mask;
+      sequences[position] = this.#sequences[from] ?? 0;
+      turns[position] = this.#turns[from] ?? 0;
     }
     this.#sequences = sequences;
     this.#turns = turns;

@@ -1,24 +1,19 @@
 // Runs the single ack wait timer of a consumer. It fires at the earliest deadline and queues the messages that are due for
 // redelivery.
 
-import type { Timers } from "../../../ports/timers.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
+import { OneShotTimer } from "../one-shot-timer.ts";
 
 /** The most due messages handled when the timer fires. The rest are left for a later turn. */
-const dueAtATime = 65_536;
-const minMillis = 1;
+const dueBatchSize = 65_536;
 
 export class RedeliveryTimer {
   readonly #core: ConsumerCore;
-  readonly #timers: Timers;
-  readonly #onTimer: () => void;
-  #timer: Disposable | null = null;
-  #due = Number.POSITIVE_INFINITY;
+  readonly #timer: OneShotTimer;
 
   constructor(core: ConsumerCore) {
     this.#core = core;
-    this.#timers = core.deps.timers;
-    this.#onTimer = (): void => this.#fire();
+    this.#timer = new OneShotTimer(core.deps);
   }
 
   /** Must be called after deliveries, acknowledgements and changes to the ack wait. */
@@ -26,27 +21,20 @@ export class RedeliveryTimer {
     const { redelivery, pending } = this.#core.ledger;
     const due = pending.size === 0 ? Number.POSITIVE_INFINITY : redelivery.nextDue;
     // An earlier timer is kept. It re-arms itself when it fires.
-    if (due >= this.#due) {
-      return;
+    if (due < this.#timer.due) {
+      this.#timer.at(due, () => this.#fire());
     }
-    this.stop();
-    this.#due = due;
-    this.#timer = this.#timers.after(Math.max(minMillis, due - this.#core.now), this.#onTimer);
   }
 
   stop(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
-    this.#due = Number.POSITIVE_INFINITY;
+    this.#timer.stop();
   }
 
   #fire(): void {
-    this.#timer = null;
-    this.#due = Number.POSITIVE_INFINITY;
     const core = this.#core;
     const { redelivery, pending } = core.ledger;
     const wasFull = core.isFull;
-    const due = redelivery.takeDue(core.now, dueAtATime);
+    const due = redelivery.takeDue(core.now, dueBatchSize);
     for (const sequence of due) {
       const index = pending.find(sequence);
       if (index !== -1) {

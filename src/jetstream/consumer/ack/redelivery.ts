@@ -4,7 +4,7 @@
 // Messages that were delivered once all have the same ack wait, so they become due in sequence order and a cursor is enough to
 // track them. Only redelivered or postponed messages are kept in the heap.
 
-import { DueHeap } from "../state/due-heap.ts";
+import { DeadlineQueue } from "../../../base/deadline-queue.ts";
 import type { Pending } from "./pending.ts";
 import { RedeliveryQueue } from "./redelivery-queue.ts";
 
@@ -16,7 +16,8 @@ const maxStaleEntries = 1024;
 export class Redelivery {
   readonly #pending: Pending;
   readonly #queue: RedeliveryQueue;
-  readonly #heap: DueHeap = new DueHeap();
+  /** Created on first use. An entry may be earlier than its message's deadline, so it is checked when it comes due. */
+  #heap: DeadlineQueue | null = null;
   #waitMillis = 0;
   #backoffMillis: readonly number[] = [];
   /** Below this sequence, no message is still in its first ack wait. */
@@ -33,7 +34,7 @@ export class Redelivery {
   }
 
   get memoryBytes(): number {
-    return this.#heap.memoryBytes + this.#queue.memoryBytes;
+    return (this.#heap?.memoryBytes ?? 0) + this.#queue.memoryBytes;
   }
 
   /** Sets the ack wait, where 0 means no timeout, and the backoff. They also apply to messages that are already pending. */
@@ -53,6 +54,11 @@ export class Redelivery {
     return wait + graceMillis;
   }
 
+  /** Returns the time at which a message's current ack wait expires. */
+  dueTime(index: number): number {
+    return this.#pending.time(index) + this.waitAfter(this.#pending.deliveries(index));
+  }
+
   /** The earliest time at which an ack wait may expire, or Infinity if none will. */
   get nextDue(): number {
     if (this.#waitMillis === 0) {
@@ -61,7 +67,7 @@ export class Redelivery {
     const index = this.#firstWaiting();
     const due =
       index === -1 ? Number.POSITIVE_INFINITY : this.#pending.time(index) + this.waitAfter(1);
-    return Math.min(due, this.#heap.firstDue);
+    return Math.min(due, this.#firstHeapDue);
   }
 
   /**
@@ -93,7 +99,7 @@ export class Redelivery {
     const pending = this.#pending;
     const due = time + this.waitAfter(deliveries);
     const isInHeap = pending.hasOwnDue(index);
-    const was = pending.time(index) + this.waitAfter(pending.deliveries(index));
+    const was = this.dueTime(index);
     pending.setTime(index, time);
     pending.setOwnDue(index, true);
     // An existing heap entry with an earlier deadline is enough: it is reinserted when it comes due.
@@ -109,29 +115,38 @@ export class Redelivery {
 
   clear(): void {
     this.#queue.clear();
-    this.#heap.clear();
+    this.#heap = null;
     this.#cursor = 0;
   }
 
   /** Rebuilds the heap and resets the cursor from the pending messages. */
   rebuild(): void {
     const pending = this.#pending;
-    this.#heap.clear();
+    this.#heap = null;
     this.#cursor = 0;
     for (let index = pending.first(); index !== -1; index = pending.after(index)) {
       if (pending.hasOwnDue(index) && !this.#queue.has(index)) {
-        const due = pending.time(index) + this.waitAfter(pending.deliveries(index));
-        this.#heap.push(pending.sequence(index), due);
+        this.#addToHeap(pending.sequence(index), this.dueTime(index));
       }
     }
   }
 
   #push(sequence: number, due: number): void {
-    if (this.#heap.size > this.#pending.size * 2 + maxStaleEntries) {
+    if ((this.#heap?.size ?? 0) > this.#pending.size * 2 + maxStaleEntries) {
       this.rebuild();
     } else {
-      this.#heap.push(sequence, due);
+      this.#addToHeap(sequence, due);
     }
+  }
+
+  #addToHeap(sequence: number, due: number): void {
+    this.#heap ??= new DeadlineQueue(() => true);
+    this.#heap.add(sequence, due);
+  }
+
+  get #firstHeapDue(): number {
+    const heap = this.#heap;
+    return heap === null || heap.size === 0 ? Number.POSITIVE_INFINITY : heap.next();
   }
 
   /** Returns the pending index of the first message that is still in its first ack wait, or -1 if there is none. */
@@ -162,9 +177,8 @@ export class Redelivery {
   #takeHeapDue(now: number, max: number, due: number[]): void {
     const pending = this.#pending;
     const heap = this.#heap;
-    while (due.length < max && heap.firstDue <= now) {
-      const sequence = heap.firstSequence;
-      heap.dropFirst();
+    while (heap !== null && due.length < max && this.#firstHeapDue <= now) {
+      const sequence = heap.takeNext();
       const index = pending.find(sequence);
       if (index === -1 || !pending.hasOwnDue(index)) {
         continue;
@@ -173,9 +187,9 @@ export class Redelivery {
         pending.setOwnDue(index, false);
         continue;
       }
-      const really = pending.time(index) + this.waitAfter(pending.deliveries(index));
-      if (really > now) {
-        heap.push(sequence, really);
+      const dueTime = this.dueTime(index);
+      if (dueTime > now) {
+        heap.add(sequence, dueTime);
       } else {
         pending.setOwnDue(index, false);
         due.push(sequence);

@@ -1,6 +1,7 @@
 // Validates a consumer configuration, on its own and against its stream. Defaults must be filled in first. Clients match the
 // error texts. Rules that involve other consumers are in work-queue-check.ts.
 
+import { utf8Bytes } from "../../../base/bytes.ts";
 import { goDuration } from "../../../base/go-time.ts";
 import { containedError } from "../../../base/input-guard.ts";
 import { bigNanosPerMilli } from "../../../base/time-units.ts";
@@ -19,8 +20,6 @@ const maxMetadataBytes = 128 * 1024;
 const assetName = /^[^ \t\r\n\f.*>\\/]+$/;
 const groupName = /^[a-zA-Z0-9/_=-]{1,16}$/;
 const wholeNumber = /^[+-]?\d+$/;
-
-const encoder: TextEncoder = new TextEncoder();
 
 /** Returns null if the configuration is valid. `isRecovering` means that this or another server has accepted it before. */
 export function checkConsumerConfig(
@@ -71,7 +70,7 @@ function checkNames(config: ConsumerConfig): ApiError | null {
       "consumer durable name can not contain '.', '*', '>', '\\', '/'",
     );
   }
-  return encoder.encode(config.durable).length > maxNameBytes
+  return utf8Bytes(config.durable).length > maxNameBytes
     ? apiErrors.consumerNameTooLong(maxNameBytes)
     : null;
 }
@@ -130,7 +129,7 @@ export function checkBackoffLength(config: ConsumerConfig): ApiError | null {
 }
 
 function checkDescription(config: ConsumerConfig): ApiError | null {
-  return encoder.encode(config.description).length > maxDescriptionBytes
+  return utf8Bytes(config.description).length > maxDescriptionBytes
     ? apiErrors.consumerDescriptionTooLong(maxDescriptionBytes)
     : null;
 }
@@ -299,7 +298,7 @@ function checkNamesMatch(config: ConsumerConfig): ApiError | null {
 function checkMetadata(config: ConsumerConfig): ApiError | null {
   let bytes = 0;
   for (const [key, value] of Object.entries(config.metadata ?? {})) {
-    bytes += encoder.encode(key).length + encoder.encode(value).length;
+    bytes += utf8Bytes(key).length + utf8Bytes(value).length;
   }
   return bytes > maxMetadataBytes
     ? apiErrors.consumerMetadataLength(`${maxMetadataBytes / 1024}KB`)

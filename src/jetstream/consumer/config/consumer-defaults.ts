@@ -27,7 +27,7 @@ const defaultMaxWaiting = 512;
 /** The heartbeat interval of a consumer with ack policy "flow_control". */
 export const flowControlHeartbeatNanos: bigint = bigNanosPerSecond;
 /** The default inactive threshold of an ephemeral consumer. */
-export const ephemeralThresholdNanos: bigint = 5n * bigNanosPerSecond;
+const ephemeralThresholdNanos = 5n * bigNanosPerSecond;
 
 type Draft = { -readonly [Key in keyof ConsumerConfig]: ConsumerConfig[Key] };
 
@@ -38,20 +38,15 @@ export function withConsumerDefaults(
   isPedantic: boolean,
 ): Result<ConsumerConfig, ApiError> {
   const draft: Draft = { ...config };
-  const complaint =
-    correctNegatives(draft) ??
-    correctAckWait(draft) ??
-    inheritLimits(draft, stream) ??
-    fillLimits(draft, limits);
-  if (isPedantic && complaint !== null) {
-    return refused(apiErrors.pedantic(complaint));
-  }
-  if (!isPedantic) {
-    // The chain above stopped at the first complaint, so run all steps now. Each step is idempotent.
-    correctNegatives(draft);
-    correctAckWait(draft);
-    inheritLimits(draft, stream);
-    fillLimits(draft, limits);
+  // Each step returns the first correction that it made, as the error text for pedantic mode, or null.
+  const [correction] = [
+    correctNegatives(draft),
+    correctAckWait(draft),
+    inheritLimits(draft, stream),
+    fillLimits(draft, limits),
+  ].filter((text) => text !== null);
+  if (isPedantic && correction !== undefined) {
+    return refused(apiErrors.pedantic(correction));
   }
   if (draft.priorityPolicy === "pinned_client" && draft.priorityTimeoutNanos === 0n) {
     draft.priorityTimeoutNanos = defaultPinnedNanos;
@@ -80,51 +75,31 @@ export function withLifetime(
     : config;
 }
 
-/** Corrects negative values. Returns the first error that pedantic mode would report, or null. */
+/** The lowest valid value of each field, in the order in which pedantic mode checks them. */
+const minimums = [
+  ["maxDeliver", "max_deliver", -1],
+  ["maxWaiting", "max_waiting", 0],
+  ["maxAckPending", "max_ack_pending", -1],
+  ["maxRequestBatch", "max_batch", 0],
+  ["maxRequestExpiresNanos", "max_expires", 0n],
+  ["maxRequestMaxBytes", "max_bytes", 0],
+  ["idleHeartbeatNanos", "idle_heartbeat", 0n],
+  ["inactiveThresholdNanos", "inactive_threshold", 0n],
+  ["priorityTimeoutNanos", "priority_timeout", 0n],
+] as const;
+
 function correctNegatives(draft: Draft): string | null {
-  let complaint: string | null = null;
-  const warn = (text: string): void => {
-    complaint ??= text;
-  };
-  if (draft.maxDeliver < -1) {
-    warn("max_deliver must be set to -1");
+  let correction: string | null = null;
+  for (const [field, name, minimum] of minimums) {
+    if (draft[field] < minimum) {
+      correction ??= minimum === -1 ? `${name} must be set to -1` : `${name} must not be negative`;
+      Object.assign(draft, { [field]: minimum });
+    }
   }
-  if (draft.maxDeliver === 0 || draft.maxDeliver < -1) {
+  if (draft.maxDeliver === 0) {
     draft.maxDeliver = -1;
   }
-  if (draft.maxWaiting < 0) {
-    warn("max_waiting must not be negative");
-    draft.maxWaiting = 0;
-  }
-  if (draft.maxAckPending < -1) {
-    warn("max_ack_pending must be set to -1");
-    draft.maxAckPending = -1;
-  }
-  if (draft.maxRequestBatch < 0) {
-    warn("max_batch must not be negative");
-    draft.maxRequestBatch = 0;
-  }
-  if (draft.maxRequestExpiresNanos < 0n) {
-    warn("max_expires must not be negative");
-    draft.maxRequestExpiresNanos = 0n;
-  }
-  if (draft.maxRequestMaxBytes < 0) {
-    warn("max_bytes must not be negative");
-    draft.maxRequestMaxBytes = 0;
-  }
-  if (draft.idleHeartbeatNanos < 0n) {
-    warn("idle_heartbeat must not be negative");
-    draft.idleHeartbeatNanos = 0n;
-  }
-  if (draft.inactiveThresholdNanos < 0n) {
-    warn("inactive_threshold must not be negative");
-    draft.inactiveThresholdNanos = 0n;
-  }
-  if (draft.priorityTimeoutNanos < 0n) {
-    warn("priority_timeout must not be negative");
-    draft.priorityTimeoutNanos = 0n;
-  }
-  return complaint;
+  return correction;
 }
 
 function correctAckWait(draft: Draft): string | null {
@@ -145,20 +120,20 @@ function correctAckWait(draft: Draft): string | null {
 
 function inheritLimits(draft: Draft, stream: StreamConfig): string | null {
   const { maxAckPending, inactiveThresholdNanos } = stream.consumerLimits;
-  let complaint: string | null = null;
+  let correction: string | null = null;
   if (draft.maxAckPending === 0) {
     if (maxAckPending > 0) {
-      complaint = "max_ack_pending must be set if it's configured in stream limits";
+      correction = "max_ack_pending must be set if it's configured in stream limits";
     }
     draft.maxAckPending = maxAckPending;
   }
   if (draft.inactiveThresholdNanos === 0n) {
     if (inactiveThresholdNanos > 0n) {
-      complaint ??= "inactive_threshold must be set if it's configured in stream limits";
+      correction ??= "inactive_threshold must be set if it's configured in stream limits";
     }
     draft.inactiveThresholdNanos = inactiveThresholdNanos;
   }
-  return complaint;
+  return correction;
 }
 
 function fillLimits(draft: Draft, limits: ConsumerLimits): string | null {

@@ -11,16 +11,12 @@ export interface NamedConfig {
   readonly config: ConsumerConfig;
 }
 
-/**
- * Validates a new consumer against the existing `others`. `mayOverlap` skips the filter overlap check for one that was accepted
- * before.
- */
+/** Validates a new consumer against the existing `others`. */
 export function checkNewOnWorkQueue(
   config: ConsumerConfig,
   others: Iterable<NamedConfig>,
-  mayOverlap = false,
 ): ApiError | null {
-  if (config.direct || config.sourcing) {
+  if (!countsOnWorkQueue(config)) {
     return null;
   }
   if (config.ackPolicy !== "explicit" && config.ackPolicy !== "flow_control") {
@@ -36,19 +32,11 @@ export function checkNewOnWorkQueue(
   if (filtersOf(config).length === 0) {
     return apiErrors.consumerWqMultipleUnfiltered;
   }
-  return mayOverlap ? null : checkUnique("", config, rivals);
+  return checkChangedOnWorkQueue("", config, rivals);
 }
 
-/** Checks that the new filters of an updated consumer do not overlap those of the others. */
+/** Checks that the filters of the consumer `name` do not overlap those of the others. */
 export function checkChangedOnWorkQueue(
-  name: string,
-  config: ConsumerConfig,
-  others: Iterable<NamedConfig>,
-): ApiError | null {
-  return checkUnique(name, config, others);
-}
-
-function checkUnique(
   name: string,
   config: ConsumerConfig,
   others: Iterable<NamedConfig>,

@@ -5,6 +5,7 @@ import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerValue } from "../../../protocol/headers.ts";
 import type { ConsumerCore } from "../consumer-core.ts";
+import type { PullReceiver } from "./pull-receiver.ts";
 import { PullRequestReader } from "./pull-request.ts";
 import { block, status } from "./status-headers.ts";
 
@@ -17,11 +18,19 @@ export function nextSubject(stream: string, consumer: string): string {
   return `$JS.API.CONSUMER.MSG.NEXT.${stream}.${consumer}`;
 }
 
+/** Returns a copy of the message's reply subject. */
+export function replyOf({ bytes, replyStart, replyLength }: PassingMessage): Uint8Array {
+  return bytes.slice(replyStart, replyStart + replyLength);
+}
+
 export class NextHandler implements Subscriber {
   readonly #core: ConsumerCore;
+  readonly #pull: PullReceiver | null;
 
-  constructor(core: ConsumerCore) {
+  /** `pull` is null for a push consumer. */
+  constructor(core: ConsumerCore, pull: PullReceiver | null) {
     this.#core = core;
+    this.#pull = pull;
   }
 
   deliver(message: PassingMessage): void {
@@ -33,9 +42,9 @@ export class NextHandler implements Subscriber {
     if (!message.hasReply) {
       return;
     }
-    const { bytes, replyStart, replyLength } = message;
-    const to = bytes.slice(replyStart, replyStart + replyLength);
-    const { pull, sender } = this.#core;
+    const to = replyOf(message);
+    const pull = this.#pull;
+    const { sender } = this.#core;
     if (pull === null) {
       sender.sendStatus(to, status.pushBased);
       return;
@@ -44,7 +53,7 @@ export class NextHandler implements Subscriber {
       sender.sendStatus(to, status.requiredApiLevel);
       return;
     }
-    const parsed = reader.read(bytes, bodyStart, bodyLength);
+    const parsed = reader.read(message.bytes, bodyStart, bodyLength);
     if (!parsed.ok) {
       if (isContainedError(parsed.refusal)) {
         this.#core.deps.log.error(`JetStream pull request: ${parsed.refusal}`);

@@ -4,17 +4,17 @@
 import type { PullPriority, PullSpec } from "./pull-request.ts";
 
 const noPriority = Number.MAX_SAFE_INTEGER;
+const never = Number.POSITIVE_INFINITY;
 
 export class PullRequest {
   /** The reply subject, as bytes and as byte text. */
   readonly to: Uint8Array;
   readonly reply: string;
   readonly noWait: boolean;
-  /** 0 if the request does not expire. */
+  /** Infinity if the request does not expire. */
   readonly expiresAt: number;
   readonly heartbeatMillis: number;
   readonly priority: PullPriority | null;
-  readonly receivedAt: number;
   /** The pin ID that the request carried or was assigned, or "". */
   pinId: string;
   /** The number of messages still requested. */
@@ -22,7 +22,7 @@ export class PullRequest {
   delivered = 0;
   /** The number of bytes still allowed, or 0 for no limit. */
   bytesLeft: number;
-  /** 0 if no heartbeats were requested. */
+  /** Infinity if no heartbeats were requested. */
   heartbeatAt: number;
   next: PullRequest | null = null;
   previous: PullRequest | null = null;
@@ -33,12 +33,11 @@ export class PullRequest {
     this.left = wanted.batch;
     this.bytesLeft = Math.max(0, wanted.maxBytes);
     this.noWait = wanted.noWait;
-    this.expiresAt = wanted.expiresMillis === 0 ? 0 : now + wanted.expiresMillis;
+    this.expiresAt = wanted.expiresMillis === 0 ? never : now + wanted.expiresMillis;
     this.heartbeatMillis = wanted.heartbeatMillis;
-    this.heartbeatAt = wanted.heartbeatMillis === 0 ? 0 : now + wanted.heartbeatMillis;
+    this.heartbeatAt = wanted.heartbeatMillis === 0 ? never : now + wanted.heartbeatMillis;
     this.priority = wanted.priority;
     this.pinId = wanted.priority?.id ?? "";
-    this.receivedAt = now;
   }
 
   get rank(): number {
@@ -47,14 +46,7 @@ export class PullRequest {
 
   /** The time of the next heartbeat or of the expiry, whichever is earlier. Infinity if there is neither. */
   get due(): number {
-    const { expiresAt, heartbeatAt } = this;
-    if (expiresAt === 0 && heartbeatAt === 0) {
-      return Number.POSITIVE_INFINITY;
-    }
-    if (expiresAt === 0 || heartbeatAt === 0) {
-      return expiresAt + heartbeatAt;
-    }
-    return Math.min(expiresAt, heartbeatAt);
+    return Math.min(this.expiresAt, this.heartbeatAt);
   }
 }
 
@@ -139,18 +131,18 @@ export class PullQueue {
         before = before.previous;
       }
     }
-    const behind = before === null ? this.#head : before.next;
+    const after = before === null ? this.#head : before.next;
     request.previous = before;
-    request.next = behind;
+    request.next = after;
     if (before === null) {
       this.#head = request;
     } else {
       before.next = request;
     }
-    if (behind === null) {
+    if (after === null) {
       this.#tail = request;
     } else {
-      behind.previous = request;
+      after.previous = request;
     }
   }
 

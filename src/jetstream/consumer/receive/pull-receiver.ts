@@ -3,64 +3,64 @@
 
 import { goDuration } from "../../../base/go-time.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
-import type { Timers } from "../../../ports/timers.ts";
-import type { ConsumerConfig } from "../config/consumer-config.ts";
-import type { MessageSender } from "../message-sender.ts";
-import { mayTake, type PinnedClient, refusalOfPriority } from "./priority-group.ts";
+import type { ConsumerCore } from "../consumer-core.ts";
+import { OneShotTimer } from "../one-shot-timer.ts";
+import { mayTake, PinnedClient, refusalOfPriority } from "./priority-group.ts";
 import { PullQueue, PullRequest } from "./pull-queue.ts";
 import type { PullSpec } from "./pull-request.ts";
 import type { Receiver } from "./receiver.ts";
-import { block, endOfRequest, idleHeartbeat, status } from "./status-headers.ts";
+import { block, endOfRequest, status } from "./status-headers.ts";
 
 /** A full queue is scanned for dead requests at most this often. In between, new requests are rejected without a scan. */
-const lookAgainMillis = 1000;
-/** The minimum timer delay, so that requests that expire close together are handled at once. */
-const minTimerMillis = 1;
+const rescanMillis = 1000;
 
 /** The results of `#decide` that are not status lines. */
 const takes = "";
 const passes = "passes";
 
-/** The parts of the consumer that the receiver uses. */
-export interface PullDeps {
-  readonly sender: MessageSender;
-  readonly timers: Timers;
-  readonly config: ConsumerConfig;
-  readonly now: number;
-  readonly pin: PinnedClient | null;
-  hasInterest(subject: string): boolean;
-  /** The numbers of undelivered and of unacknowledged messages. */
-  readonly pending: number;
-  readonly ackPending: number;
-  /** The number of messages queued for redelivery. */
-  readonly queued: number;
-  readonly lastConsumerSequence: number;
-  readonly lastStreamSequence: number;
-}
-
 /** Selects the status that waiting requests receive when the consumer stops: server shutdown, leadership change, or none. */
 export type StopReason = "shutdown" | "leadership" | "none";
 
 export class PullReceiver implements Receiver {
-  readonly #deps: PullDeps;
+  /** Null unless the priority policy is "pinned_client". */
+  pin: PinnedClient | null = null;
+  readonly #core: ConsumerCore;
   readonly #queue: PullQueue;
+  readonly #timer: OneShotTimer;
   #chosen: PullRequest | null = null;
-  #timer: Disposable | null = null;
-  #timerDue = Number.POSITIVE_INFINITY;
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #scannedAt = Number.NEGATIVE_INFINITY;
   /** The last time a request or acknowledgement arrived, a message was delivered or a request ended. */
   lastUsed: number;
 
-  constructor(deps: PullDeps) {
-    this.#deps = deps;
-    this.#queue = new PullQueue(deps.config.maxWaiting);
-    this.lastUsed = deps.now;
-    this.reconfigure();
+  constructor(core: ConsumerCore) {
+    this.#core = core;
+    this.#queue = new PullQueue(core.config.maxWaiting);
+    this.#timer = new OneShotTimer(core.deps);
+    this.lastUsed = core.now;
   }
 
   /** Applies the configured priority policy. */
   reconfigure(): void {
-    this.#queue.isRanked = this.#deps.config.priorityPolicy === "prioritized";
+    const { priorityPolicy } = this.#core.config;
+    this.#queue.isRanked = priorityPolicy === "prioritized";
+    if (priorityPolicy === "pinned_client") {
+      this.pin ??= new PinnedClient(this.#core);
+    } else {
+      this.pin?.clear();
+      this.pin = null;
+    }
+  }
+
+  /** A client may still be processing a message until its ack wait expires, so that counts as use. */
+  get idleSince(): number {
+    const { ledger, now } = this.#core;
+    const { pending, redelivery } = ledger;
+    this.dropDead(now);
+    let last = this.#queue.size > 0 ? Number.POSITIVE_INFINITY : this.lastUsed;
+    for (let index = pending.first(); index !== -1; index = pending.after(index)) {
+      last = Math.max(last, redelivery.dueTime(index));
+    }
+    return last;
   }
 
   get isReady(): boolean {
@@ -72,27 +72,27 @@ export class PullReceiver implements Receiver {
   }
 
   get pinId(): string {
-    return this.#deps.pin === null ? "" : this.#deps.pin.id;
+    return this.pin === null ? "" : this.pin.id;
   }
 
   /** Queues a request or rejects it, usually with a status. Returns whether it was queued. */
   take(to: Uint8Array, reply: string, wanted: PullSpec): boolean {
     const refusal = this.#refusalOf(wanted);
     if (refusal !== null) {
-      this.#deps.sender.sendStatus(to, refusal);
+      this.#core.sender.sendStatus(to, refusal);
       return false;
     }
-    const { now } = this.#deps;
+    const { now } = this.#core;
     const queue = this.#queue;
-    if (queue.isFull && now - this.#lookedAt > lookAgainMillis) {
+    if (queue.isFull && now - this.#scannedAt > rescanMillis) {
       this.dropDead(now);
     }
-    if (wanted.noWait && !this.#mayWaitWithout(to, wanted, now)) {
+    if (wanted.noWait && !this.#admitsNoWait(to, wanted, now)) {
       return false;
     }
     if (queue.isFull) {
       if (wanted.heartbeatMillis === 0) {
-        this.#deps.sender.sendStatus(to, status.exceededMaxWaiting);
+        this.#core.sender.sendStatus(to, status.exceededMaxWaiting);
       }
       return false;
     }
@@ -137,7 +137,7 @@ export class PullReceiver implements Receiver {
     } else if (request.bytesLeft > 0) {
       const { left, bytesLeft } = request;
       const header = endOfRequest("409 Batch Completed", left, bytesLeft);
-      this.#deps.sender.sendStatus(request.to, header);
+      this.#core.sender.sendStatus(request.to, header);
     }
   }
 
@@ -153,9 +153,9 @@ export class PullReceiver implements Receiver {
       return;
     }
     this.#each((request) => {
-      const isOver = request.expiresAt !== 0 && now >= request.expiresAt;
-      if (request.noWait && !isOver && (request.expiresAt === 0 || request.delivered > 0)) {
-        this.#deps.sender.sendStatus(request.to, status.noMessages);
+      const hasExpiry = request.expiresAt !== Number.POSITIVE_INFINITY;
+      if (request.noWait && now < request.expiresAt && (!hasExpiry || request.delivered > 0)) {
+        this.#core.sender.sendStatus(request.to, status.noMessages);
         this.#queue.remove(request);
       }
     });
@@ -165,12 +165,12 @@ export class PullReceiver implements Receiver {
    * Ends expired requests and drops those whose reply subject has no interest. Returns how many messages the others still want.
    */
   dropDead(now: number): number {
-    this.#lookedAt = now;
+    this.#scannedAt = now;
     let wanted = 0;
     this.#each((request) => {
-      if (request.expiresAt !== 0 && now >= request.expiresAt) {
+      if (now >= request.expiresAt) {
         this.#end(request, "408 Request Timeout");
-      } else if (this.#deps.hasInterest(request.reply)) {
+      } else if (this.#core.accountClient.hasInterest(request.reply)) {
         wanted += request.left;
       } else {
         this.#queue.remove(request);
@@ -179,39 +179,28 @@ export class PullReceiver implements Receiver {
     return wanted;
   }
 
-  /** Ends all waiting requests with this status, or silently if it is "". */
-  endAll(statusLine: string, saysWhatIsLeft: boolean): void {
-    for (const request of this.#queue.drain()) {
-      if (statusLine !== "") {
-        const header = saysWhatIsLeft
-          ? endOfRequest(statusLine, request.left, request.bytesLeft)
-          : block(statusLine);
-        this.#deps.sender.sendStatus(request.to, header);
-      }
-    }
-  }
-
-  /** Ends the waiting requests because the consumer is stopping. */
-  endFor(reason: StopReason): void {
-    if (reason === "shutdown") {
-      this.endAll("409 Server Shutdown", true);
-    } else if (reason === "leadership") {
-      this.endAll("409 Leadership Change", false);
+  /** Ends the waiting requests because the consumer is stopping or was deleted. */
+  endAll(reason: Exclude<StopReason, "none"> | "deleted"): void {
+    for (const { to, left, bytesLeft } of this.#queue.drain()) {
+      const header =
+        reason === "shutdown"
+          ? endOfRequest("409 Server Shutdown", left, bytesLeft)
+          : block(reason === "deleted" ? "409 Consumer Deleted" : "409 Leadership Change");
+      this.#core.sender.sendStatus(to, header);
     }
   }
 
   stop(): void {
-    this.#timer?.[Symbol.dispose]();
-    this.#timer = null;
-    this.#timerDue = Number.POSITIVE_INFINITY;
+    this.#timer.stop();
+    this.pin?.clear();
   }
 
   /** Returns `takes` if the request gets the message, `passes` if it is skipped, or the status with which it ends. */
   #decide(request: PullRequest, size: number, now: number): string {
-    if (request.expiresAt !== 0 && now >= request.expiresAt) {
+    if (now >= request.expiresAt) {
       return "408 Request Timeout";
     }
-    const { pin, config } = this.#deps;
+    const { pin } = this;
     if (pin !== null) {
       if (request.pinId !== "" && request.pinId !== pin.id) {
         return "423 Nats-Wrong-Pin-Id";
@@ -220,7 +209,7 @@ export class PullReceiver implements Receiver {
         return passes;
       }
     }
-    if (config.priorityPolicy === "overflow" && !mayTake(request.priority, this.#deps)) {
+    if (this.#core.config.priorityPolicy === "overflow" && !mayTake(request.priority, this.#core)) {
       return passes;
     }
     return request.bytesLeft > 0 && size > request.bytesLeft
@@ -229,7 +218,7 @@ export class PullReceiver implements Receiver {
   }
 
   #charge(request: PullRequest, size: number): void {
-    const { pin } = this.#deps;
+    const { pin } = this;
     if (pin !== null && pin.id === "" && request.priority !== null) {
       request.pinId = pin.assign(request.priority.group);
     }
@@ -242,7 +231,7 @@ export class PullReceiver implements Receiver {
   }
 
   #refusalOf(wanted: PullSpec): Uint8Array | null {
-    const { config } = this.#deps;
+    const { config } = this.#core;
     const { maxRequestBatch, maxRequestExpiresNanos, maxRequestMaxBytes } = config;
     if (maxRequestBatch > 0 && wanted.batch > maxRequestBatch) {
       return block(`409 Exceeded MaxRequestBatch of ${maxRequestBatch}`);
@@ -254,15 +243,15 @@ export class PullReceiver implements Receiver {
     if (maxRequestMaxBytes > 0 && wanted.maxBytes > maxRequestMaxBytes) {
       return block(`409 Exceeded MaxRequestMaxBytes of ${maxRequestMaxBytes}`);
     }
-    const refusal = refusalOfPriority(wanted.priority, config, this.#deps.pin);
+    const refusal = refusalOfPriority(wanted.priority, config, this.pin);
     return refusal === "" ? null : block(refusal);
   }
 
   /** Handles a `no_wait` request. Returns false if it was answered immediately with a status. */
-  #mayWaitWithout(to: Uint8Array, wanted: PullSpec, now: number): boolean {
-    const { pending, queued, sender } = this.#deps;
-    const there = pending + queued;
-    if (there === 0) {
+  #admitsNoWait(to: Uint8Array, wanted: PullSpec, now: number): boolean {
+    const { cursor, ledger, sender } = this.#core;
+    const available = cursor.pending + ledger.redelivery.queued;
+    if (available === 0) {
       if (wanted.expiresMillis !== 0) {
         return true;
       }
@@ -270,7 +259,7 @@ export class PullReceiver implements Receiver {
       sender.sendStatus(to, status.noMessages);
       return false;
     }
-    if (this.#queue.size === 0 || there >= this.dropDead(now)) {
+    if (this.#queue.size === 0 || available >= this.dropDead(now)) {
       return true;
     }
     this.lastUsed = now;
@@ -280,10 +269,10 @@ export class PullReceiver implements Receiver {
 
   #end(request: PullRequest, statusLine: string): void {
     // The consumer was in use until now or until the request expired, whichever is earlier.
-    const until = Math.min(request.expiresAt || Number.POSITIVE_INFINITY, this.#deps.now);
+    const until = Math.min(request.expiresAt, this.#core.now);
     this.lastUsed = Math.max(this.lastUsed, until);
     const header = endOfRequest(statusLine, request.left, request.bytesLeft);
-    this.#deps.sender.sendStatus(request.to, header);
+    this.#core.sender.sendStatus(request.to, header);
     this.#queue.remove(request);
   }
 
@@ -297,34 +286,27 @@ export class PullReceiver implements Receiver {
   }
 
   #arm(due: number): void {
-    if (due >= this.#timerDue) {
-      return;
+    if (due < this.#timer.due) {
+      this.#timer.at(due, () => this.#onTimer());
     }
-    this.#timer?.[Symbol.dispose]();
-    this.#timerDue = due;
-    const millis = Math.max(minTimerMillis, due - this.#deps.now);
-    this.#timer = this.#deps.timers.after(millis, () => this.#onTimer());
   }
 
   #onTimer(): void {
-    this.#timer = null;
-    this.#timerDue = Number.POSITIVE_INFINITY;
-    const { now, sender, lastConsumerSequence, lastStreamSequence } = this.#deps;
+    const { now, sender } = this.#core;
     let due = Number.POSITIVE_INFINITY;
     this.#each((request) => {
-      if (request.expiresAt !== 0 && now >= request.expiresAt) {
+      if (now >= request.expiresAt) {
         this.#end(request, "408 Request Timeout");
         return;
       }
-      if (request.heartbeatAt !== 0 && now >= request.heartbeatAt) {
+      if (now >= request.heartbeatAt) {
         if (request.noWait && request.delivered > 0) {
           // A partly served `no_wait` request is only blocked by missing acknowledgements, so it ends here.
           sender.sendStatus(request.to, status.noMessages);
           this.#queue.remove(request);
           return;
         }
-        const header = idleHeartbeat(lastConsumerSequence, lastStreamSequence, "");
-        if (sender.sendStatus(request.to, header) === 0) {
+        if (this.#core.sendHeartbeat(request.to) === 0) {
           this.#queue.remove(request);
           return;
         }
@@ -332,8 +314,6 @@ export class PullReceiver implements Receiver {
       }
       due = Math.min(due, request.due);
     });
-    if (due !== Number.POSITIVE_INFINITY) {
-      this.#arm(due);
-    }
+    this.#arm(due);
   }
 }

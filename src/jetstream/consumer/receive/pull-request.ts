@@ -1,5 +1,6 @@
 // Parses the body of a pull request, which is empty, a batch size or a JSON object.
 
+import { utf8Text } from "../../../base/bytes.ts";
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { nanosPerMilli } from "../../../base/time-units.ts";
 import {
@@ -8,7 +9,6 @@ import {
   durationNanos,
   flag,
   integer,
-  type Kind,
   plainText,
   shape,
 } from "../../json/json-kinds.ts";
@@ -43,21 +43,8 @@ const plain: PullSpec = {
   priority: null,
 };
 
-interface RequestRecord {
-  readonly expires: bigint;
-  readonly batch: number;
-  readonly max_bytes: number;
-  readonly no_wait: boolean;
-  readonly idle_heartbeat: bigint;
-  readonly group: string;
-  readonly min_pending: number;
-  readonly min_ack_pending: number;
-  readonly id: string;
-  readonly priority: number;
-}
-
 /** The type name is empty because the errors that clients receive for this request do not name a type. */
-const requestKind: Kind<RequestRecord> = shape("", {
+const requestKind = shape("", {
   expires: durationNanos,
   batch: integer,
   max_bytes: integer,
@@ -70,7 +57,6 @@ const requestKind: Kind<RequestRecord> = shape("", {
   priority: integer,
 });
 
-const decoder: TextDecoder = new TextDecoder();
 const wholeNumber = /^[+-]?\d+$/;
 const noBody: Uint8Array = new Uint8Array(0);
 
@@ -85,7 +71,7 @@ export class PullRequestReader {
   read(bytes: Uint8Array, start: number, length: number): ParsedPull {
     if (!this.#isSame(bytes, start, length)) {
       this.#lastBody = bytes.slice(start, start + length);
-      this.#last = parsePullRequest(decoder.decode(this.#lastBody));
+      this.#last = parsePullRequest(utf8Text(this.#lastBody));
     }
     return this.#last;
   }

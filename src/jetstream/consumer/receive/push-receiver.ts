@@ -1,60 +1,97 @@
-// Implements the receiver of a push consumer. It is active while the deliver subject has subscribers. With flow control, it
-// limits the bytes in flight until the client responds to a flow control request.
+// Implements the receiver of a push consumer. It is active while the deliver subject has subscribers, and sends them idle
+// heartbeats. With flow control, it limits the bytes in flight until the client responds to a flow control request.
 
-import type { Random } from "../../../ports/random.ts";
-import type { ConsumerConfig } from "../config/consumer-config.ts";
-import { latinBytes } from "../latin-bytes.ts";
-import type { MessageSender } from "../message-sender.ts";
+import { byteTextBytes, readableText } from "../../../base/byte-text.ts";
+import { newToken } from "../../../base/ids.ts";
+import { nanosPerMilli } from "../../../base/time-units.ts";
+import type { PassingMessage } from "../../../broker/message.ts";
+import type { Subscriber } from "../../../broker/subscriber.ts";
+import { headerValue } from "../../../protocol/headers.ts";
+import { isReservedDestination } from "../../reserved-destination.ts";
+import type { AckHandler } from "../ack/ack-handler.ts";
+import { flowControlPrefix } from "../ack/ack-subject.ts";
+import type { ConsumerCore } from "../consumer-core.ts";
+import { OneShotTimer } from "../one-shot-timer.ts";
 import type { Receiver } from "./receiver.ts";
-import { idleHeartbeat, status } from "./status-headers.ts";
+import { status } from "./status-headers.ts";
 
 /** The largest flow control window. The window doubles with each response until it reaches this size. */
 const maxWindowBytes = 32 * 1024 * 1024;
 const firstWindowBytes: number = maxWindowBytes / 16;
-const tokenAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+/** The length of the random last token of a flow control subject. */
 const tokenLength = 4;
+/** The delay before delivery is retried when a subscriber exists but did not receive a message. */
+const retryMillis = 1000;
+const wholeNumber = /^\d+$/;
 
-export interface PushDeps {
-  readonly sender: MessageSender;
-  readonly random: Random;
-  readonly config: ConsumerConfig;
-  /** "$JS.FC.<...>.", to which a random token is appended. */
-  readonly flowControlPrefix: string;
-  readonly ackPending: number;
-  readonly lastConsumerSequence: number;
-  readonly lastStreamSequence: number;
-  /** The last message reached no subscriber. */
-  onNoInterest(): void;
-}
-
-export class PushReceiver implements Receiver {
+export class PushReceiver implements Receiver, Subscriber {
   readonly pinId = "";
-  readonly #deps: PushDeps;
-  #to: Uint8Array;
+  isActive = false;
+  readonly #core: ConsumerCore;
+  readonly #acks: AckHandler;
   readonly #hasFlowControl: boolean;
-  #window = firstWindowBytes;
-  #onTheWay = 0;
+  readonly #heartbeatTimer: OneShotTimer;
+  readonly #retryTimer: OneShotTimer;
+  #to: Uint8Array;
+  #inactiveSince: number;
+  #watch: Disposable | null = null;
+  #subscription: Disposable | null = null;
+  #windowBytes = firstWindowBytes;
+  #bytesInFlight = 0;
   /** The reply subject of the outstanding flow control request, or "" if there is none. */
-  #asked = "";
+  #requestSubject = "";
   /** The number of bytes in flight that the response will confirm. */
-  #answers = 0;
-  isActive: boolean;
+  #requestBytes = 0;
 
-  constructor(deps: PushDeps, isActive: boolean) {
-    this.#deps = deps;
-    this.#to = latinBytes(deps.config.deliverSubject);
-    this.#hasFlowControl = deps.config.flowControl;
-    this.isActive = isActive;
+  constructor(core: ConsumerCore, acks: AckHandler) {
+    this.#core = core;
+    this.#acks = acks;
+    this.#hasFlowControl = core.config.flowControl;
+    this.#heartbeatTimer = new OneShotTimer(core.deps);
+    this.#retryTimer = new OneShotTimer(core.deps);
+    this.#to = byteTextBytes(core.config.deliverSubject);
+    this.#inactiveSince = core.now;
   }
 
-  /** Switches to the new deliver subject after a configuration update. */
-  retarget(isActive: boolean): void {
-    this.#to = latinBytes(this.#deps.config.deliverSubject);
-    this.isActive = isActive;
+  /** True if the stored deliver subject is reserved by the server and was never validated. The consumer then stays inactive. */
+  get isBarred(): boolean {
+    return isReservedDestination(this.#core.config.deliverSubject);
   }
+
+  get idleSince(): number {
+    return this.isActive || this.isBarred ? Number.POSITIVE_INFINITY : this.#inactiveSince;
+  }
+
+  start(): void {
+    const { config, accountClient, ackParts } = this.#core;
+    this.retarget();
+    if (config.flowControl) {
+      this.#subscription = accountClient.subscribe(`${flowControlPrefix(ackParts)}*`, this);
+    }
+    if (config.idleHeartbeatNanos > 0n) {
+      this.#awaitHeartbeat(Number(config.idleHeartbeatNanos) / nanosPerMilli);
+    }
+  }
+
+  /** Switches to the configured deliver subject. */
+  retarget(): void {
+    this.#to = byteTextBytes(this.#core.config.deliverSubject);
+    this.isActive = this.#hasListener;
+    this.#watchInterest();
+  }
+
+  stop(): void {
+    this.isActive = false;
+    this.#watch?.[Symbol.dispose]();
+    this.#subscription?.[Symbol.dispose]();
+    this.#heartbeatTimer.stop();
+    this.#retryTimer.stop();
+  }
+
+  // --- delivery
 
   get isReady(): boolean {
-    return this.isActive && !(this.#hasFlowControl && this.#onTheWay > this.#window);
+    return this.isActive && !(this.#hasFlowControl && this.#bytesInFlight > this.#windowBytes);
   }
 
   choose(): Uint8Array {
@@ -63,72 +100,134 @@ export class PushReceiver implements Receiver {
 
   delivered(size: number): void {
     if (this.#hasFlowControl) {
-      this.#count(size + this.#to.length);
+      this.#countInFlight(size + this.#to.length);
     }
   }
 
   lost(): void {
-    this.isActive = false;
-    this.#deps.onNoInterest();
+    this.#setActive(false);
+    this.#watchInterest();
+    // A subscriber can stay subscribed yet not receive a message, and then no interest change is reported.
+    if (!this.#retryTimer.isRunning) {
+      this.#retryTimer.after(retryMillis, () => {
+        if (!this.isActive && this.#hasListener) {
+          this.#setActive(true);
+          this.#watchInterest();
+        }
+      });
+    }
   }
 
   ranDry(): void {
     // A push client learns from idle heartbeats that there are no messages.
   }
 
-  stop(): void {
-    this.isActive = false;
+  // --- subscription interest
+
+  /** Wildcard subscribers and other queue groups receive the deliveries but do not make the consumer active. */
+  get #hasListener(): boolean {
+    const { config, accountClient } = this.#core;
+    return !this.isBarred && accountClient.hasListener(config.deliverSubject, config.deliverGroup);
   }
 
-  /** Sends an idle heartbeat with the last delivered sequences. Returns the number of subscribers that received it. */
-  sendHeartbeat(): number {
-    const { sender, lastConsumerSequence, lastStreamSequence, config, ackPending } = this.#deps;
-    const header = idleHeartbeat(lastConsumerSequence, lastStreamSequence, this.#asked);
-    const receivers = sender.sendStatus(this.#to, header);
-    if (config.ackPolicy === "flow_control" && ackPending > 0 && this.#asked === "") {
-      this.#ask();
+  #setActive(isActive: boolean): void {
+    this.isActive = isActive;
+    if (isActive) {
+      this.#core.owner.wantPump();
+    } else {
+      this.#inactiveSince = this.#core.now;
     }
-    return receivers;
   }
 
-  /** Handles a flow control response. Returns false if it does not match the outstanding request. */
-  answered(subject: string): boolean {
-    if (this.#asked === "" || subject !== this.#asked) {
-      return false;
+  #watchInterest(): void {
+    const { config, deps, accountClient } = this.#core;
+    this.#watch?.[Symbol.dispose]();
+    if (this.isBarred) {
+      this.#watch = null;
+      const subject = JSON.stringify(readableText(config.deliverSubject));
+      this.#core.warn(
+        `cannot deliver messages: ${subject} is reserved by the server. Configure a different deliver subject`,
+      );
+      return;
     }
-    this.#window = Math.min(this.#window * 2, maxWindowBytes);
-    this.#onTheWay = Math.max(0, this.#onTheWay - this.#answers);
-    this.#asked = "";
-    this.#answers = 0;
-    return true;
+    this.#watch = deps.interests.watch(accountClient, config.deliverSubject, {
+      queue: config.deliverGroup,
+      hasListener: this.isActive,
+      onChange: (hasListener) => this.#setActive(hasListener),
+    });
   }
 
-  #count(bytes: number): void {
-    this.#onTheWay += bytes;
-    if (this.#asked !== "") {
-      if (this.#onTheWay - this.#answers >= this.#window) {
-        this.#answers += bytes;
+  // --- heartbeats and flow control
+
+  /** Sends an idle heartbeat whenever nothing has been sent for `intervalMillis`. */
+  #awaitHeartbeat(intervalMillis: number): void {
+    const core = this.#core;
+    const since = core.now;
+    const millisLeft = (): number =>
+      Math.ceil(Math.max(core.lastDelivered, since) + intervalMillis - core.now);
+    this.#heartbeatTimer.countDown(Math.ceil(intervalMillis), millisLeft, () => {
+      if (this.isActive) {
+        this.#sendHeartbeat();
+      }
+      this.#awaitHeartbeat(intervalMillis);
+    });
+  }
+
+  #sendHeartbeat(): void {
+    const core = this.#core;
+    const receivers = core.sendHeartbeat(this.#to, this.#requestSubject);
+    const awaitsAcks = core.config.ackPolicy === "flow_control" && core.ledger.pending.size > 0;
+    if (awaitsAcks && this.#requestSubject === "") {
+      this.#sendRequest();
+    }
+    if (receivers === 0) {
+      this.lost();
+    }
+  }
+
+  #countInFlight(bytes: number): void {
+    this.#bytesInFlight += bytes;
+    if (this.#requestSubject !== "") {
+      if (this.#bytesInFlight - this.#requestBytes >= this.#windowBytes) {
+        this.#requestBytes += bytes;
       }
       return;
     }
-    const { config, ackPending } = this.#deps;
-    const isFull =
-      config.ackPolicy === "flow_control" &&
-      config.maxAckPending > 0 &&
-      ackPending >= config.maxAckPending;
-    if (isFull || this.#onTheWay > this.#window / 2) {
-      this.#ask();
+    const isFull = this.#core.config.ackPolicy === "flow_control" && this.#core.isFull;
+    if (isFull || this.#bytesInFlight > this.#windowBytes / 2) {
+      this.#sendRequest();
     }
   }
 
-  #ask(): void {
-    const { random, sender, flowControlPrefix } = this.#deps;
-    let token = "";
-    for (let at = 0; at < tokenLength; at++) {
-      token += tokenAlphabet.charAt(random.below(tokenAlphabet.length));
-    }
-    this.#asked = flowControlPrefix + token;
-    this.#answers = this.#onTheWay;
-    sender.sendStatus(this.#to, status.flowControlRequest, latinBytes(this.#asked));
+  #sendRequest(): void {
+    const { deps, sender, ackParts } = this.#core;
+    this.#requestSubject = flowControlPrefix(ackParts) + newToken(deps.random, tokenLength);
+    this.#requestBytes = this.#bytesInFlight;
+    sender.sendStatus(this.#to, status.flowControlRequest, byteTextBytes(this.#requestSubject));
   }
+
+  /** Handles a flow control response. With ack policy "flow_control", it acknowledges the messages that the client has received. */
+  deliver(message: PassingMessage): void {
+    if (this.#requestSubject === "" || message.subject !== this.#requestSubject) {
+      return;
+    }
+    this.#windowBytes = Math.min(this.#windowBytes * 2, maxWindowBytes);
+    this.#bytesInFlight = Math.max(0, this.#bytesInFlight - this.#requestBytes);
+    this.#requestSubject = "";
+    this.#requestBytes = 0;
+    if (this.#core.config.ackPolicy === "flow_control" && message.headerLength > 0) {
+      const { headers } = message;
+      const streamSequence = numberOf(headerValue(headers, "Nats-Last-Stream"));
+      const consumerSequence = numberOf(headerValue(headers, "Nats-Last-Consumer"));
+      if (streamSequence > 0) {
+        this.#acks.acknowledge(streamSequence, consumerSequence, false);
+      }
+    }
+    this.#core.owner.wantPump();
+  }
+}
+
+function numberOf(text: string | null): number {
+  const value = text !== null && wholeNumber.test(text) ? Number(text) : 0;
+  return Number.isSafeInteger(value) ? value : 0;
 }

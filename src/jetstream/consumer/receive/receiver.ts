@@ -4,6 +4,8 @@
 export interface Receiver {
   /** Whether a client is ready for a message. */
   readonly isReady: boolean;
+  /** The time since which no client has used the consumer, or Infinity if one is using it now. */
+  readonly idleSince: number;
   /**
    * Returns the subject for a message of this size, or null if no waiting client may receive it. `now` is the consumer's
    * monotonic time. After sending, the caller calls delivered() or lost().
@@ -17,6 +19,4 @@ export interface Receiver {
   lost(): void;
   /** Nothing more can be delivered for now. `isAtEnd` is true at the end of the stream and false at `max_ack_pending`. */
   ranDry(isAtEnd: boolean, now: number): void;
-  /** Stops the receiver's timers. */
-  stop(): void;
 }

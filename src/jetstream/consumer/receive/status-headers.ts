@@ -8,23 +8,20 @@ const encoder: TextEncoder = new TextEncoder();
 const versionLine: Uint8Array = encoder.encode("NATS/1.0\r\n");
 const lineEndLength = 2;
 
-export const status: {
-  readonly noMessages: Uint8Array;
-  readonly requestsPending: Uint8Array;
-  readonly pushBased: Uint8Array;
-  readonly consumerDeleted: Uint8Array;
-  readonly exceededMaxWaiting: Uint8Array;
-  readonly requiredApiLevel: Uint8Array;
-  readonly pinIdMismatch: Uint8Array;
-  readonly flowControlRequest: Uint8Array;
-} = {
+type StatusName =
+  | "noMessages"
+  | "requestsPending"
+  | "pushBased"
+  | "exceededMaxWaiting"
+  | "requiredApiLevel"
+  | "flowControlRequest";
+
+export const status: Readonly<Record<StatusName, Uint8Array>> = {
   noMessages: block("404 No Messages"),
   requestsPending: block("408 Requests Pending"),
   pushBased: block("409 Consumer is push based"),
-  consumerDeleted: block("409 Consumer Deleted"),
   exceededMaxWaiting: block("409 Exceeded MaxWaiting"),
   requiredApiLevel: block("412 Required Api Level"),
-  pinIdMismatch: block("423 Nats-Pin-Id mismatch"),
   flowControlRequest: block("100 FlowControl Request"),
 };
 

@@ -104,7 +104,7 @@ export class ConsumerLedger {
   acknowledgeAll(
     sequence: number,
     consumerSequence: number,
-    removed: (sequence: number) => void = ignore,
+    removed?: (sequence: number) => void,
   ): boolean {
     if (consumerSequence <= this.floorConsumer || sequence <= this.floorStream) {
       return false;
@@ -118,14 +118,10 @@ export class ConsumerLedger {
       this.redelivery.forget(index);
       pending.remove(index);
       if (lowest !== sequence) {
-        removed(lowest);
+        removed?.(lowest);
       }
     }
-    for (const other of this.exceeded.keys()) {
-      if (other <= sequence) {
-        this.exceeded.delete(other);
-      }
-    }
+    this.#dropExceeded(0, sequence);
     this.floorConsumer = consumerSequence;
     this.floorStream = sequence;
     this.recorder?.acknowledgedAll(sequence, consumerSequence);
@@ -178,11 +174,7 @@ export class ConsumerLedger {
       }
       this.#remove(index);
     }
-    for (const sequence of this.exceeded.keys()) {
-      if (sequence < first) {
-        this.exceeded.delete(sequence);
-      }
-    }
+    this.#dropExceeded(0, first - 1);
   }
 
   /**
@@ -211,11 +203,7 @@ export class ConsumerLedger {
         highestConsumer = Math.max(highestConsumer, this.pending.consumerSequence(index));
       }
     }
-    for (const sequence of this.exceeded.keys()) {
-      if (sequence > last) {
-        this.exceeded.delete(sequence);
-      }
-    }
+    this.#dropExceeded(last + 1, Number.POSITIVE_INFINITY);
     const isEmpty = this.pending.size === 0;
     this.deliveredStream = isEmpty ? this.floorStream : highest;
     this.deliveredConsumer = isEmpty ? this.floorConsumer : highestConsumer;
@@ -241,8 +229,12 @@ export class ConsumerLedger {
     return first;
   }
 
-  get memoryBytes(): number {
-    return this.pending.memoryBytes + this.redelivery.memoryBytes + this.exceeded.size * 48;
+  #dropExceeded(first: number, last: number): void {
+    for (const sequence of this.exceeded.keys()) {
+      if (sequence >= first && sequence <= last) {
+        this.exceeded.delete(sequence);
+      }
+    }
   }
 
   #remove(index: number): void {
@@ -266,8 +258,4 @@ export class ConsumerLedger {
       }
     }
   }
-}
-
-function ignore(): void {
-  // The caller passed no callback.
 }

@@ -150,21 +150,12 @@ export class JournalConsumerStore implements ConsumerStore {
   }
 
   #release(): void {
-    const durable = this.#journal.durable;
-    const waiting = this.#waiting;
-    let count = 0;
-    while (count < waiting.length) {
-      const first = waiting[count];
-      if (first === undefined || (first.ticket > durable && this.#failure === null)) {
-        break;
-      }
-      count++;
-    }
-    if (count > 0) {
-      this.#waiting = waiting.slice(count);
-      for (let at = 0; at < count; at++) {
-        waiting[at]?.onDone(this.#failure);
-      }
+    const { durable } = this.#journal;
+    const isDone = ({ ticket }: Waiting): boolean => ticket <= durable || this.#failure !== null;
+    const done = this.#waiting.filter(isDone);
+    this.#waiting = this.#waiting.slice(done.length);
+    for (const { onDone } of done) {
+      onDone(this.#failure);
     }
   }
 }

@@ -49,10 +49,13 @@ test("a request waits for messages to come", () => {
 });
 
 test("a request that expires unserved counts as activity until its expiry", () => {
-  const rig = new ConsumerRig().start();
+  // The threshold is extended by a grace period of 100 to 1000 ms.
+  const rig = new ConsumerRig({ inactiveThresholdNanos: 3_000_000_000n }).start();
   rig.pull(rig.inbox("in"), { expires: 5 * second });
-  rig.time.advance(5500);
-  expect(rig.consumer.now - rig.consumer.lastUsed).toBe(500);
+  rig.time.advance(8099);
+  expect(rig.inactive).toBe(0);
+  rig.time.advance(901);
+  expect(rig.inactive).toBe(1);
 });
 
 test("a request that is waiting when the filter changes gets messages that match the new filter", () => {

@@ -85,13 +85,13 @@ test("the destination subject is written just before the ack subject if it fits"
   const subject = new AckSubject(names);
   written(subject, 1, 0);
   for (const receiver of ["inbox.longer", "a", "x".repeat(128)]) {
-    const place = subject.placeOf(encoder.encode(receiver));
+    const place = subject.offsetOf(encoder.encode(receiver));
     const end = subject.start + subject.length;
     expect(decoder.decode(subject.bytes.subarray(place, end))).toBe(
       `${receiver}$JS.ACK.S.C.3.1.12345678901.1795390340000001007.0`,
     );
   }
-  expect(subject.placeOf(new Uint8Array(129))).toBe(-1);
+  expect(subject.offsetOf(new Uint8Array(129))).toBe(-1);
   expect(textOf(subject)).toStartWith("$JS.ACK.S.C.3.1.");
 });
 

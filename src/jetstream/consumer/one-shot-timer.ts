@@ -1,0 +1,60 @@
+// Implements the timer that a consumer's components use for their deadlines. Starting it again replaces the pending call.
+
+import type { Clock } from "../../ports/clock.ts";
+import type { Timers } from "../../ports/timers.ts";
+
+/** The shortest delay, so that deadlines that are close together are handled at once. */
+const minMillis = 1;
+
+export interface TimerDeps {
+  readonly clock: Clock;
+  readonly timers: Timers;
+}
+
+export class OneShotTimer {
+  /** The time passed to `at`, or Infinity if no such call is pending. */
+  due: number = Number.POSITIVE_INFINITY;
+  readonly #deps: TimerDeps;
+  #timer: Disposable | null = null;
+
+  constructor(deps: TimerDeps) {
+    this.#deps = deps;
+  }
+
+  get isRunning(): boolean {
+    return this.#timer !== null;
+  }
+
+  after(millis: number, action: () => void): void {
+    this.stop();
+    this.#timer = this.#deps.timers.after(Math.max(minMillis, millis), () => {
+      this.#timer = null;
+      this.due = Number.POSITIVE_INFINITY;
+      action();
+    });
+  }
+
+  /** `due` is a time on the monotonic clock. */
+  at(due: number, action: () => void): void {
+    this.after(due - this.#deps.clock.monotonicMillis(), action);
+    this.due = due;
+  }
+
+  /** Waits for a deadline that may move. After `millis`, it waits again for as long as `millisLeft` returns a positive time. */
+  countDown(millis: number, millisLeft: () => number, action: () => void): void {
+    this.after(millis, () => {
+      const left = millisLeft();
+      if (left > 0) {
+        this.countDown(left, millisLeft, action);
+      } else {
+        action();
+      }
+    });
+  }
+
+  stop(): void {
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = null;
+    this.due = Number.POSITIVE_INFINITY;
+  }
+}
