@@ -424,6 +424,7 @@ export class Engine {
       work: new TurnWork(clock, (run) => timers.endOfTurn(run)),
       log,
       counts: this.counts,
+      systemAccount: this.#deps.tenants.find(({ isSystem }) => isSystem)?.name ?? "",
       systemClient,
       watch,
       hashOf,

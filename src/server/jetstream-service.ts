@@ -12,8 +12,7 @@ import type { PassingMessage } from "../broker/message.ts";
 import type { Options } from "../config/options/options.ts";
 import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
 import type { AccountClient } from "../jetstream/client/account-client.ts";
-import { BrokerAccountClient } from "../jetstream/client/broker-account-client.ts";
-import { NullAccountClient } from "../jetstream/client/null-account-client.ts";
+import { nullAccountClient } from "../jetstream/client/null-account-client.ts";
 import type { ClusteredEngineDeps } from "../jetstream/cluster/cluster-deps.ts";
 import { Engine } from "../jetstream/engine.ts";
 import { apiLevel, type EngineSettings } from "../jetstream/engine-settings.ts";
@@ -449,7 +448,7 @@ export class JetStreamService {
     return {
       name,
       isSystem,
-      accountClient: new BrokerAccountClient(name, broker.internalClient(account)),
+      accountClient: broker.internalClient(account),
       limits: isByDefault ? noAccountLimits : limits,
       isServedElsewhere: importsAndExports.serviceImports.some(({ from }) =>
         isSubset("$JS.API.INFO", from),
@@ -459,9 +458,7 @@ export class JetStreamService {
 
   #systemClient(): AccountClient {
     const { system } = this.#deps.accounts;
-    return system === null
-      ? new NullAccountClient()
-      : new BrokerAccountClient(system.name, this.#deps.broker.internalClient(system));
+    return system === null ? nullAccountClient : this.#deps.broker.internalClient(system);
   }
 
   /** Falls back to an internal client, because streams also send requests to create their mirror and source consumers. */

@@ -30,12 +30,13 @@ export class OfflineStream implements StreamAccess {
   readonly visibleSequence = 0;
 
   constructor(
+    account: string,
     accountClient: AccountClient,
     config: StreamConfig,
     createdNanos: bigint,
     emptyStore: MessageStore,
   ) {
-    this.account = accountClient.account;
+    this.account = account;
     this.name = config.name;
     this.config = config;
     this.createdNanos = createdNanos;

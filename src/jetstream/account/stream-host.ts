@@ -156,7 +156,7 @@ export class StreamHost {
       isAsync: false,
     } as const;
     const empty = this.#deps.stores.openMessages(place, options);
-    const access = new OfflineStream(accountClient, config, createdNanos, empty);
+    const access = new OfflineStream(place.account, accountClient, config, createdNanos, empty);
     const consumerDeps = { accountDeps: this.#deps, place, advisories, resources };
     const local = new AccountStream(
       access,

@@ -47,6 +47,8 @@ export interface ApiContext {
   readonly cluster?: { readonly status: ClusterStatus } | null;
   /** The totals of all accounts on this server. */
   readonly counts: ApiCounts;
+  /** The name of the system account, or "" if there is none. */
+  readonly systemAccount: string;
   /** The system account's client, used for example for the advisory about dropped requests. */
   readonly systemClient: AccountClient;
   readonly watch: ApiWatch;

@@ -309,9 +309,9 @@ export class ApiRouter {
 
   /** Fetches the account if necessary. If the account does not exist, the system account is used instead. */
   #withAccount(name: string, use: (account: ApiAccount) => void, onClosed?: () => void): void {
-    const { fetchAccount, requestQueueLimit, systemClient } = this.#context;
+    const { fetchAccount, requestQueueLimit, systemAccount } = this.#context;
     const proceed = (): void => {
-      const account = this.#context.account(name) ?? this.#context.account(systemClient.account);
+      const account = this.#context.account(name) ?? this.#context.account(systemAccount);
       if (account === null) {
         onClosed?.();
       } else {

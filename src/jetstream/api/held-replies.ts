@@ -4,7 +4,7 @@
 
 import { Fields, parseJsonObject } from "../../base/decode.ts";
 import { reservedQueue } from "../../subjects/reserved.ts";
-import type { AccountClient } from "../client/account-client.ts";
+import type { AccountClient, SubjectChange } from "../client/account-client.ts";
 import { nextSubject } from "../consumer/receive/next-handler.ts";
 import type { ApiContext } from "./api-context.ts";
 
@@ -104,8 +104,8 @@ export class HeldReplies {
       passOn();
       return;
     }
-    const onChange = (subject: string | null): void => {
-      if (awaited.some((one) => subject === null || one.subject === subject)) {
+    const onChange = ({ subject, isIncomplete }: SubjectChange): void => {
+      if (awaited.some((one) => isIncomplete || one.subject === subject)) {
         awaited = awaited.filter((one) => !isThere(one));
         if (awaited.length === 0 && !resources.disposed) {
           passOn();

@@ -1,13 +1,17 @@
-// Declares how JetStream publishes and subscribes in one account, for acknowledgements, deliveries, replies and advisories. It is
-// implemented on the broker's internal client.
+// Declares how JetStream publishes and subscribes in one account, for acknowledgements, deliveries, replies and advisories. The
+// broker's internal client for the account implements it.
 
 import type { Answers } from "../../base/answers.ts";
 import type { OutgoingMessage } from "../../base/outgoing-message.ts";
 import type { InternalPublishOptions, OnReply } from "../../broker/internal-client.ts";
 import type { Subscriber } from "../../broker/subscriber.ts";
 
+export interface SubjectChange {
+  readonly subject: string;
+  readonly isIncomplete: boolean;
+}
+
 export interface AccountClient {
-  readonly account: string;
   /** Rises whenever another server may have sent something in this account. */
   readonly linkReads: number;
   /** Publishes a message off the hot path. Returns the number of receivers. */
@@ -37,9 +41,9 @@ export interface AccountClient {
   hasListener(subject: string, queue?: string): boolean;
   /**
    * At the end of each turn, reports the subscription subjects that gained their first subscriber, lost their last one, or whose
-   * queue group changed size. Null means that any subject may have changed. Dispose of the result to stop.
+   * queue group changed size. With `isIncomplete`, any subject may have changed. Dispose of the result to stop.
    */
-  watchInterest(onChange: (subject: string | null) => void): Disposable;
+  watchInterest(onChange: (change: SubjectChange) => void): Disposable;
   /**
    * True while a receiver of the deliveries has too much buffered output. The caller then pauses until `onWritable` is called,
    * once.

@@ -20,53 +20,19 @@ const noAnswers: Answers = {
   [Symbol.dispose]: ignore,
 };
 
-export class NullAccountClient implements AccountClient {
-  readonly linkReads: number = 0;
-  readonly account = "";
-
-  publish(): number {
-    return 0;
-  }
-
-  deliver(): number {
-    return 0;
-  }
-
-  openAnswers(): Answers {
-    return noAnswers;
-  }
-
-  subscribe(): Disposable {
-    return nothing;
-  }
-
-  subscribeHere(): Disposable {
-    return nothing;
-  }
-
-  request(
-    _subject: string,
-    _body: Uint8Array | string,
-    _timeoutMillis: number,
-    onReply: Parameters<AccountClient["request"]>[3],
-  ): Disposable {
+export const nullAccountClient: AccountClient = {
+  linkReads: 0,
+  publish: () => 0,
+  deliver: () => 0,
+  openAnswers: () => noAnswers,
+  subscribe: () => nothing,
+  subscribeHere: () => nothing,
+  request: (_subject, _body, _timeoutMillis, onReply) => {
     onReply(null);
     return nothing;
-  }
-
-  hasInterest(): boolean {
-    return false;
-  }
-
-  hasListener(): boolean {
-    return false;
-  }
-
-  watchInterest(): Disposable {
-    return nothing;
-  }
-
-  mustWait(): boolean {
-    return false;
-  }
-}
+  },
+  hasInterest: () => false,
+  hasListener: () => false,
+  watchInterest: () => nothing,
+  mustWait: () => false,
+};

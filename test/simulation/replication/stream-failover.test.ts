@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
-import { NullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
+import { nullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
 import { ReplicatedStream } from "../../../src/jetstream/replica/replicated-stream.ts";
 import { MemoryStore } from "../../../src/jetstream/store/memory-store.ts";
 import { MessageDraft } from "../../../src/jetstream/stream/publish/message-draft.ts";
@@ -49,7 +49,7 @@ class StreamCluster {
           place: { account: "A", stream: "S" },
           config: { ...plainConfig, name: "S", subjects: ["s.*"], storage: "memory" },
           createdNanos: 1n,
-          accountClient: new NullAccountClient(),
+          accountClient: nullAccountClient,
           store,
           clock,
           timers,

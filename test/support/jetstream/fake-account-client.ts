@@ -5,7 +5,7 @@ import type { Answers } from "../../../src/base/answers.ts";
 import type { OutgoingMessage } from "../../../src/base/outgoing-message.ts";
 import { PassingMessage } from "../../../src/broker/message.ts";
 import type { Subscriber } from "../../../src/broker/subscriber.ts";
-import type { AccountClient } from "../../../src/jetstream/client/account-client.ts";
+import type { AccountClient, SubjectChange } from "../../../src/jetstream/client/account-client.ts";
 import { matches } from "../../../src/subjects/overlap.ts";
 import { PlainAnswers } from "../../reference/plain-answers.ts";
 
@@ -24,7 +24,6 @@ export interface Heard {
 
 export class FakeAccountClient implements AccountClient {
   readonly linkReads: number = 0;
-  readonly account = "A";
   /** Simulates a full receiver. makeRoom() calls the waiting senders. */
   isFull = false;
   readonly #listeners: Map<string, (heard: Heard) => void> = new Map();
@@ -33,7 +32,7 @@ export class FakeAccountClient implements AccountClient {
     { readonly pattern: string; readonly subscriber: Subscriber }
   > = new Map();
   readonly #waiting: (() => void)[] = [];
-  readonly #watchers: Set<(subject: string | null) => void> = new Set();
+  readonly #watchers: Set<(change: SubjectChange) => void> = new Set();
 
   /** Reports messages sent to the subject until the result is disposed. */
   listen(subject: string, onHeard: (heard: Heard) => void): Disposable {
@@ -110,14 +109,14 @@ export class FakeAccountClient implements AccountClient {
     return this.hasInterest(subject);
   }
 
-  watchInterest(onChange: (subject: string | null) => void): Disposable {
+  watchInterest(onChange: (change: SubjectChange) => void): Disposable {
     this.#watchers.add(onChange);
     return { [Symbol.dispose]: (): void => void this.#watchers.delete(onChange) };
   }
 
   #interestChanged(subject: string): void {
     for (const onChange of [...this.#watchers]) {
-      onChange(subject);
+      onChange({ subject, isIncomplete: false });
     }
   }
 

@@ -5,7 +5,7 @@
 import { onTestFinished } from "bun:test";
 import { TurnWork } from "../../../src/base/turn-work.ts";
 import type { AccountStream } from "../../../src/jetstream/account/account-stream.ts";
-import { NullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
+import { nullAccountClient } from "../../../src/jetstream/client/null-account-client.ts";
 import { Consumer } from "../../../src/jetstream/consumer/consumer.ts";
 import type { ConsumerDeps } from "../../../src/jetstream/consumer/consumer-deps.ts";
 import type { StateClock } from "../../../src/jetstream/consumer/state/consumer-state.ts";
@@ -79,7 +79,7 @@ class Follower {
         ...others,
         config,
         store,
-        accountClient: new NullAccountClient(),
+        accountClient: nullAccountClient,
         budget: noBudget,
         events: noEvents,
       }),
@@ -302,7 +302,7 @@ export class EngineFollower {
       config,
       createdNanos,
       store,
-      accountClient: new NullAccountClient(),
+      accountClient: nullAccountClient,
       budget: noBudget,
       events: noEvents,
       settings: defaultStreamSettings,

@@ -13,7 +13,6 @@ import type {
   ConsumerAction,
 } from "../../../src/jetstream/api/api-context.ts";
 import type { ApiError } from "../../../src/jetstream/api-error.ts";
-import { BrokerAccountClient } from "../../../src/jetstream/client/broker-account-client.ts";
 import type { ConsumerConfig } from "../../../src/jetstream/consumer/config/consumer-config.ts";
 import { Engine } from "../../../src/jetstream/engine.ts";
 import type { EngineSettings } from "../../../src/jetstream/engine-settings.ts";
@@ -259,7 +258,7 @@ export class EngineRig {
       serverId: "NID",
       version: "2.14.0",
       tenants: this.tenants(),
-      systemClient: new BrokerAccountClient("$SYS", this.client("$SYS")),
+      systemClient: this.client("$SYS"),
       hasWatchers: () => false,
       turnEnd: {
         want: () => this.#want(),
@@ -283,7 +282,7 @@ export class EngineRig {
     return Object.entries(this.limits).map(([name, limits]) => ({
       name,
       isSystem: false,
-      accountClient: new BrokerAccountClient(name, this.client(name)),
+      accountClient: this.client(name),
       limits,
       isServedElsewhere: false,
     }));

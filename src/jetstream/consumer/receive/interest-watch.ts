@@ -38,8 +38,8 @@ export class InterestWatch {
 
   #open(client: AccountClient): AccountWatches {
     const bySubject = new Map<string, Set<Watch>>();
-    const feed = client.watchInterest((changed) => {
-      for (const subject of changed === null ? [...bySubject.keys()] : [changed]) {
+    const feed = client.watchInterest((change) => {
+      for (const subject of change.isIncomplete ? [...bySubject.keys()] : [change.subject]) {
         for (const watch of [...(bySubject.get(subject) ?? [])]) {
           if (client.hasListener(subject, watch.queue) !== watch.hasListener) {
             watch.hasListener = !watch.hasListener;

@@ -184,7 +184,7 @@ export class StageAccount implements ApiAccount {
 
   constructor(name: string) {
     this.name = name;
-    this.accountClient = new StageAccountClient(name);
+    this.accountClient = new StageAccountClient();
   }
 
   usage(): AccountUsage {
@@ -401,6 +401,7 @@ export class Stage {
       hashOf: (name) => `#${name.length}`,
       log: log as unknown as Log,
       counts: this.counts,
+      systemAccount: this.system.name,
       systemClient: this.system.accountClient,
       watch: new ApiWatch(this.system.accountClient, () => this.hasWatchers, "WATCH"),
       newId: () => "0123456789ABCDEFGHIJKL",

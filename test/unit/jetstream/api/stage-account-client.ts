@@ -46,16 +46,11 @@ export function passing(
 
 export class StageAccountClient implements AccountClient {
   readonly linkReads: number = 0;
-  readonly account: string;
   readonly published: { readonly subject: string; readonly body: string }[] = [];
   readonly interest: Set<string> = new Set();
   /** Of what was published last; "" is none. */
   lastHeaders = "";
   readonly #subscribers: Map<Subscriber, string> = new Map();
-
-  constructor(account: string) {
-    this.account = account;
-  }
 
   publish(subject: string, body: Uint8Array | string, options?: InternalPublishOptions): number {
     this.lastHeaders = new TextDecoder().decode(options?.headers);

@@ -1,14 +1,11 @@
 // A rig for the features of streams: real streams over memory stores, in one account of the plain fabric, with a client
 // that publishes and hears its answers. Time passes by hand, and every turn ends with a commit.
 
-import type { Answers } from "../../../../src/base/answers.ts";
-import type { OutgoingMessage } from "../../../../src/base/outgoing-message.ts";
 import { TurnWork } from "../../../../src/base/turn-work.ts";
 import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
 import { Router } from "../../../../src/broker/router.ts";
-import { BrokerAccountClient } from "../../../../src/jetstream/client/broker-account-client.ts";
 import { MemoryStores } from "../../../../src/jetstream/store/memory-stores.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
@@ -20,10 +17,10 @@ import {
   type StreamSettings,
 } from "../../../../src/jetstream/stream/stream-deps.ts";
 import { headerBlock, headerEntries } from "../../../../src/protocol/headers.ts";
-import { PlainAnswers } from "../../../reference/plain-answers.ts";
 import { PlainFabric } from "../../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { followed } from "../../../support/jetstream/replica-gate.ts";
+import { RoutingClient } from "../../../support/jetstream/routing-client.ts";
 import { CountingRandom } from "../../broker/broker-rig.ts";
 
 const decoder = new TextDecoder();
@@ -81,7 +78,7 @@ export const plainConfig: StreamConfig = {
 export class FeatureRig {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly client: InternalClient;
-  readonly accountClient: BrokerAccountClient;
+  readonly accountClient: RoutingClient;
   readonly maker: FeatureFactory;
   /** Batches that were given up: id and reason. */
   readonly abandoned: string[] = [];
@@ -100,8 +97,7 @@ export class FeatureRig {
     const forwarder = { fabric, router, timers: this.time, random, ...wants };
     const account = fabric.openAccount();
     this.client = new InternalClient(forwarder, account);
-    const inner = new InternalClient(forwarder, account);
-    this.accountClient = new RoutingAccountClient("A", inner, () => router.route());
+    this.accountClient = new RoutingClient(forwarder, account);
     const wake = (): void => this.time.endOfTurn(() => this.#stores.commitTurn());
     this.#stores = new MemoryStores({ wake });
     this.maker = new FeatureFactory({
@@ -200,27 +196,5 @@ export class FeatureRig {
       }
     }
     return messages;
-  }
-}
-
-/** What is delivered inside the test reaches its receivers at once, as the end of a turn would do it. */
-class RoutingAccountClient extends BrokerAccountClient {
-  readonly #route: () => void;
-
-  constructor(account: string, client: InternalClient, route: () => void) {
-    super(account, client);
-    this.#route = route;
-  }
-
-  override openAnswers(): Answers {
-    return new PlainAnswers((message) => {
-      this.deliver(message);
-    });
-  }
-
-  override deliver(message: OutgoingMessage): number {
-    const receivers = super.deliver(message);
-    this.#route();
-    return receivers;
   }
 }

@@ -1,16 +1,13 @@
 // A rig for one stream: over a store in memory that becomes durable when the test says so, in one account of the plain
 // fabric, with a client that publishes and hears its answers. Time passes by hand.
 
-import type { Answers } from "../../../../src/base/answers.ts";
 import { utf8Bytes } from "../../../../src/base/bytes.ts";
-import type { OutgoingMessage } from "../../../../src/base/outgoing-message.ts";
 import { TurnWork } from "../../../../src/base/turn-work.ts";
 import { InterestFeed } from "../../../../src/broker/interest-feed.ts";
 import { InternalClient } from "../../../../src/broker/internal-client.ts";
 import type { KeptMessage } from "../../../../src/broker/message.ts";
 import { Router } from "../../../../src/broker/router.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
-import { BrokerAccountClient } from "../../../../src/jetstream/client/broker-account-client.ts";
 import { MemoryStore } from "../../../../src/jetstream/store/memory-store.ts";
 import { MessageView } from "../../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../../src/jetstream/store/subject-filter.ts";
@@ -24,10 +21,10 @@ import {
 import type { StreamListener } from "../../../../src/jetstream/stream/stream-listener.ts";
 import { headerBlock, headerEntries, statusOf } from "../../../../src/protocol/headers.ts";
 import { noSlot } from "../../../../src/wasm/fabric.ts";
-import { PlainAnswers } from "../../../reference/plain-answers.ts";
 import { PlainFabric } from "../../../reference/plain-fabric.ts";
 import { SimulatedTime } from "../../../simulation/host/simulated-time.ts";
 import { followed } from "../../../support/jetstream/replica-gate.ts";
+import { RoutingClient } from "../../../support/jetstream/routing-client.ts";
 import { CountingRandom } from "../../broker/broker-rig.ts";
 
 const decoder = new TextDecoder();
@@ -138,7 +135,7 @@ const turnMillis = 50;
 export class StreamRig {
   readonly time: SimulatedTime = new SimulatedTime();
   readonly client: InternalClient;
-  readonly accountClient: BrokerAccountClient;
+  readonly accountClient: RoutingClient;
   readonly store: BreakableStore;
   readonly failures: string[] = [];
   /** The messages and bytes reported to the budget. */
@@ -180,10 +177,7 @@ export class StreamRig {
     };
     const account = fabric.openAccount();
     this.client = new InternalClient(forwarder, account);
-    this.accountClient = new RoutingAccountClient(
-      new InternalClient(forwarder, account),
-      this.#router,
-    );
+    this.accountClient = new RoutingClient(forwarder, account);
     const whole = { ...plainConfig, ...config };
     this.store = new BreakableStore({
       firstSequence: whole.firstSequence,
@@ -369,26 +363,4 @@ function answerOf(message: KeptMessage): Answer {
     headers: Object.fromEntries(headerEntries(message.headers)),
     body: decoder.decode(message.body),
   };
-}
-
-/** What is delivered inside the test reaches its receivers at once, as the end of a turn would do it. */
-class RoutingAccountClient extends BrokerAccountClient {
-  readonly #router: Router;
-
-  constructor(client: InternalClient, router: Router) {
-    super("A", client);
-    this.#router = router;
-  }
-
-  override openAnswers(): Answers {
-    return new PlainAnswers((message) => {
-      this.deliver(message);
-    });
-  }
-
-  override deliver(message: OutgoingMessage): number {
-    const receivers = super.deliver(message);
-    this.#router.route();
-    return receivers;
-  }
 }

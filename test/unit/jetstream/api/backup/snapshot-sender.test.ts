@@ -10,7 +10,7 @@ function sending(): {
   time: SimulatedTime;
   ends: (string | null)[];
 } {
-  const accountClient = new StageAccountClient("A");
+  const accountClient = new StageAccountClient();
   const time = new SimulatedTime();
   const ends: (string | null)[] = [];
   new SnapshotSender({
