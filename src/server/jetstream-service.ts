@@ -9,6 +9,7 @@ import { nanosPerMilli } from "../base/time-units.ts";
 import type { Broker } from "../broker/broker.ts";
 import { type ClientInfo, clientInfo, type Requester } from "../broker/imports/request-info.ts";
 import type { PassingMessage } from "../broker/message.ts";
+import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import { formatDuration, friendlyBytes } from "../config/syntax/quantity.ts";
 import type { AccountClient } from "../jetstream/client/account-client.ts";
@@ -39,6 +40,7 @@ import {
   storeDirectoryOf,
 } from "./jetstream-settings.ts";
 import { clusterSealer, openClusterStorage, openStores } from "./jetstream-stores.ts";
+import type { Pending, Service } from "./service.ts";
 
 const hashAlphabet = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const hashLength = 8;
@@ -97,7 +99,7 @@ export interface JetStreamServiceDeps extends JetStreamPeers {
   readonly onChanged: () => void;
 }
 
-export class JetStreamService {
+export class JetStreamService implements Service {
   readonly #deps: JetStreamServiceDeps;
   /** Resolves the promise returned by the last `start`. */
   #endStart: () => void = () => undefined;
@@ -132,7 +134,7 @@ export class JetStreamService {
    * Resolves when recovery is complete, or when JetStream is stopped before that. Returns null if there is nothing to wait for.
    * Throws JetStreamError.
    */
-  start(): Promise<void> | null {
+  start(): Pending {
     if (!this.#deps.options().jetStream.isEnabled) {
       return null;
     }
@@ -158,8 +160,16 @@ export class JetStreamService {
     return isReady ? null : promise;
   }
 
+  drain(): Pending {
+    return this.stop();
+  }
+
+  stop(): Pending {
+    return this.#engine === null ? null : this.#stop();
+  }
+
   /** Resolves when all writes are durable and the stores are closed. Never rejects. */
-  stop(): Promise<void> {
+  #stop(): Promise<void> {
     const engine = this.#engine;
     if (engine !== null) {
       this.#stopping ??= this.#stopEngine(engine);
@@ -194,12 +204,20 @@ export class JetStreamService {
 
   // --- configuration reload
 
+  reload({ kind }: ConfigChange): void {
+    if (kind === "jetstream") {
+      this.#switchByReload();
+    } else if (kind === "jetstream-limits") {
+      this.#applyLimits();
+    }
+  }
+
   /** Starts or stops JetStream to match the reloaded options, which are already in effect. */
-  switchByReload(): void {
+  #switchByReload(): void {
     const { log } = this.#deps.host;
     const isWanted = this.#deps.options().jetStream.isEnabled;
     if (this.#stopping !== null) {
-      void this.#follow(this.#stopping.then(() => this.switchByReload()));
+      void this.#follow(this.#stopping.then(() => this.#switchByReload()));
     } else if (isWanted && this.#engine === null) {
       log.notice("Restarting JetStream");
       try {
@@ -209,11 +227,11 @@ export class JetStreamService {
       }
       this.#deps.onChanged();
     } else if (!isWanted && this.#engine !== null) {
-      void this.#follow(this.stop());
+      void this.#follow(this.#stop());
     }
   }
 
-  applyLimits(): void {
+  #applyLimits(): void {
     const engine = this.#engine;
     if (engine !== null) {
       const { options, host } = this.#deps;
@@ -290,7 +308,7 @@ export class JetStreamService {
         requester: (message, account) => this.#requester(message, account),
         openCluster: () => this.#clusterDeps(),
         fetchAccount: this.#deps.fetchAccount,
-        onOutOfStorage: () => this.#follow(this.stop()),
+        onOutOfStorage: () => this.#follow(this.#stop()),
         isStorageFull: () => this.#isStorageFull(),
       });
       return this.#engine;
@@ -329,7 +347,7 @@ export class JetStreamService {
       },
       onDismissed: () => {
         host.log.error("JetStream being DISABLED, our server was removed from the cluster");
-        void this.#follow(this.stop());
+        void this.#follow(this.#stop());
       },
     };
   }

@@ -5,42 +5,54 @@ import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
+import type { Broker } from "../broker/broker.ts";
 import { dashboardOrigin } from "../broker/connection/connection-origin.ts";
+import type { Options } from "../config/options/options.ts";
 import { Dashboard } from "../dashboard/dashboard.ts";
 import { LoopDelay } from "../monitor/loop-delay.ts";
 import { MonitorServer } from "../monitor/monitor-server.ts";
 import { PortLogin } from "../monitor/port-login.ts";
 import type { ServerView } from "../monitor/server-view.ts";
+import type { Host } from "../ports/host.ts";
 import type { HttpListener, HttpReply, HttpRequest, HttpResponse } from "../ports/http.ts";
-import type { Server } from "./server.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { Service } from "./service.ts";
 
 /** Stops other sites from using a logged-in browser to load these endpoints, for example as scripts. */
 const forThisSite = { "Cross-Origin-Resource-Policy": "same-origin" };
 
-export class MonitorPort implements Disposable {
+export interface MonitorPortDeps {
+  readonly host: Host;
+  /** Read on each use. */
+  readonly options: Options;
+  readonly broker: Broker;
+  readonly tls: ServerTls;
+}
+
+export class MonitorPort implements Service {
   readonly pages: MonitorServer;
-  readonly #server: Server;
+  readonly #deps: MonitorPortDeps;
   readonly #view: ServerView;
   readonly #login: PortLogin;
   #dashboard: Dashboard | null = null;
   #loopDelay: LoopDelay | null = null;
   #listener: HttpListener | null = null;
 
-  constructor(server: Server, view: ServerView) {
-    this.#server = server;
+  constructor(deps: MonitorPortDeps, view: ServerView) {
+    this.#deps = deps;
     this.#view = view;
-    this.#login = new PortLogin(server.host.crypto, () => server.options.httpAuth);
-    this.pages = new MonitorServer(view, server.host.log);
+    this.#login = new PortLogin(deps.host.crypto, () => deps.options.httpAuth);
+    this.pages = new MonitorServer(view, deps.host.log);
   }
 
   get port(): number {
-    const { http, https } = this.#server.options;
+    const { http, https } = this.#deps.options;
     return this.#listener?.port ?? (http ?? https)?.port ?? 0;
   }
 
   /** Does nothing if no monitoring port is configured. */
   start(): void {
-    const { host, options, tls } = this.#server;
+    const { host, options, tls } = this.#deps;
     const { http, https } = options;
     const listen = http ?? https;
     if (listen === null) {
@@ -48,7 +60,7 @@ export class MonitorPort implements Disposable {
     }
     const address = { ...listen, tls: https === null ? null : tls.pages };
     try {
-      this.#listener = host.http.serve(address, (request) => this.#answer(request));
+      this.#listener = host.http.serve(address, (request) => this.#respond(request));
     } catch (failure) {
       throw listenError(`Can't start monitoring: ${messageOf(failure)}`, failure);
     }
@@ -60,18 +72,18 @@ export class MonitorPort implements Disposable {
       host,
       basePath,
       accept: (socket, requiresSecret) =>
-        this.#server.broker.accept(socket, dashboardOrigin(requiresSecret)),
+        this.#deps.broker.accept(socket, dashboardOrigin(requiresSecret)),
       isGuarded: () => this.#login.isOn,
     });
     tls.pagesListener = https === null ? null : this.#listener;
-    const place = addressOf(listen.host, this.port);
-    host.log.notice(`Starting http${https === null ? "" : "s"} monitor on ${place}`);
+    const scheme = https === null ? "http" : "https";
+    host.log.notice(`Starting ${scheme} monitor on ${addressOf(listen.host, this.port)}`);
   }
 
-  #answer(request: HttpRequest): HttpReply {
+  #respond(request: HttpRequest): HttpReply {
     const failed = (error: unknown): HttpResponse => {
       const which = `${request.remoteAddress} - HTTP request "${loggable(request.path)}"`;
-      this.#server.host.log.error(`${which}: ${containedError(error)}`);
+      this.#deps.host.log.error(`${which}: ${containedError(error)}`);
       return { status: 500, contentType: "text/plain", headers: {}, body: "internal error" };
     };
     try {
@@ -93,15 +105,15 @@ export class MonitorPort implements Disposable {
   }
 
   async #guardedPage(request: HttpRequest): Promise<HttpResponse> {
-    const answer = await this.#page(request);
-    return { ...answer, headers: { ...answer.headers, ...forThisSite } };
+    const response = await this.#page(request);
+    return { ...response, headers: { ...response.headers, ...forThisSite } };
   }
 
   #page(request: HttpRequest): HttpReply {
     return this.#dashboard?.answer(request) ?? this.pages.answer(request);
   }
 
-  [Symbol.dispose](): void {
+  stop(): void {
     this.#listener?.[Symbol.dispose]();
     this.#listener = null;
     this.#loopDelay?.[Symbol.dispose]();

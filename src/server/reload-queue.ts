@@ -1,16 +1,15 @@
 // Runs configuration reloads one at a time, either spread over turns while the server keeps serving, or synchronously.
 
 import { atOnce, type Gradual, overTurns } from "../base/gradual.ts";
-import { StartError } from "../base/start-error.ts";
 import { TurnWork } from "../base/turn-work.ts";
-import type { Options } from "../config/options/options.ts";
-import { ReloadRefused, reload } from "./reload.ts";
-import type { Server } from "./server.ts";
+import type { Host } from "../ports/host.ts";
+import { ReloadRefused } from "./reload.ts";
+import type { Service } from "./service.ts";
 
 /** Time per turn spent on a reload. It can be small because only the operator waits for the result. */
 export const reloadBudgetMillis = 2;
 
-export class ReloadQueue implements Disposable {
+export class ReloadQueue implements Service {
   readonly #reload: () => Gradual<void>;
   readonly #turns: TurnWork;
   /** The reload that is running or about to run. */
@@ -19,19 +18,8 @@ export class ReloadQueue implements Disposable {
   #next: Promise<void> | null = null;
   #isStopped = false;
 
-  /** `adopt` installs the new options in the server. */
-  constructor(
-    server: Server,
-    read: (() => Gradual<Options>) | null,
-    adopt: (next: Options) => void,
-  ) {
-    const { clock, timers } = server.host;
-    this.#reload = () => {
-      if (read === null) {
-        throw new StartError("reload", "there is no configuration file to reload");
-      }
-      return reload(server, read, adopt);
-    };
+  constructor({ clock, timers }: Host, reload: () => Gradual<void>) {
+    this.#reload = reload;
     this.#turns = new TurnWork(clock, (run) => timers.endOfTurn(run), reloadBudgetMillis);
   }
 
@@ -77,7 +65,7 @@ export class ReloadQueue implements Disposable {
     }
   }
 
-  [Symbol.dispose](): void {
+  stop(): void {
     this.#isStopped = true;
   }
 }

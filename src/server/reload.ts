@@ -2,11 +2,12 @@
 // reload is rejected.
 
 import type { Account } from "../accounts/account.ts";
-import type { PreparedAccounts } from "../accounts/account-registry.ts";
+import type { AccountRegistry, PreparedAccounts } from "../accounts/account-registry.ts";
 import { mapsCertificates } from "../auth/user-list.ts";
 import { atOnce, type Gradual } from "../base/gradual.ts";
 import type { Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
+import type { Broker } from "../broker/broker.ts";
 import { closeUnpinned } from "../broker/reloading.ts";
 import { brokerLimitsOf } from "../broker/session/session-deps.ts";
 import { type ConfigChange, changesBetween } from "../config/diff/changes.ts";
@@ -14,11 +15,33 @@ import { sameValue } from "../config/diff/same-value.ts";
 import { tenancyDifferences } from "../config/diff/tenancy-differences.ts";
 import { sharingUnchanged } from "../config/diff/unchanged.ts";
 import type { Options } from "../config/options/options.ts";
-import { clusterOfLeafnode } from "../links/route/cluster-name.ts";
-import type { Server } from "./server.ts";
+import { type ClusterName, clusterOfLeafnode } from "../links/route/cluster-name.ts";
+import type { Host } from "../ports/host.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { AccountSource } from "./account-source.ts";
+import type { ClientInfoService } from "./client-info.ts";
+import type { JetStreamService } from "./jetstream-service.ts";
+import type { Services } from "./service.ts";
+import type { SystemService } from "./system-service.ts";
 
 /** The new configuration was rejected; the old one remains in effect. */
 export class ReloadRefused extends ServerError {}
+
+/** The parts of the server that a reload changes together. Every other part receives the changes as a service. */
+export interface ReloadTarget {
+  readonly name: string;
+  readonly host: Host;
+  readonly options: Options;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly accountSource: AccountSource;
+  readonly tls: ServerTls;
+  readonly clusterName: ClusterName;
+  readonly clientInfo: ClientInfoService;
+  readonly jetStream: JetStreamService;
+  readonly system: SystemService | null;
+  readonly services: Services;
+}
 
 /** Number of accounts whose imports and mappings are rebuilt before yielding. */
 const rerouteBatchSize = 50;
@@ -28,7 +51,7 @@ const rerouteBatchSize = 50;
  * can fail any more. Changed service imports and mappings are applied afterwards, in batches of accounts.
  */
 export function* reload(
-  server: Server,
+  server: ReloadTarget,
   read: () => Gradual<Options>,
   adopt: (next: Options) => void,
 ): Gradual<void> {
@@ -40,7 +63,7 @@ export function* reload(
     if (server.options === old) {
       yield* reroute(
         server,
-        changeOver(server, prepared, () => adopt(next)),
+        commit(server, prepared, () => adopt(next)),
       );
       server.host.log.notice(`Reloaded server configuration (${next.configDigest})`);
       return;
@@ -58,7 +81,7 @@ interface Prepared {
 }
 
 /** Throws ReloadRefused if a change requires a restart. */
-function* prepare(server: Server, old: Options, next: Options): Gradual<Prepared> {
+function* prepare(server: ReloadTarget, old: Options, next: Options): Gradual<Prepared> {
   const { changes, unsupported } = changesBetween(old, next, yield* tenancyDifferences(old, next));
   if (unsupported.length > 0) {
     throw new ReloadRefused("reload", unsupported.join("; "));
@@ -67,26 +90,26 @@ function* prepare(server: Server, old: Options, next: Options): Gradual<Prepared
   const accounts = kinds.has("accounts") ? yield* prepareAccounts(server, next) : null;
   const changesLogins = accounts !== null || touchesUsers(kinds) || changesMapping(old, next);
   if (changesLogins) {
-    yield* server.tenancy.prepareUsers(next);
+    yield* server.accountSource.prepareUsers(next);
   }
   return { next, changes, accounts, changesLogins };
 }
 
 function prepareAccounts(
-  { accounts, tenancy }: Server,
+  { accounts, accountSource }: ReloadTarget,
   next: Options,
 ): Gradual<Result<PreparedAccounts, readonly string[]>> {
-  return accounts.prepare(tenancy.withAccounts(next));
+  return accounts.prepare(accountSource.withAccounts(next));
 }
 
 /** Returns the accounts whose mappings or service imports changed. The caller must still apply those with `reroute`. */
-function changeOver(server: Server, prepared: Prepared, adopt: () => void): readonly Account[] {
+function commit(server: ReloadTarget, prepared: Prepared, adopt: () => void): readonly Account[] {
   const { log } = server.host;
   const { next, changes } = prepared;
   const kinds = kindsOf(changes);
   // Four steps can still reject the reload: the operator JWTs, the certificate files, the accounts' imports and exports, and the
   // log file (logging then stays as it was).
-  const operators = server.tenancy.prepareOperators(next);
+  const operators = server.accountSource.prepareOperators(next);
   if (!operators.ok) {
     throw new ReloadRefused("reload", operators.refusal);
   }
@@ -110,7 +133,7 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
   }
   if (prepared.changesLogins) {
     server.jetStream.dropAccounts(accountChanges?.removed ?? []);
-    const authenticator = server.tenancy.authenticatorFor(next);
+    const authenticator = server.accountSource.authenticatorFor(next);
     server.broker.applyTenancy(
       authenticator,
       accountChanges && { ...accountChanges, rerouted: [] },
@@ -121,7 +144,7 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
     void server.jetStream.applyAccounts(accountChanges);
   }
   for (const change of changes) {
-    carryOut(server, change);
+    applyChange(server, change);
     if (change.text !== null) {
       log.notice(change.text);
     }
@@ -131,12 +154,12 @@ function changeOver(server: Server, prepared: Prepared, adopt: () => void): read
   if (unpinned > 0) {
     log.notice(`Closed ${unpinned} connections whose certificates are no longer in pinned_certs`);
   }
-  server.applyServerInfo();
+  server.clientInfo.apply();
   return accountChanges?.rerouted ?? [];
 }
 
 /** Applies each account's current imports and mappings, so it does not matter if the account changes between batches. */
-function* reroute({ broker, system }: Server, accounts: readonly Account[]): Gradual<void> {
+function* reroute({ broker, system }: ReloadTarget, accounts: readonly Account[]): Gradual<void> {
   for (let start = 0; start < accounts.length; start += rerouteBatchSize) {
     const some = accounts.slice(start, start + rerouteBatchSize).filter(({ isOpen }) => isOpen);
     for (const account of some) {
@@ -163,51 +186,16 @@ function changesMapping(old: Options, next: Options): boolean {
   return types.some((type) => mapsCertificates(old, type) !== mapsCertificates(next, type));
 }
 
-// Applies the changes that need explicit action. For the others, modules simply read the new options.
-function carryOut(server: Server, change: ConfigChange): void {
-  switch (change.kind) {
-    case "log":
-      if (change.setting === "isTrace" || change.setting === "isTraceVerbose") {
-        server.broker.applyTracing();
-      }
-      break;
-    case "pid-file":
-      server.writePidFile();
-      break;
-    case "ports-file-dir":
-      server.writePortsFile();
-      break;
-    case "jetstream":
-      server.jetStream.switchByReload();
-      break;
-    case "jetstream-limits":
-      server.jetStream.applyLimits();
-      break;
-    case "operator-mode":
-      server.tenancy.applyOptions(server.options);
-      break;
-    case "cluster-name":
-      server.clusterName.text =
-        server.options.clusterName ?? clusterOfLeafnode(server.options, server.name) ?? "";
-      server.renewServerInfo();
-      break;
-    case "cluster":
-      server.cluster.applyOptions(change.old);
-      break;
-    case "routes":
-      server.cluster.applyRoutes(change.added, change.removed);
-      break;
-    case "leafnodes":
-      server.leafnodes.applyOptions();
-      break;
-    case "leafnode-remote":
-      server.leafnodes.applyRemote(change);
-      break;
-    case "client-advertise":
-    case "max-payload":
-      server.renewServerInfo();
-      break;
-    default:
-      break;
+/** Most changes need no action, because modules read the current options. */
+function applyChange(server: ReloadTarget, change: ConfigChange): void {
+  const { options, broker, clusterName } = server;
+  if (change.kind === "cluster-name") {
+    clusterName.text = options.clusterName ?? clusterOfLeafnode(options, server.name) ?? "";
+  } else if (
+    change.kind === "log" &&
+    (change.setting === "isTrace" || change.setting === "isTraceVerbose")
+  ) {
+    broker.applyTracing();
   }
+  server.services.reload(change);
 }

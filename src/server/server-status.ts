@@ -16,6 +16,7 @@ import { domainNames } from "../jetstream/account/account-domain.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";
+import type { LeafnodeService } from "../links/leafnode-service.ts";
 import type { MissingLink } from "../links/missing-links.ts";
 import type { ClusterName } from "../links/route/cluster-name.ts";
 import { reportedFeatureFlags } from "../monitor/feature-flags.ts";
@@ -44,9 +45,8 @@ import type {
 import type { GatewayStatus } from "../system/system-view.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
 import type { SlotIndex, SubscriptionDetail } from "../wasm/fabric.ts";
+import type { AccountSource } from "./account-source.ts";
 import type { JetStreamService } from "./jetstream-service.ts";
-import type { LeafnodeService } from "./leafnode-service.ts";
-import type { Tenancy } from "./tenancy.ts";
 
 /** Number of a connection's subscriptions that are read in one batch. */
 const listBatchSize = 256;
@@ -66,7 +66,7 @@ export interface RunningState {
   readonly leafnodes: LeafnodeService;
   readonly jetStream: JetStreamService;
   readonly tls: ServerTls;
-  readonly tenancy: Pick<Tenancy, "pinnedFailures" | "operatorsExpiry">;
+  readonly accountSource: Pick<AccountSource, "pinnedFailures" | "operatorsExpiry">;
 }
 
 export interface StatusSources {
@@ -187,7 +187,7 @@ export class ServerStatus implements ServerView {
       staleConnections: status.staleConnections,
       stalledClients: status.stalledClients,
       ofLinks: status.ofLinks,
-      pinnedFailures: this.#from.state.tenancy.pinnedFailures,
+      pinnedFailures: this.#from.state.accountSource.pinnedFailures,
     };
   }
 
@@ -341,7 +341,7 @@ export class ServerStatus implements ServerView {
   }
 
   operatorsExpiry(): string | null {
-    return this.#from.state.tenancy.operatorsExpiry;
+    return this.#from.state.accountSource.operatorsExpiry;
   }
 
   missingLinks(): readonly MissingLink[] {

@@ -5,6 +5,7 @@ import type { Account } from "../accounts/account.ts";
 import { type AccountRegistry, globalAccountName } from "../accounts/account-registry.ts";
 import { containedError } from "../base/input-guard.ts";
 import { loggable } from "../base/loggable.ts";
+import { ServerError } from "../base/server-error.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import type { Broker } from "../broker/broker.ts";
 import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
@@ -32,6 +33,7 @@ import { addSystemImports } from "../system/system-imports.ts";
 import type { SystemControls } from "../system/system-view.ts";
 import { interestSource } from "../wasm/fabric.ts";
 import { maybeShared } from "./jetstream-settings.ts";
+import type { Service } from "./service.ts";
 
 const evaluationMillis = 5000;
 
@@ -40,10 +42,9 @@ export interface SystemServiceDeps {
   readonly broker: Broker;
   readonly accounts: AccountRegistry;
   readonly view: ServerView;
-  readonly controls: SystemControls;
+  /** Reloads the configuration. Rejects with ServerError if the new one is invalid. */
+  readonly reload: () => Promise<void>;
   readonly requestCounts: () => RequestCounts;
-  /** Whether the configuration allows links to other servers. */
-  readonly isLinked: boolean;
   /** Whether JetStream is clustered. */
   readonly hasReplicas: () => boolean;
   /** Null if accounts are defined in the configuration file. */
@@ -85,7 +86,27 @@ function channelOf({ broker, accounts, host }: SystemServiceDeps): SystemChannel
   };
 }
 
-export class SystemService implements Disposable {
+/** The actions that the system account can request: reload, kick a client, and send a client a lame duck notice. */
+function controlsOf({ broker, reload }: SystemServiceDeps): SystemControls {
+  return {
+    reload: async (respond) => {
+      try {
+        await reload();
+      } catch (failure) {
+        if (!(failure instanceof ServerError)) {
+          throw failure;
+        }
+        respond(failure.message);
+        return;
+      }
+      respond(null);
+    },
+    kick: (cid) => (broker.kick(cid) ? null : "no such client id"),
+    sendLameDuck: (cid) => broker.sendLameDuck(cid),
+  };
+}
+
+export class SystemService implements Service {
   readonly events: SystemEvents;
   readonly counts: AccountCounts;
   readonly #deps: SystemServiceDeps;
@@ -121,7 +142,7 @@ export class SystemService implements Disposable {
     });
     this.#resources.use(counts);
     this.#resources.use(statistics);
-    const { controls } = deps;
+    const controls = controlsOf(deps);
     this.#resources.use(
       new SystemRequests({ channel, replies, view, controls, pages, statistics, counts }),
     );
@@ -129,7 +150,8 @@ export class SystemService implements Disposable {
     this.#claims = this.#shareClaims(channel, replies);
     this.#resources.use(new Inquiries({ channel, replies, view, systemAccount }));
     broker.listen(this.events);
-    if (deps.isLinked) {
+    const { cluster, gateway, leafnodes } = view.options();
+    if (cluster !== null || gateway !== null || leafnodes !== null) {
       this.#others = this.#trackOtherServers(channel, stamps);
     }
     broker.traces.accountClient = {
@@ -178,7 +200,7 @@ export class SystemService implements Disposable {
       },
       onNew: (other) => {
         this.#statistics.broadcast();
-        if (jetStreamPeers(view, other)) {
+        if (runsJetStreamInOtherCluster(view, other)) {
           // The server may be discovered before a gateway has reported whether its cluster shares our meta group.
           timers.after(evaluationMillis, () => {
             if (!this.#resources.disposed && !this.#deps.sharesStreams(other.cluster)) {
@@ -224,7 +246,7 @@ export class SystemService implements Disposable {
     for (const account of concerned) {
       if (!accounts.isSystem(account)) {
         addSystemImports(broker.imports, account.name);
-        if (asksOthers(this.#deps, account)) {
+        if (relaysJetStreamRequests(this.#deps, account)) {
           for (const subject of relayedRequests) {
             broker.imports.addSystemImport(account.name, subject, subject, true);
           }
@@ -233,13 +255,24 @@ export class SystemService implements Disposable {
     }
   }
 
-  [Symbol.dispose](): void {
+  drain(): void {
+    this.events.announceLameDuck();
+  }
+
+  stop(): void {
+    this.events.announceShutdown();
+  }
+
+  close(): void {
     this.#resources.dispose();
   }
 }
 
 /** Whether a server in another cluster also runs JetStream, in the same domain. */
-function jetStreamPeers(view: ServerView, { cluster, domain, hasJetStream }: OtherServer): boolean {
+function runsJetStreamInOtherCluster(
+  view: ServerView,
+  { cluster, domain, hasJetStream }: OtherServer,
+): boolean {
   const { gateway, jetStream } = view.options();
   const isElsewhere = gateway !== null && cluster !== "" && cluster !== gateway.name;
   return isElsewhere && hasJetStream && jetStream.isEnabled && domain === (jetStream.domain ?? "");
@@ -249,12 +282,12 @@ function jetStreamPeers(view: ServerView, { cluster, domain, hasJetStream }: Oth
  * Whether the account's JetStream requests may be served by another server, because JetStream is disabled or clustered here. This
  * applies to accounts with JetStream enabled, and to the global account if no others are defined.
  */
-function asksOthers(deps: SystemServiceDeps, { name, options }: Account): boolean {
+function relaysJetStreamRequests(deps: SystemServiceDeps, { name, options }: Account): boolean {
   const { view, accounts, hasReplicas } = deps;
   const all = view.options();
   const { cluster, gateway, leafnodes, jetStream } = all;
   const isLinked = cluster !== null || gateway !== null || (leafnodes !== null && maybeShared(all));
-  const isAnsweredHere = jetStream.isEnabled && !hasReplicas();
+  const isServedHere = jetStream.isEnabled && !hasReplicas();
   const isSimple = name === globalAccountName && accounts.size === 2;
-  return isLinked && !isAnsweredHere && (options.jetStream !== null || isSimple);
+  return isLinked && !isServedHere && (options.jetStream !== null || isSimple);
 }

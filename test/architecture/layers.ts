@@ -307,16 +307,5 @@ export const knownCycles: readonly (readonly string[])[] = [
   ["ports/network.ts", "ports/tls.ts"],
   ["replication/read-index.ts", "replication/replica-group.ts"],
   ["resolver/cache-resolver.ts", "resolver/full-resolver.ts", "resolver/resolvers.ts"],
-  [
-    "server/callout-transport.ts",
-    "server/leafnode-service.ts",
-    "server/monitor-port.ts",
-    "server/reload-queue.ts",
-    "server/reload.ts",
-    "server/server-status.ts",
-    "server/server.ts",
-    "server/system-controls.ts",
-    "server/tenancy.ts",
-  ],
   ["wasm/fabric.ts", "wasm/links.ts"],
 ];

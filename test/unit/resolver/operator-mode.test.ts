@@ -108,3 +108,16 @@ test("an account of a strict operator cannot make its own key a signing key", as
   const byRole = signToken(role, { kind: "user", subject: user.getPublicKey(), nats: grants });
   await (await login(server, credentialsOf(byRole, user))).close();
 });
+
+test("a server that is stopped while it loads its accounts does not start JetStream", async () => {
+  const operator = new TestOperator();
+  const { system } = operator;
+  const base = optionsOf(lasting(operator, 1), { [system.id]: system.token() });
+  const jetStream = { ...base.jetStream, isEnabled: true, isInMemory: true };
+  const server = new Server(
+    { ...base, jetStream },
+    hostAhead(() => 0),
+  );
+  await Promise.all([server.start(), server.stop()]);
+  expect(server.jetStream.engine).toBeNull();
+});

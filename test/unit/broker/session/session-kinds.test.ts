@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
+import { LameDuck } from "../../../../src/broker/lame-duck.ts";
 import { defaultOptions, type Options } from "../../../../src/config/options/options.ts";
-import { LameDuck } from "../../../../src/server/lame-duck.ts";
 import { lineSessions } from "../../../support/line-protocol.ts";
 import { account } from "../../accounts/account-options.ts";
 import { bytesOf, FakeSocket, fabrics, openRig, type Rig } from "../broker-rig.ts";

@@ -15,7 +15,9 @@ import type { ServerIdentity } from "../auth/server-identity.ts";
 import type { Gradual } from "../base/gradual.ts";
 import { accepted, type Result } from "../base/result.ts";
 import { ServerError } from "../base/server-error.ts";
+import { type CalloutTransportDeps, calloutTransport } from "../broker/callout-transport.ts";
 import { LogThrottle } from "../broker/log-throttle.ts";
+import type { ConfigChange } from "../config/diff/changes.ts";
 import type { Options } from "../config/options/options.ts";
 import type { Host } from "../ports/host.ts";
 import { withDefaultDomains } from "../resolver/default-domains.ts";
@@ -23,9 +25,10 @@ import { JwtUpdates } from "../resolver/jwt-updates.ts";
 import { OperatorMode } from "../resolver/operator-mode.ts";
 import type { ClaimsStore } from "../system/claims-requests.ts";
 import type { ServerTls } from "../tls/server-tls.ts";
-import { calloutTransport } from "./callout-transport.ts";
+import type { JetStreamService } from "./jetstream-service.ts";
 import { storeDirectoryOf } from "./jetstream-settings.ts";
-import type { Server } from "./server.ts";
+import type { Pending, Service } from "./service.ts";
+import type { SystemService } from "./system-service.ts";
 
 /** After a failed fetch, an account is not fetched again for this long. */
 const missingMillis = 5000;
@@ -35,7 +38,13 @@ const maxMissingAccounts = 1024;
 /** The operator JWTs are invalid or cannot be trusted. */
 export class OperatorError extends ServerError {}
 
-export class Tenancy implements Disposable {
+/** The modules that use the accounts. They are created after the account source. */
+export interface AccountModules extends CalloutTransportDeps {
+  readonly jetStream: JetStreamService;
+  readonly system: SystemService | null;
+}
+
+export class AccountSource implements Service {
   readonly #host: Host;
   /** Accounts that could not be fetched, each with the earliest time of the next attempt. */
   readonly #missing: Map<string, number> = new Map();
@@ -46,7 +55,7 @@ export class Tenancy implements Disposable {
 
   readonly #callout: CalloutService;
   readonly #warn: (text: string) => void;
-  #server: Server | null = null;
+  #modules: AccountModules | null = null;
 
   /** Throws OperatorError. */
   constructor(options: Options, host: Host, identity: ServerIdentity, tls: ServerTls) {
@@ -65,7 +74,8 @@ export class Tenancy implements Disposable {
         log.warn(text);
       }
     };
-    const transport = (): CalloutTransport | null => this.#server && calloutTransport(this.#server);
+    const transport = (): CalloutTransport | null =>
+      this.#modules && calloutTransport(this.#modules);
     const callout = new CalloutService({ crypto, boxes, random, clock, identity, transport });
     this.#warn = warn;
     this.#callout = callout;
@@ -95,7 +105,7 @@ export class Tenancy implements Disposable {
     const deps: ConfiguredCalloutDeps = {
       service: this.#callout,
       nowMillis: () => clock.wallMillis(),
-      defaultPermissionsOf: (name) => this.#server?.accounts.find(name)?.defaultPermissions,
+      defaultPermissionsOf: (name) => this.#modules?.accounts.find(name)?.defaultPermissions,
       warn: this.#warn,
     };
     const configured = callout && new ConfiguredCallout(callout, deps);
@@ -120,9 +130,9 @@ export class Tenancy implements Disposable {
     return this.#operators?.expiryError() ?? null;
   }
 
-  /** Applies reloaded operator mode options. */
-  applyOptions({ operatorMode }: Options): void {
-    if (operatorMode !== null) {
+  reload({ kind }: ConfigChange): void {
+    const operatorMode = this.#modules?.options.operatorMode ?? null;
+    if (kind === "operator-mode" && operatorMode !== null) {
       void this.#operators?.applyOptions(operatorMode);
     }
   }
@@ -137,7 +147,7 @@ export class Tenancy implements Disposable {
   }
 
   /**
-   * Like `want`, for a caller that must wait for the account. The promise never rejects. Returns null if there is nothing to wait
+   * Like `prefetch`, for a caller that must wait for the account. The promise never rejects. Returns null if there is nothing to wait
    * for: the account is already loaded, or a recent fetch failed.
    */
   fetch(publicKey: string): Promise<unknown> | null {
@@ -156,7 +166,7 @@ export class Tenancy implements Disposable {
   }
 
   /** Starts loading a JWT-defined account in the background. If the fetch succeeds, the account is registered later. */
-  want(publicKey: string): void {
+  prefetch(publicKey: string): void {
     const operators = this.#operators;
     const found = operators?.isPinned(publicKey) ? operators.find(publicKey) : undefined;
     if (found instanceof Promise) {
@@ -165,24 +175,27 @@ export class Tenancy implements Disposable {
   }
 
   /** Called once all of the server's modules exist. */
-  join(server: Server): void {
-    const { accounts, broker } = server;
-    this.#server = server;
+  join(modules: AccountModules): void {
+    const { accounts, broker } = modules;
+    this.#modules = modules;
     if (this.#operators !== null) {
       this.#resources.use(this.#operators);
       this.#operators.join({
         accounts,
-        carryOut: (changes) => carryOut(server, changes),
+        carryOut: (changes) => applyChanges(modules, changes),
         renewUsers: (account) => broker.applyJwts(new Set([account])),
         ask: (publicKey, timeoutMillis) =>
-          server.system?.lookUpClaims(publicKey, timeoutMillis) ?? null,
+          modules.system?.lookUpClaims(publicKey, timeoutMillis) ?? null,
       });
     }
   }
 
-  /** Null when there is nothing to wait for. Rejects with OperatorError. */
-  start(options: Options): Promise<void> | null {
-    return this.#operators === null ? null : this.#loadAccounts(this.#operators, options);
+  /** Rejects with OperatorError. */
+  start(): Pending {
+    const options = this.#modules?.options;
+    return this.#operators === null || options === undefined
+      ? null
+      : this.#loadAccounts(this.#operators, options);
   }
 
   /** Loads the accounts that have streams in the store, so that those streams are available from startup. */
@@ -198,15 +211,15 @@ export class Tenancy implements Disposable {
     }
   }
 
-  [Symbol.dispose](): void {
+  stop(): void {
     this.#resources.dispose();
   }
 }
 
 /** Applies account changes in the same order as a reload does. */
-function carryOut(server: Server, changes: AccountChanges): Promise<void> {
-  server.jetStream.dropAccounts(changes.removed);
-  server.broker.applyAccounts(changes);
-  server.system?.importIntoAccounts([...changes.added, ...changes.rerouted]);
-  return server.jetStream.applyAccounts(changes);
+function applyChanges(modules: AccountModules, changes: AccountChanges): Promise<void> {
+  modules.jetStream.dropAccounts(changes.removed);
+  modules.broker.applyAccounts(changes);
+  modules.system?.importIntoAccounts([...changes.added, ...changes.rerouted]);
+  return modules.jetStream.applyAccounts(changes);
 }

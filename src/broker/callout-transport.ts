@@ -1,10 +1,20 @@
 // Sends auth callout requests to the callout service, as NATS requests in the account where it subscribes.
 
+import type { AccountRegistry } from "../accounts/account-registry.ts";
 import type { CalloutTransport } from "../auth/callout/callout-service.ts";
 import { authTimeoutMillis } from "../config/options/auth-timeout.ts";
+import type { Options } from "../config/options/options.ts";
 import { serverVersion } from "../protocol/version.ts";
 import { calloutReplyPrefix, calloutSubject } from "../subjects/reserved.ts";
-import type { Server } from "./server.ts";
+import type { Broker } from "./broker.ts";
+
+export interface CalloutTransportDeps {
+  readonly name: string;
+  readonly options: Options;
+  readonly accounts: AccountRegistry;
+  readonly broker: Broker;
+  readonly clusterName: { readonly text: string };
+}
 
 export function calloutTransport({
   options,
@@ -12,7 +22,7 @@ export function calloutTransport({
   accounts,
   broker,
   clusterName,
-}: Server): CalloutTransport {
+}: CalloutTransportDeps): CalloutTransport {
   const timeoutMillis = authTimeoutMillis(options);
   return {
     timeoutMillis,

@@ -2,13 +2,17 @@
 // implemented in src/links/leafnode/.
 
 import type { Account } from "../accounts/account.ts";
+import type { AccountRegistry } from "../accounts/account-registry.ts";
 import { addressOf } from "../base/address.ts";
 import { messageOf } from "../base/server-error.ts";
 import { listenError } from "../base/start-error.ts";
+import type { Broker } from "../broker/broker.ts";
 import type { Connection } from "../broker/connection/connection.ts";
 import { ignoringHandlers } from "../broker/connection/connection-opener.ts";
+import type { ConnectionRecord } from "../broker/connection/connection-record.ts";
 import { startHandshake } from "../broker/connection/handshake.ts";
 import type { SessionFactory } from "../broker/session/session.ts";
+import type { ConfigChange } from "../config/diff/changes.ts";
 import type { LinkChange } from "../config/diff/link-changes.ts";
 import {
   defaultLeafnodeOptions,
@@ -17,40 +21,72 @@ import {
 } from "../config/options/leafnode-options.ts";
 import type { CompressionOptions } from "../config/options/link-options.ts";
 import { hostAndPort } from "../config/options/link-url.ts";
+import type { Options } from "../config/options/options.ts";
 import { remoteIdentity } from "../config/options/remote-name.ts";
-import { relayedRequests } from "../jetstream/api/api-router.ts";
-import { LinkCompression } from "../links/compression/link-compression.ts";
-import { type AcceptedDeps, AcceptedLeafnode } from "../links/leafnode/accepted-leafnode.ts";
-import { ConfiguredHub, type HubDeps, uncompressed } from "../links/leafnode/configured-hub.ts";
+import type { Host } from "../ports/host.ts";
+import type { Socket, SocketHandlers } from "../ports/network.ts";
+import { closedReason } from "../protocol/closed-reason.ts";
+import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
+import { DialSecurity } from "../tls/dial-security.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import type { Cluster } from "./cluster.ts";
+import { LinkCompression } from "./compression/link-compression.ts";
+import { type AcceptedDeps, AcceptedLeafnode } from "./leafnode/accepted-leafnode.ts";
+import { ConfiguredHub, type HubDeps, uncompressed } from "./leafnode/configured-hub.ts";
 import {
   allowsExtension,
   haveSameHub,
   isWaitedFor,
   systemRemotes,
-} from "../links/leafnode/hub-extension.ts";
-import type { LeafnodeDeps, LeafnodeSession } from "../links/leafnode/leafnode-session.ts";
-import { Leafnodes } from "../links/leafnode/leafnodes.ts";
-import { type Extension, extensionOf } from "../links/leafnode/stream-extension.ts";
-import type { StreamsLinked } from "../links/leafnode/streams-at-home.ts";
-import { emptyLinkInfo, type LinkInfo, linkProtocol } from "../links/link-info.ts";
-import { LinkListener } from "../links/link-listener.ts";
-import type { Socket, SocketHandlers } from "../ports/network.ts";
-import { closedReason } from "../protocol/closed-reason.ts";
-import { gitCommit, runtime, serverVersion } from "../protocol/version.ts";
-import { DialSecurity } from "../tls/dial-security.ts";
-import { websocketDialling } from "../websocket/websocket-dialling.ts";
-import { maybeShared } from "./jetstream-settings.ts";
-import type { Server } from "./server.ts";
-
-/** Size limit of a compressed WebSocket message, which must be buffered whole before it can be read. */
-const maxCompressedBytes = 64 * 1024 * 1024;
+} from "./leafnode/hub-extension.ts";
+import type { LeafnodeDeps } from "./leafnode/leafnode-session.ts";
+import { Leafnodes } from "./leafnode/leafnodes.ts";
+import { type Extension, extensionOf } from "./leafnode/stream-extension.ts";
+import type { StreamsLinked } from "./leafnode/streams-at-home.ts";
+import { emptyLinkInfo, type LinkInfo, linkProtocol } from "./link-info.ts";
+import { LinkListener } from "./link-listener.ts";
+import type { ClusterName } from "./route/cluster-name.ts";
 
 /** Interval for checking whether the meta group is known, here and at the hubs, and whether JetStream has lost a hub. */
 const tendMillis = 500;
 
-export class LeafnodeService implements Disposable {
+/** The state of JetStream on this server, as far as it concerns leaf node links. */
+export interface LeafnodeJetStream {
+  readonly isEnabled: () => boolean;
+  readonly isClustered: () => boolean;
+  /** The identity of this server's meta group, or "" if it has none. */
+  readonly metaGroup: () => string;
+  /** Whether this server and a peer may share a domain although only one of them runs JetStream. */
+  readonly maybeShared: () => boolean;
+  readonly relayedRequests: readonly string[];
+  /** Called repeatedly while a hub that the account's streams depend on is down. */
+  readonly onHubLost: (account: string) => void;
+}
+
+export interface LeafnodeServiceDeps {
+  readonly id: string;
+  readonly name: string;
+  readonly host: Host;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly tls: ServerTls;
+  readonly clusterName: ClusterName;
+  readonly cluster: Cluster;
+  readonly options: () => Options;
+  readonly jetStream: LeafnodeJetStream;
+  /** The addresses at which WebSocket clients reach this server. */
+  readonly websocketUrls: () => readonly string[];
+  readonly overWebsocket: HubDeps["byWebsocket"];
+  /** Starts loading an account that is defined by a JWT. */
+  readonly prefetchAccount: (name: string) => void;
+  readonly onJoined: (account: Account | null) => void;
+  readonly onLeft: (account: Account | null) => void;
+  readonly onRefused: (record: ConnectionRecord, reason: string) => void;
+}
+
+export class LeafnodeService {
   readonly leafnodes: Leafnodes;
-  readonly #server: Server;
+  readonly #server: LeafnodeServiceDeps;
   readonly #deps: LeafnodeDeps;
   readonly #listener: LinkListener;
   /** The values last advertised to leaf nodes. */
@@ -61,7 +97,7 @@ export class LeafnodeService implements Disposable {
   /** Keyed by `remoteIdentity`. */
   readonly #hubs: Map<string, ConfiguredHub> = new Map();
 
-  constructor(server: Server) {
+  constructor(server: LeafnodeServiceDeps) {
     const { host, broker, accounts } = server;
     const { clock, random, log } = host;
     this.#server = server;
@@ -69,7 +105,7 @@ export class LeafnodeService implements Disposable {
     this.#listener = new LinkListener("leafnode", {
       host,
       broker,
-      serverOptions: () => server.options,
+      serverOptions: server.options,
       options: () => this.#options,
     });
     this.leafnodes = new Leafnodes(random);
@@ -81,31 +117,16 @@ export class LeafnodeService implements Disposable {
       leafnodes: this.leafnodes,
       info: () => this.#info(),
       isSystemAccount: (account) => accounts.isSystem(account),
-      hasGateways: server.options.gateway !== null,
-      isClustered: server.options.cluster !== null,
+      hasGateways: server.options().gateway !== null,
+      isClustered: server.options().cluster !== null,
       streamsOf: (account) => this.#streamsOf(account),
-      joined: (session) => this.#onJoined(session),
-      left: (session) => this.#onCountChanged(session),
+      joined: ({ account }) => server.onJoined(account),
+      left: ({ account }) => server.onLeft(account),
     };
   }
 
-  #onJoined(session: LeafnodeSession): void {
-    this.#server.jetStream.engine?.linked(session.account?.name ?? "");
-    this.#onCountChanged(session);
-    if (session.account !== null && this.#server.options.gateway !== null) {
-      this.#server.system?.counts.announceLeafnode(session.account.name);
-    }
-  }
-
-  /** Called when a leaf node of the account connects or disconnects. */
-  #onCountChanged({ account }: LeafnodeSession): void {
-    if (account !== null) {
-      this.#server.system?.counts.announceChange(account.name);
-    }
-  }
-
   get #options(): LeafnodeOptions {
-    return this.#server.options.leafnodes ?? defaultLeafnodeOptions;
+    return this.#server.options().leafnodes ?? defaultLeafnodeOptions;
   }
 
   /** Configured remotes that should be connected but are not. */
@@ -117,25 +138,24 @@ export class LeafnodeService implements Disposable {
   get awaitedHubs(): readonly string[] {
     const { options, accounts, host } = this.#server;
     const sinceMillis = host.clock.monotonicMillis() - this.#madeMillis;
-    return systemRemotes(options, accounts)
+    return systemRemotes(options(), accounts)
       .filter((remote) => {
         const extension = this.#hubs.get(remoteIdentity(remote))?.extension ?? "unknown";
-        return !remote.isDisabled && isWaitedFor(extension, options, sinceMillis);
+        return !remote.isDisabled && isWaitedFor(extension, options(), sinceMillis);
       })
       .flatMap(({ urls }) => urls.slice(0, 1).map(hostAndPort));
   }
 
-  /** The identity of this server's meta group, or "" if it has none. */
   get #group(): string {
-    return this.#server.jetStream.engine?.cluster?.identity.presentGroup ?? "";
+    return this.#server.jetStream.metaGroup();
   }
 
   #extensionOf(remote: LeafnodeRemote, hub: LinkInfo | null, isBarred: boolean): Extension {
     const { options, accounts, jetStream } = this.#server;
-    const ofSystem = systemRemotes(options, accounts);
+    const ofSystem = systemRemotes(options(), accounts);
     const own = {
-      mayExtend: jetStream.hasReplicas && ofSystem.length > 0,
-      domain: options.jetStream.domain ?? "",
+      mayExtend: jetStream.isClustered() && ofSystem.length > 0,
+      domain: options().jetStream.domain ?? "",
       group: this.#group,
     };
     return extensionOf(own, hub, !isBarred && ofSystem.some((one) => haveSameHub(one, remote)));
@@ -150,7 +170,7 @@ export class LeafnodeService implements Disposable {
       hub.checkExtension();
       if (hub.isMissedByStreams) {
         const { jetStream, accounts } = this.#server;
-        jetStream.engine?.unlinked(hub.remote.account ?? accounts.global.name);
+        jetStream.onHubLost(hub.remote.account ?? accounts.global.name);
       }
     }
   }
@@ -230,13 +250,21 @@ export class LeafnodeService implements Disposable {
   }
 
   /** Stops accepting and dialling. Established links are closed when the broker stops. */
-  [Symbol.dispose](): void {
+  stop(): void {
     this.#listener.stop();
     this.#ticker?.[Symbol.dispose]();
     for (const hub of this.#hubs.values()) {
       hub[Symbol.dispose]();
     }
     this.#hubs.clear();
+  }
+
+  reload(change: ConfigChange): void {
+    if (change.kind === "leafnodes") {
+      this.#applyOptions();
+    } else if (change.kind === "leafnode-remote") {
+      this.applyRemote(change);
+    }
   }
 
   /** Applies a reload's change to one remote. */
@@ -253,7 +281,7 @@ export class LeafnodeService implements Disposable {
   }
 
   /** Applies reloaded options to accepted leaf nodes, closing those whose compression cannot be changed in place. */
-  applyOptions(): void {
+  #applyOptions(): void {
     for (const session of [...this.leafnodes.joined]) {
       const { isDialled, connection, compression } = session;
       const isConcerned = !isDialled && connection.kind === "tcp";
@@ -270,8 +298,7 @@ export class LeafnodeService implements Disposable {
       ...this.#deps,
       minVersion,
       isolatesInterest,
-      refused: (record, reason) =>
-        this.#server.system?.events.onAuthenticationFailed(record, reason),
+      refused: this.#server.onRefused,
     };
     const { clock, log } = host;
     const security = this.#server.tls.leafnodes;
@@ -318,13 +345,13 @@ export class LeafnodeService implements Disposable {
           () => this.#server.tls.dialTlsSettings(current().tls),
           current().urls,
         ),
-      byWebsocket: (by, of) => websocketDialling(by, host.websockets, of, () => maxCompressedBytes),
+      byWebsocket: this.#server.overWebsocket,
       compressionOf: (connection, of) => this.#compressionOf(connection, of),
       extensionOf: (of, advertised, isBarred) => this.#extensionOf(of, advertised, isBarred),
       accountNamed: (name) => this.#accountNamed(name),
       hasJetStream: (account) =>
         this.#server.accounts.isSystem(account)
-          ? this.#server.jetStream.engine !== null
+          ? this.#server.jetStream.isEnabled()
           : account.options.jetStream !== null,
     };
     const hub = new ConfiguredHub(deps, remote);
@@ -333,10 +360,10 @@ export class LeafnodeService implements Disposable {
   }
 
   #accountNamed(name: string | null): Account | null {
-    const { accounts, tenancy } = this.#server;
+    const { accounts, prefetchAccount } = this.#server;
     const account = name === null ? accounts.global : accounts.find(name);
     if (account === null && name !== null) {
-      tenancy.want(name);
+      prefetchAccount(name);
     }
     return account;
   }
@@ -345,11 +372,11 @@ export class LeafnodeService implements Disposable {
     const { accounts, options, jetStream } = this.#server;
     return {
       isSystem: accounts.isSystem(account),
-      areThere: options.defaultJetStreamDomains[account.name] === "",
-      domain: options.jetStream.domain ?? "",
-      areHere: jetStream.engine !== null,
-      maybeShared: maybeShared(options),
-      relayed: relayedRequests,
+      areThere: options().defaultJetStreamDomains[account.name] === "",
+      domain: options().jetStream.domain ?? "",
+      areHere: jetStream.isEnabled(),
+      maybeShared: jetStream.maybeShared(),
+      relayed: jetStream.relayedRequests,
     };
   }
 
@@ -368,22 +395,22 @@ export class LeafnodeService implements Disposable {
       host,
       port,
       ip: this.#ownUrls[0] ?? "",
-      headers: !options.noHeaderSupport,
+      headers: !options().noHeaderSupport,
       authRequired: true,
       tlsRequired: tls !== null,
       tlsVerify: tls?.verifiesClients ?? false,
-      maxPayload: options.maxPayload,
-      jetstream: jetStream.engine !== null,
-      ...(jetStream.hasReplicas && allowsExtension(options)
+      maxPayload: options().maxPayload,
+      jetstream: jetStream.isEnabled(),
+      ...(jetStream.isClustered() && allowsExtension(options())
         ? { hasReplicas: true, streamGroup: this.#group }
         : {}),
-      domain: options.jetStream.domain ?? "",
+      domain: options().jetStream.domain ?? "",
       cluster: clusterName.text,
       compression: "off",
       infoOnConnect: true,
       negotiatesImports: true,
       leafnodeUrls: this.#allUrls,
-      websocketConnectUrls: this.#server.ownUrls().websockets,
+      websocketConnectUrls: this.#server.websocketUrls(),
     };
   }
 }

@@ -1,7 +1,7 @@
 // What is kept of memory: outbox memory ready under load and given up after it, garbage collected as the process grows.
 
 import { describe, expect, test } from "bun:test";
-import { MemoryManager, maxReadyBytes } from "../../../src/server/memory-manager.ts";
+import { MemoryManager, maxReadyBytes } from "../../../src/broker/memory-manager.ts";
 import { wasmImplementationsFound } from "../../contract/fabric/fabric-implementations.ts";
 import { type Client, Stage } from "../../contract/fabric/fabric-stage.ts";
 import { SimulatedTime } from "../../simulation/host/simulated-time.ts";

@@ -1,12 +1,12 @@
 // Implements lame duck mode: tells clients to reconnect elsewhere, waits for the grace period, then closes the remaining
 // connections gradually over the configured duration.
 
-import type { Broker } from "../broker/broker.ts";
-import type { OpenClient } from "../broker/connection/connection-registry.ts";
 import type { Log } from "../ports/log.ts";
 import type { Random } from "../ports/random.ts";
 import type { Timers } from "../ports/timers.ts";
 import { closedReason } from "../protocol/closed-reason.ts";
+import type { Broker } from "./broker.ts";
+import type { OpenClient } from "./connection/connection-registry.ts";
 
 const longestPauseMillis = 1000;
 

@@ -1,0 +1,131 @@
+// Runs the two listeners for NATS clients: TCP and WebSocket. Stopping a listener leaves its connections open.
+
+import { addressOf } from "../base/address.ts";
+import { messageOf } from "../base/server-error.ts";
+import { listenError } from "../base/start-error.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { Options } from "../config/options/options.ts";
+import type { LeafnodeService } from "../links/leafnode-service.ts";
+import type { Host } from "../ports/host.ts";
+import type { Listener } from "../ports/network.ts";
+import type { WebsocketListener } from "../ports/websocket.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import { openWebsocketListener } from "../websocket/websocket-listener.ts";
+import type { Service, ServiceStatus } from "./service.ts";
+
+/** These are read on each use. */
+export interface ClientListenerDeps {
+  readonly host: Host;
+  readonly options: Options;
+  readonly broker: Broker;
+  readonly tls: ServerTls;
+  readonly leafnodes: Pick<LeafnodeService, "accept">;
+  readonly clientInfo: { apply(): void };
+  readonly isLameDuck: boolean;
+}
+
+export class TcpClients implements Service {
+  readonly #deps: ClientListenerDeps;
+  #listener: Listener | null = null;
+
+  constructor(deps: ClientListenerDeps) {
+    this.#deps = deps;
+  }
+
+  get port(): number {
+    return this.#listener?.port ?? this.#deps.options.client.port;
+  }
+
+  get isListening(): boolean {
+    return this.#listener !== null;
+  }
+
+  start(): void {
+    const { options, broker, tls, clientInfo } = this.#deps;
+    const { network, log } = this.#deps.host;
+    const { host, port } = options.client;
+    try {
+      this.#listener = network.listen({ host, port }, (socket) => broker.accept(socket));
+    } catch (failure) {
+      const where = addressOf(host, port);
+      const message = `Error listening on port: ${where}, ${JSON.stringify(messageOf(failure))}`;
+      throw listenError(message, failure);
+    }
+    clientInfo.apply();
+    log.notice(`Listening for client connections on ${addressOf(host, this.port)}`);
+    tls.announce();
+  }
+
+  drain(): void {
+    this.stop();
+  }
+
+  stop(): void {
+    this.#listener?.stop();
+    this.#listener = null;
+  }
+
+  status(): ServiceStatus {
+    const isReady = this.isListening || this.#deps.isLameDuck;
+    return { notReady: isReady ? null : "not accepting client connections" };
+  }
+}
+
+export class WebsocketClients implements Service {
+  readonly #deps: ClientListenerDeps;
+  #listener: WebsocketListener | null = null;
+
+  constructor(deps: ClientListenerDeps) {
+    this.#deps = deps;
+  }
+
+  /** 0 if no WebSocket listener is configured. */
+  get port(): number {
+    return this.#listener?.port ?? this.#deps.options.websocket?.port ?? 0;
+  }
+
+  start(): void {
+    const { host, broker, tls, leafnodes } = this.#deps;
+    const options = this.#deps.options.websocket;
+    if (options === null) {
+      return;
+    }
+    const { websockets, log, timers } = host;
+    try {
+      this.#listener = openWebsocketListener({
+        websockets,
+        log,
+        timers,
+        security: tls.websockets,
+        options,
+        maxPayload: () => this.#deps.options.maxPayload,
+        accept: (socket, origin) => broker.accept(socket, origin),
+        acceptLeafnode: (socket) => leafnodes.accept(socket),
+      });
+    } catch (failure) {
+      const message = `Unable to listen for websocket connections: ${messageOf(failure)}`;
+      throw listenError(message, failure);
+    }
+    const address = addressOf(options.host, this.port);
+    log.notice(`Listening for websocket clients on ws${options.tls ? "s" : ""}://${address}`);
+    if (options.tls === null) {
+      log.warn("Websocket not configured with TLS. DO NOT USE IN PRODUCTION!");
+    }
+  }
+
+  drain(): void {
+    this.stop();
+  }
+
+  stop(): void {
+    this.#listener?.stop();
+  }
+
+  /** The last frames are written at the end of this turn, so the listener must outlive it. */
+  close(): void {
+    const listener = this.#listener;
+    if (listener !== null) {
+      this.#deps.host.timers.endOfTurn(() => listener[Symbol.dispose]());
+    }
+  }
+}

@@ -1,0 +1,136 @@
+// Writes and removes the pid file and the ports file, which let other programs find a running server.
+
+import { messageOf } from "../base/server-error.ts";
+import type { ConfigChange } from "../config/diff/changes.ts";
+import type { Options } from "../config/options/options.ts";
+import type { Host } from "../ports/host.ts";
+import type { Service } from "./service.ts";
+
+const ownerOnly = 0o600;
+const worldReadable = 0o644;
+
+/** The ports that the listeners are actually bound to. */
+export interface OpenPorts {
+  readonly client: number;
+  readonly monitor: number;
+  readonly websocket: number;
+  readonly cluster: number;
+}
+
+export interface DiscoveryFilesDeps {
+  readonly host: Host;
+  readonly options: () => Options;
+  /** Null while the server does not accept clients. */
+  readonly ports: () => OpenPorts | null;
+}
+
+/** A file that cannot be written is logged and does not stop the server. */
+export class DiscoveryFiles implements Service {
+  readonly #deps: DiscoveryFilesDeps;
+  #pidFile: string | null = null;
+  #portsFile: string | null = null;
+
+  constructor(deps: DiscoveryFilesDeps) {
+    this.#deps = deps;
+  }
+
+  start(): void {
+    this.#replacePid();
+    this.#replacePorts();
+  }
+
+  reload({ kind }: ConfigChange): void {
+    if (kind === "pid-file") {
+      this.#replacePid();
+    } else if (kind === "ports-file-dir") {
+      this.#replacePorts();
+    }
+  }
+
+  close(): void {
+    this.#removePid();
+    this.#removePorts();
+  }
+
+  #replacePid(): void {
+    const { disk, process, log } = this.#deps.host;
+    const { pidFile } = this.#deps.options();
+    this.#removePid();
+    if (pidFile === null) {
+      return;
+    }
+    try {
+      disk.writeText(pidFile, String(process.pid), ownerOnly);
+      this.#pidFile = pidFile;
+    } catch (failure) {
+      log.error(`Could not write pid file: ${messageOf(failure)}`);
+    }
+  }
+
+  #replacePorts(): void {
+    const options = this.#deps.options();
+    const ports = this.#deps.ports();
+    this.#removePorts();
+    if (options.portsFileDir === null || ports === null) {
+      return;
+    }
+    try {
+      this.#writePorts(options.portsFileDir, options, ports);
+    } catch (failure) {
+      this.#deps.host.log.error(`Could not write ports file: ${messageOf(failure)}`);
+    }
+  }
+
+  #writePorts(directory: string, options: Options, ports: OpenPorts): void {
+    const { disk, process } = this.#deps.host;
+    const { client, tls, allowsNonTls, http, https, websocket, cluster } = options;
+    const pages = http ?? https;
+    const clientScheme = tls !== null && !allowsNonTls ? "tls" : "nats";
+    const websocketScheme = websocket?.tls ? "wss" : "ws";
+    const { executableName, pid } = process;
+    const path = `${directory}/${executableName}_${pid}.ports`;
+    const body = {
+      nats: this.#urls(clientScheme, client.host, ports.client),
+      ...(pages && {
+        monitoring: this.#urls(https === null ? "http" : "https", pages.host, ports.monitor),
+      }),
+      ...(websocket && {
+        websocket: this.#urls(websocketScheme, websocket.host, ports.websocket),
+      }),
+      ...(cluster?.listen && {
+        cluster: this.#urls(cluster.tls ? "tls" : "nats", cluster.listen.host, ports.cluster),
+      }),
+    };
+    const draft = `${path}.new`;
+    disk.writeText(draft, JSON.stringify(body), worldReadable);
+    disk.rename(draft, path);
+    this.#portsFile = path;
+  }
+
+  #removePid(): void {
+    this.#remove(this.#pidFile);
+    this.#pidFile = null;
+  }
+
+  #removePorts(): void {
+    this.#remove(this.#portsFile);
+    this.#portsFile = null;
+  }
+
+  #remove(path: string | null): void {
+    const { disk } = this.#deps.host;
+    if (path !== null && disk.exists(path)) {
+      disk.remove(path);
+    }
+  }
+
+  #urls(scheme: string, host: string, port: number): string[] {
+    const isAny = host === "0.0.0.0" || host === "::" || host === "";
+    const hosts = isAny ? this.#deps.host.network.interfaceAddresses() : [host];
+    return hosts.map((name) => `${scheme}://${bracketed(name)}:${port}`);
+  }
+}
+
+function bracketed(host: string): string {
+  return host.includes(":") ? `[${host}]` : host;
+}

@@ -1,0 +1,78 @@
+// Tells JetStream which other servers it can reach over routes, gateways and leaf node links.
+
+import type { AccountRegistry } from "../accounts/account-registry.ts";
+import type { Options } from "../config/options/options.ts";
+import type { Cluster } from "../links/cluster.ts";
+import type { Gateways } from "../links/gateways.ts";
+import { requiresHub } from "../links/leafnode/hub-extension.ts";
+import type { LeafnodeService } from "../links/leafnode-service.ts";
+import type { ClusterName } from "../links/route/cluster-name.ts";
+import type { PeerId } from "../replication/replica-id.ts";
+import type { JetStreamPeers } from "./jetstream-service.ts";
+import { hasReplicas } from "./jetstream-settings.ts";
+
+/** These are read on each use, because the links are created after JetStream. */
+export interface JetStreamPeersDeps {
+  readonly options: Options;
+  readonly accounts: AccountRegistry;
+  readonly clusterName: ClusterName;
+  readonly cluster: Cluster;
+  readonly gateways: Gateways;
+  readonly leafnodes: LeafnodeService;
+}
+
+export function jetStreamPeers(deps: JetStreamPeersDeps): JetStreamPeers {
+  // A reload can change the remotes, but must not change whether JetStream is clustered.
+  const isBelowHub = requiresHub(deps.options, deps.accounts);
+  return {
+    hasReplicas: () => hasReplicas(deps.options, deps.accounts, isBelowHub),
+    mayDecide: (cluster) =>
+      cluster === deps.clusterName.text || deps.gateways.mesh.sharesStreams(cluster),
+    others: (reached) => othersAmong(deps, reached),
+    unanswered: () => unanswered(deps),
+    hasStreams: (serverName) =>
+      [...deps.cluster.mesh.servers, ...deps.gateways.mesh.outbound].some(
+        ({ info }) => info.hasReplicas && info.serverName === serverName,
+      ),
+    flushLinksTo: (serverName, onFlushed) => flushLinksTo(deps, serverName, onFlushed),
+    isNear: (peer) => [...deps.cluster.mesh.servers].some(({ info }) => info.peer === peer),
+  };
+}
+
+/** Returns all other JetStream servers, given those that are reachable; null if some server is still missing. */
+function othersAmong(
+  deps: JetStreamPeersDeps,
+  reached: readonly PeerId[],
+): readonly PeerId[] | null {
+  const linked = [...deps.cluster.mesh.servers, ...deps.gateways.mesh.outbound];
+  const isKnown = linked.every(
+    ({ info: { peer } }) => peer === "" || reached.some((id) => id === peer),
+  );
+  return isKnown && unanswered(deps).length === 0 ? reached : null;
+}
+
+/** Flushes the links on which interest is advertised to the named server. If there are none, it calls back at once. */
+function flushLinksTo(deps: JetStreamPeersDeps, serverName: string, onFlushed: () => void): void {
+  const { cluster, gateways, leafnodes } = deps;
+  const links = [
+    ...cluster.mesh.routes,
+    ...gateways.mesh.inbound,
+    ...leafnodes.leafnodes.joined,
+  ].filter(({ remoteName }) => remoteName === serverName);
+  let left = links.length + 1;
+  const countDown = (): void => {
+    left -= 1;
+    if (left === 0) {
+      onFlushed();
+    }
+  };
+  for (const link of links) {
+    link.flush(countDown);
+  }
+  countDown();
+}
+
+/** Addresses where other servers may be. Bootstrap waits for them, or a partitioned cluster could form its own meta group. */
+function unanswered({ cluster, gateways, leafnodes }: JetStreamPeersDeps): readonly string[] {
+  return [...cluster.unanswered, ...gateways.mesh.unreached, ...leafnodes.awaitedHubs];
+}

@@ -1,0 +1,136 @@
+// Connects routes, gateways and leaf nodes (src/links/) to the other modules of the server, and gives each the lifecycle of a
+// service.
+
+import type { Account } from "../accounts/account.ts";
+import type { AccountRegistry } from "../accounts/account-registry.ts";
+import { messageOf } from "../base/server-error.ts";
+import { listenError } from "../base/start-error.ts";
+import type { Broker } from "../broker/broker.ts";
+import type { Options } from "../config/options/options.ts";
+import { relayedRequests } from "../jetstream/api/api-router.ts";
+import { Cluster } from "../links/cluster.ts";
+import type { Gateways } from "../links/gateways.ts";
+import { LeafnodeService } from "../links/leafnode-service.ts";
+import type { JetStreamInfo } from "../links/link-info.ts";
+import type { ClusterName } from "../links/route/cluster-name.ts";
+import type { Host } from "../ports/host.ts";
+import type { ServerTls } from "../tls/server-tls.ts";
+import { websocketDialling } from "../websocket/websocket-dialling.ts";
+import type { AccountSource } from "./account-source.ts";
+import type { ClientInfoService } from "./client-info.ts";
+import type { JetStreamService } from "./jetstream-service.ts";
+import { maybeShared } from "./jetstream-settings.ts";
+import type { Service } from "./service.ts";
+import type { SystemService } from "./system-service.ts";
+
+/** Size limit of a compressed WebSocket message from a hub, which must be buffered whole before it can be read. */
+const maxCompressedBytes = 64 * 1024 * 1024;
+
+/** `options`, `leafnodes` and `system` are read on each use: the first changes, and the others are created later. */
+export interface LinkDeps {
+  readonly id: string;
+  readonly name: string;
+  readonly host: Host;
+  readonly options: Options;
+  readonly broker: Broker;
+  readonly accounts: AccountRegistry;
+  readonly accountSource: AccountSource;
+  readonly tls: ServerTls;
+  readonly clusterName: ClusterName;
+  readonly clientInfo: ClientInfoService;
+  readonly jetStream: JetStreamService;
+  readonly gateways: Gateways;
+  readonly leafnodes: LeafnodeService;
+  readonly system: SystemService | null;
+  jetStreamInfo(): JetStreamInfo;
+}
+
+export function openCluster(deps: LinkDeps): Cluster {
+  const { host, broker, accounts, accountSource, tls, clientInfo, gateways } = deps;
+  return new Cluster({
+    host,
+    broker,
+    accounts,
+    name: deps.clusterName,
+    tls,
+    options: () => deps.options,
+    serverInfo: () => clientInfo.current(),
+    ownUrls: () => clientInfo.ownUrls(),
+    wantAccount: (name) => accountSource.prefetch(name),
+    leafnodeUrls: () => deps.leafnodes.advertisedUrls,
+    onServersChanged: () => {
+      deps.system?.announce();
+      deps.leafnodes.advertiseUrls();
+    },
+    onChanged: () => clientInfo.broadcast(),
+    gateways,
+    stores: () => deps.jetStreamInfo(),
+  });
+}
+
+export function openLeafnodes(deps: LinkDeps, cluster: Cluster): LeafnodeService {
+  const { id, name, host, broker, accounts, tls, clusterName, jetStream } = deps;
+  const announceCount = (account: Account | null): void => {
+    if (account !== null) {
+      deps.system?.counts.announceChange(account.name);
+    }
+  };
+  return new LeafnodeService({
+    id,
+    name,
+    host,
+    broker,
+    accounts,
+    tls,
+    clusterName,
+    cluster,
+    options: () => deps.options,
+    jetStream: {
+      isEnabled: () => jetStream.engine !== null,
+      isClustered: () => jetStream.hasReplicas,
+      metaGroup: () => jetStream.engine?.cluster?.identity.presentGroup ?? "",
+      maybeShared: () => maybeShared(deps.options),
+      relayedRequests,
+      onHubLost: (account) => jetStream.engine?.unlinked(account),
+    },
+    websocketUrls: () => deps.clientInfo.ownUrls().websockets,
+    overWebsocket: (network, remote) =>
+      websocketDialling(network, host.websockets, remote, () => maxCompressedBytes),
+    prefetchAccount: (account) => deps.accountSource.prefetch(account),
+    onJoined: (account) => {
+      jetStream.engine?.linked(account?.name ?? "");
+      announceCount(account);
+      if (account !== null && deps.options.gateway !== null) {
+        deps.system?.counts.announceLeafnode(account.name);
+      }
+    },
+    onLeft: announceCount,
+    onRefused: (record, reason) => deps.system?.events.onAuthenticationFailed(record, reason),
+  });
+}
+
+export function routeService(cluster: Cluster): Service {
+  return {
+    start: () => {
+      try {
+        cluster.start();
+      } catch (failure) {
+        const message = `Error listening on router port: ${cluster.port} - ${messageOf(failure)}`;
+        throw listenError(message, failure);
+      }
+    },
+    reload: (change) => {
+      if (change.kind === "cluster") {
+        cluster.applyOptions(change.old);
+      } else if (change.kind === "routes") {
+        cluster.applyRoutes(change.added, change.removed);
+      }
+    },
+    drain: () => cluster.mesh.leave(),
+    stop: () => cluster.stop(),
+  };
+}
+
+export function gatewayService(gateways: Gateways): Service {
+  return { start: () => gateways.start(), stop: () => gateways[Symbol.dispose]() };
+}

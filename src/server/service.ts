@@ -1,0 +1,103 @@
+// Defines the lifecycle that the parts of a server share, and the order in which they start and stop.
+
+import type { ConfigChange } from "../config/diff/changes.ts";
+
+/** Work that the server must wait for, or null if the step is already complete. */
+export type Pending = Promise<void> | null;
+
+export interface ServiceStatus {
+  /** The reason why the server is not ready, or null. */
+  readonly notReady: string | null;
+}
+
+/** A part of the server with a lifecycle. A service implements only the steps that concern it. */
+export interface Service {
+  /** The next service starts when this one is ready. Throws or rejects with ServerError. */
+  start?(): Promise<void> | null | void;
+  /** Called for each change of a reload, when the new options are already in effect. Must not fail. */
+  reload?(change: ConfigChange): void;
+  /** Enters lame duck mode. Clients are asked to leave when every service has drained. */
+  drain?(): Promise<void> | null | void;
+  /** Called while connections are still open. It may be called twice, after `drain`, or without `start`. */
+  stop?(): Promise<void> | null | void;
+  /** Releases what the connections needed. Called once, after the broker has closed them. */
+  close?(): void;
+  status?(): ServiceStatus;
+}
+
+/**
+ * The stages of a shutdown. The system account announces it while the links are still up, and storage stops last, when no new
+ * connection can arrive.
+ */
+const stopStages = [
+  "background",
+  "system",
+  "clients",
+  "leafnodes",
+  "cluster",
+  "monitoring",
+  "storage",
+] as const;
+
+export type ServiceRow = readonly [service: Service, stopStage: (typeof stopStages)[number]];
+
+/** Services start in the order of their rows. They drain, stop and close stage by stage, and within a stage in reverse order. */
+export class Services {
+  readonly inStartOrder: readonly Service[];
+  readonly #inStopOrder: readonly Service[];
+
+  constructor(rows: readonly ServiceRow[]) {
+    this.inStartOrder = rows.map(([service]) => service);
+    this.#inStopOrder = rows
+      .toReversed()
+      .sort(([, a], [, b]) => stopStages.indexOf(a) - stopStages.indexOf(b))
+      .map(([service]) => service);
+  }
+
+  reload(change: ConfigChange): void {
+    for (const service of this.inStartOrder) {
+      service.reload?.(change);
+    }
+  }
+
+  /** Does not wait for one service before it calls the next. */
+  drain(): Pending {
+    return allOf(this.#inStopOrder.map((service) => service.drain?.() ?? null));
+  }
+
+  /** Does not wait for one service before it calls the next. */
+  stop(): Pending {
+    return allOf(this.#inStopOrder.map((service) => service.stop?.() ?? null));
+  }
+
+  close(): void {
+    for (const service of this.#inStopOrder) {
+      service.close?.();
+    }
+  }
+
+  /** Reports the first service that is not ready. */
+  status(): ServiceStatus {
+    const reasons = this.inStartOrder.map((service) => service.status?.().notReady ?? null);
+    return { notReady: reasons.find((reason) => reason !== null) ?? null };
+  }
+}
+
+/** A service for a task that runs from its creation until it is disposed of. */
+export function backgroundTask(create: () => Disposable): Service {
+  let task: Disposable | null = null;
+  return {
+    start: () => {
+      task = create();
+    },
+    stop: () => {
+      task?.[Symbol.dispose]();
+      task = null;
+    },
+  };
+}
+
+function allOf(steps: readonly Pending[]): Pending {
+  const pending = steps.filter((step) => step !== null);
+  return pending.length === 0 ? null : Promise.all(pending).then(() => undefined);
+}
