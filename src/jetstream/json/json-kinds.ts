@@ -1,12 +1,15 @@
 // Defines typed decoders (kinds) for the fields of API requests, with the error messages of Go's decoder. Kinds combine into the
-// shapes of whole messages. The first error in text order is the one reported.
+// shapes of whole messages. The first error in text order is the one reported. A `record` also encodes, from the same table.
 
-import { byteTextOf } from "../../base/byte-text.ts";
+import { byteTextOf, readableText } from "../../base/byte-text.ts";
+import { omitEmpty, sortedMap } from "../../base/go-json.ts";
+import { goTime } from "../../base/go-time.ts";
 import { guardedRead } from "../../base/input-guard.ts";
 import { parseGoTime } from "../../base/parse-go-time.ts";
 import { accepted, type Result, refused } from "../../base/result.ts";
 import { goQuote } from "../../protocol/go-quote.ts";
 import {
+  exactInteger,
   JsonDecimal,
   type JsonMap,
   type JsonProblem,
@@ -23,7 +26,23 @@ export interface Kind<T> {
   /** The type's name in Go, for error messages. */
   readonly typeName: string;
   read(value: JsonValue, place: Place): T;
+  /** Converts a value for goJson. If this is absent, the value needs no conversion. */
+  write?(value: T): unknown;
 }
+
+export interface RecordKind<T> extends Kind<T> {
+  write(value: T): object;
+}
+
+/** Maps a property of a record to a JSON field. */
+export interface Field<T> {
+  readonly name: string;
+  readonly kind: Kind<T>;
+  readonly omitsEmpty: boolean;
+}
+
+/** The fields of a record by property name, in the order in which they are written. */
+export type FieldTable<T> = { readonly [Key in keyof T]-?: Field<T[Key]> };
 
 /** Tracks the path to the value being decoded, and remembers the first error in the message. */
 export class Place {
@@ -142,6 +161,7 @@ export const subjectText: Kind<string> = {
   read(value, place): string {
     return typeof value === "string" ? byteTextOf(value) : refusedType(value, place, this);
   },
+  write: readableText,
 };
 
 export const flag: Kind<boolean> = {
@@ -184,6 +204,7 @@ export const timeNanos: Kind<bigint | null> = {
     }
     return nanos;
   },
+  write: (nanos) => (nanos === null ? null : goTime(nanos)),
 };
 
 /** An enumeration of strings. `refusal` builds the error text from the JSON source of any other value. */
@@ -221,6 +242,7 @@ export function listOf<T>(entry: Kind<T>, typeName = `[]${entry.typeName}`): Kin
         ),
       );
     },
+    write: (entries) => entries.map((each) => written(entry, each)),
   };
 }
 
@@ -239,6 +261,7 @@ export const textMap: Kind<Readonly<Record<string, string>> | null> = {
       ]),
     );
   },
+  write: (map) => (map === null ? null : omitEmpty(sortedMap(map))),
 };
 
 /** An optional nested message, which is null if absent. */
@@ -247,6 +270,7 @@ export function maybe<T>(kind: Kind<T>): Kind<T | null> {
     zero: null,
     typeName: kind.typeName,
     read: (value, place): T | null => kind.read(value, place),
+    write: (value) => (value === null ? null : written(kind, value)),
   };
 }
 
@@ -259,38 +283,59 @@ export function mapped<A, B>(kind: Kind<A>, convert: (value: A) => B): Kind<B> {
   };
 }
 
-/** Decodes an object. Field names match case-insensitively, as in Go. */
+/** A field that is always written. */
+export function field<T>(name: string, kind: Kind<T>): Field<T> {
+  return { name, kind, omitsEmpty: false };
+}
+
+/** A field that is not written if it has its zero value or is an empty list, like Go's `omitempty`. */
+export function optional<T>(name: string, kind: Kind<T>): Field<T> {
+  return { name, kind, omitsEmpty: true };
+}
+
+/** Decodes an object whose properties have the names of their JSON fields. */
 export function shape<Fields extends KindsOf>(
   typeName: string,
-  fields: Fields,
+  kinds: Fields,
 ): Kind<Shape<Fields>> {
-  const names = new Map(Object.keys(fields).map((name) => [name.toLowerCase(), name]));
-  const zeros = Object.entries(fields).map(([name, kind]) => [name, kind.zero] as const);
-  const zero = Object.fromEntries(zeros) as Shape<Fields>;
+  const fields = Object.entries(kinds).map(([name, kind]) => [name, field(name, kind)]);
+  return record<Shape<Fields>>(typeName, Object.fromEntries(fields));
+}
+
+/** Decodes and encodes an object. Field names match case-insensitively, as in Go. */
+export function record<T>(typeName: string, table: FieldTable<T>): RecordKind<T> {
+  const fields = Object.entries<Field<unknown>>(table).map(([key, each]) => ({ key, ...each }));
+  const byName = new Map(fields.map((each) => [each.name.toLowerCase(), each]));
+  const zero = Object.fromEntries(fields.map(({ key, kind }) => [key, kind.zero]));
   return {
-    zero,
+    zero: zero as T,
     typeName,
-    read(value, place): Shape<Fields> {
-      if (value === null) {
-        return zero;
-      }
+    read(value, place): T {
       if (!(value instanceof Map)) {
-        return refusedType(value, place, this);
+        return value === null ? this.zero : refusedType(value, place, this);
       }
       const map: JsonMap = value;
-      const filled: Record<string, unknown> = { ...zero };
-      for (const [key, each] of map) {
-        const name = names.get(key.toLowerCase());
-        const kind = name === undefined ? undefined : fields[name];
-        if (name === undefined || kind === undefined) {
+      const filled = { ...zero };
+      for (const [name, each] of map) {
+        const found = byName.get(name.toLowerCase());
+        if (found === undefined) {
           if (place.isStrict) {
-            place.refuse(`json: unknown field ${goQuote(key)}`);
+            place.refuse(`json: unknown field ${goQuote(name)}`);
           }
         } else if (each !== null) {
-          filled[name] = place.inside(name, false, () => kind.read(each, place));
+          filled[found.key] = place.inside(found.name, false, () => found.kind.read(each, place));
         }
       }
-      return filled as Shape<Fields>;
+      return filled as T;
+    },
+    write(value): object {
+      const json: Record<string, unknown> = {};
+      for (const { key, name, kind, omitsEmpty } of fields) {
+        const each = value[key as keyof T];
+        const isEmpty = each === kind.zero || (Array.isArray(each) && each.length === 0);
+        json[name] = omitsEmpty && isEmpty ? undefined : written(kind, each);
+      }
+      return json;
     },
   };
 }
@@ -325,7 +370,12 @@ function bigintKind(typeName: string, min: bigint, max: bigint): Kind<bigint> {
       }
       return refusedType(value, place, this);
     },
+    write: exactInteger,
   };
+}
+
+function written<T>(kind: Kind<T>, value: T): unknown {
+  return kind.write === undefined ? value : kind.write(value);
 }
 
 function refusedType<T>(value: JsonValue, place: Place, kind: Kind<T>): T {

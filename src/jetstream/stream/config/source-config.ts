@@ -5,6 +5,17 @@ export interface SubjectTransformConfig {
   readonly dest: string;
 }
 
+/** The subject prefixes that reach an origin in another account or domain. */
+export interface ExternalStream {
+  readonly api: string;
+  readonly deliver: string;
+}
+
+export interface SourceConsumer {
+  readonly name: string;
+  readonly deliverSubject: string;
+}
+
 export interface StreamSourceConfig {
   readonly name: string;
   /** 0 if not set. */
@@ -13,7 +24,7 @@ export interface StreamSourceConfig {
   readonly optStartTimeNanos: bigint | null;
   readonly filterSubject: string;
   readonly subjectTransforms: readonly SubjectTransformConfig[];
-  readonly external: { readonly api: string; readonly deliver: string } | null;
+  readonly external: ExternalStream | null;
   /** An existing durable consumer to read from (ADR-60). If null, the server creates a consumer. */
-  readonly consumer: { readonly name: string; readonly deliverSubject: string } | null;
+  readonly consumer: SourceConsumer | null;
 }

@@ -216,7 +216,7 @@ function counterRefusal(config: OpenConfig): ApiError | null {
     : invalid("counter stream can only use limits retention");
 }
 
-export function discardRefusal(config: OpenConfig): ApiError | null {
+function discardRefusal(config: OpenConfig): ApiError | null {
   if (!config.discardNewPerSubject) {
     return null;
   }

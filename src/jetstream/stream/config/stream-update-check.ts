@@ -3,9 +3,10 @@
 import { accepted, type Result, refused } from "../../../base/result.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamSourceConfig } from "./source-config.ts";
+import { sourceKind } from "./source-config-json.ts";
 import { invalid, type StreamCheckContext } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
-import { checkStreamConfig, discardRefusal } from "./stream-config-check.ts";
+import { checkStreamConfig } from "./stream-config-check.ts";
 
 const notUpdatable = "stream configuration update can not";
 
@@ -68,10 +69,6 @@ function featureRefusal(former: StreamConfig, config: StreamConfig): ApiError | 
   if (config.mirror !== null && !sameOrigin(config.mirror, former.mirror)) {
     return apiErrors.streamMirrorNotUpdatable;
   }
-  const discard = discardRefusal(config);
-  if (discard !== null) {
-    return discard;
-  }
   if (former.allowMessageTtl && !config.allowMessageTtl) {
     return invalid("message TTL status can not be disabled");
   }
@@ -87,21 +84,8 @@ function featureRefusal(former: StreamConfig, config: StreamConfig): ApiError | 
 }
 
 function sameOrigin(one: StreamSourceConfig, other: StreamSourceConfig | null): boolean {
+  const textOf = (origin: StreamSourceConfig): string => JSON.stringify(sourceKind.write(origin));
   return other !== null && textOf(one) === textOf(other);
-}
-
-/** Serializes the fields in a fixed order, for comparison. */
-function textOf(origin: StreamSourceConfig): string {
-  const { external, consumer } = origin;
-  return JSON.stringify([
-    origin.name,
-    String(origin.optStartSequence),
-    String(origin.optStartTimeNanos),
-    origin.filterSubject,
-    origin.subjectTransforms.map(({ src, dest }) => [src, dest]),
-    external === null ? null : [external.api, external.deliver],
-    consumer === null ? null : [consumer.name, consumer.deliverSubject],
-  ]);
 }
 
 /** Overrides the settings that could remove messages from a sealed stream. */
