@@ -16,7 +16,8 @@ export function goTime(nanos: bigint): string {
   const ofDay = Number(second - day * secondsPerDay);
   const time = [Math.floor(ofDay / 3600), Math.floor(ofDay / 60) % 60, ofDay % 60];
   const clock = time.map((part) => pad(part, 2)).join(":");
-  return `${civilDate(Number(day))}T${clock}${decimals(fraction, 9)}Z`;
+  const date = civilDate(Number(day));
+  return `${pad(date.year, 4)}-${pad(date.month, 2)}-${pad(date.day, 2)}T${clock}${decimals(fraction, 9)}Z`;
 }
 
 /** "1h2m3.5s", "354µs", "0s". */
@@ -77,8 +78,8 @@ function floorDivide(value: bigint, by: bigint): bigint {
   return value % by < 0n ? quotient - 1n : quotient;
 }
 
-/** Days since 1970 to "YYYY-MM-DD", counting years from March so that the leap day comes last. */
-function civilDate(day: number): string {
+/** Days since 1970 to a date, counting years from March so that the leap day comes last. */
+export function civilDate(day: number): { year: number; month: number; day: number } {
   const shifted = day + daysBeforeEpoch;
   const cycle = Math.floor(shifted / daysPerCycle);
   const ofCycle = shifted - cycle * daysPerCycle;
@@ -91,5 +92,5 @@ function civilDate(day: number): string {
   const dayOfMonth = ofYear - Math.floor((153 * monthFromMarch + 2) / 5) + 1;
   const month = monthFromMarch < 10 ? monthFromMarch + 3 : monthFromMarch - 9;
   const year = yearOfCycle + cycle * 400 + (month <= 2 ? 1 : 0);
-  return `${pad(year, 4)}-${pad(month, 2)}-${pad(dayOfMonth, 2)}`;
+  return { year, month, day: dayOfMonth };
 }

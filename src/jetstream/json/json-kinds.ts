@@ -76,9 +76,9 @@ export class Place {
   }
 
   refuseType(value: JsonValue, typeName: string): void {
-    const field = [this.#root.replace(/^server\./, ""), ...this.#path].join(".");
+    const path = [this.#root.replace(/^server\./, ""), ...this.#path].join(".");
     const where =
-      this.#path.length === 0 ? "Go value" : this.#isEntry ? field : `Go struct field ${field}`;
+      this.#path.length === 0 ? "Go value" : this.#isEntry ? path : `Go struct field ${path}`;
     this.refuse(`json: cannot unmarshal ${nameOf(value)} into ${where} of type ${typeName}`);
   }
 }

@@ -2,7 +2,7 @@
 // share across all streams of a server.
 
 import { Batches } from "./batch/batch.ts";
-import type { BatchTotals } from "./batch/batch-limits.ts";
+import type { BatchTotals } from "./batch/open-batches.ts";
 import { Counter } from "./publish/counter.ts";
 import { Schedules } from "./schedule/schedule.ts";
 import { type OriginDeps, Origins } from "./source/source-origins.ts";

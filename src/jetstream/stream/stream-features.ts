@@ -25,6 +25,7 @@ export interface StreamCore extends StreamAccess {
   readonly settings: StreamSettings;
   readonly events: StreamEvents;
   readonly committer: Committer;
+  readonly isReplicated: boolean;
   /** The stream including its entries in flight. */
   readonly view: StreamView;
   /** The reason why the store has failed, or null if it is healthy. */

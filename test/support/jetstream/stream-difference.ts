@@ -1,6 +1,7 @@
 // Compares two streams in all state that clients can observe.
 
 import { equalBytes } from "../../../src/base/bytes.ts";
+import { sortedMap } from "../../../src/base/go-json.ts";
 import { MessageView } from "../../../src/jetstream/store/message-view.ts";
 import { SubjectFilter } from "../../../src/jetstream/store/subject-filter.ts";
 import type { Stream } from "../../../src/jetstream/stream/stream.ts";
@@ -9,7 +10,7 @@ import type { Stream } from "../../../src/jetstream/stream/stream.ts";
 export function streamDifference(one: Stream, other: Stream): string | null {
   return (
     textDifference("state", stateOf(one), stateOf(other)) ??
-    textDifference("config", stringOf(one.config), stringOf(other.config)) ??
+    textDifference("config", configOf(one), configOf(other)) ??
     messageDifference(one, other) ??
     textDifference("subjects", subjectsOf(one), subjectsOf(other)) ??
     textDifference("last message id", one.view.lastMessageId, other.view.lastMessageId)
@@ -24,6 +25,11 @@ export function stringOf(value: unknown): string {
   return JSON.stringify(value, (_key, inner) =>
     typeof inner === "bigint" ? String(inner) : inner,
   );
+}
+
+/** The order of the properties depends on how a configuration was created, and is not observable. */
+function configOf({ config }: Stream): string {
+  return stringOf(sortedMap<unknown>({ ...config }));
 }
 
 function stateOf({ store }: Stream): string {

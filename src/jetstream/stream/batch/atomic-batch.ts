@@ -6,13 +6,12 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import { messageTag } from "../../store/message-store.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
+import { needsLaterApi } from "../publish/rules/headers.ts";
 import type { StreamCore } from "../stream-features.ts";
 import { batchAck } from "./batch-answers.ts";
-import { BatchDeadlines } from "./batch-deadlines.ts";
-import { type BatchTotals, exceedsSize, lacksApiLevel } from "./batch-limits.ts";
 import { BatchView } from "./batch-view.ts";
+import { type BatchTotals, maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
 
-const longestId = 64;
 const noBytes: Uint8Array = new Uint8Array(0);
 
 /** The reason why a batch was abandoned, as reported in the advisory. */
@@ -36,29 +35,21 @@ interface AtomicBatch {
 
 export class AtomicBatches {
   readonly #core: StreamCore;
-  readonly #totals: BatchTotals;
-  readonly #deadlines: BatchDeadlines;
-  /** At most settings.batches.maxInflightPerStream. */
-  readonly #batches: Map<string, AtomicBatch> = new Map();
+  readonly #batches: OpenBatches<AtomicBatch>;
   /** At most settings.maxBufferedBytes. */
   #stagedBytes = 0;
 
   constructor(core: StreamCore, totals: BatchTotals) {
     this.#core = core;
-    this.#totals = totals;
-    this.#deadlines = new BatchDeadlines(core.clock, core.timers, (id) => {
-      this.#abandon(id, "timeout");
-    });
-  }
-
-  /** The number of open batches. */
-  get size(): number {
-    return this.#batches.size;
+    this.#batches = new OpenBatches(core, totals, "atomic", (id) => this.#abandon(id, "timeout"));
   }
 
   take(draft: MessageDraft): void {
     const id = draft.headers.text(natsHeader.batchId);
-    const refusal = this.#refusalOf(draft, id) ?? this.#join(draft, id);
+    const refusal =
+      streamRefusal(draft, this.#core.config) ??
+      this.#refusalOf(draft, id) ??
+      this.#join(draft, id);
     if (refusal !== null) {
       this.#core.replyError(draft, refusal);
     }
@@ -66,25 +57,16 @@ export class AtomicBatches {
 
   /** Abandons all open batches without replies or advisories. */
   stop(): void {
-    for (const id of [...this.#batches.keys()]) {
-      this.#remove(id);
-    }
-    this.#deadlines.clear();
+    this.#batches.clear();
+    this.#stagedBytes = 0;
   }
 
   /** Runs the checks that do not depend on the state of the batch. */
   #refusalOf(draft: MessageDraft, id: string): ApiError | null {
-    const { config } = this.#core;
-    if (config.sealed) {
-      return apiErrors.streamSealed;
-    }
-    if (exceedsSize(draft, config)) {
-      return apiErrors.streamMessageExceedsMaximum;
-    }
-    if (!config.allowAtomic) {
+    if (!this.#core.config.allowAtomic) {
       return apiErrors.atomicPublishDisabled;
     }
-    if (id.length > longestId) {
+    if (id.length > maxBatchIdLength) {
       return apiErrors.atomicPublishInvalidBatchId;
     }
     return sequenceOf(draft) === null ? apiErrors.atomicPublishMissingSeq : null;
@@ -94,8 +76,8 @@ export class AtomicBatches {
     const sequence = sequenceOf(draft) ?? 0;
     const commit = commitOf(draft);
     const size = commit === "endOfBatch" ? sequence - 1 : sequence;
-    const { maxMessages, timeoutMillis } = this.#core.settings.batches;
-    const batch = this.#batches.get(id) ?? this.#begin(id, sequence);
+    const { maxMessages } = this.#core.settings.batches;
+    const batch = this.#batches.byId.get(id) ?? this.#begin(id, sequence);
     if (batch === null) {
       return sequence === 1
         ? apiErrors.atomicPublishTooManyInflight
@@ -107,7 +89,7 @@ export class AtomicBatches {
       this.#remove(id);
       return apiErrors.atomicPublishInvalidBatchCommit;
     }
-    if (lacksApiLevel(draft)) {
+    if (needsLaterApi(draft.headers)) {
       this.#abandon(id, "unsupported");
       return apiErrors.requiredApiLevel;
     }
@@ -125,7 +107,7 @@ export class AtomicBatches {
       return apiErrors.streamTooManyRequests;
     }
     if (commit === "none") {
-      this.#deadlines.extend(id, timeoutMillis);
+      this.#batches.extend(id);
       this.#core.reply(draft, noBytes);
       return null;
     }
@@ -135,18 +117,9 @@ export class AtomicBatches {
 
   /** Opens a batch. Returns null if this is not its first message or too many batches are open. */
   #begin(id: string, sequence: number): AtomicBatch | null {
-    const { maxInflightPerStream, maxInflightTotal } = this.#core.settings.batches;
-    if (
-      sequence !== 1 ||
-      this.#batches.size >= maxInflightPerStream ||
-      this.#totals.atomic >= maxInflightTotal
-    ) {
-      return null;
-    }
-    const batch: AtomicBatch = { id, staged: [], stagedBytes: 0, last: 0 };
-    this.#batches.set(id, batch);
-    this.#totals.atomic++;
-    return batch;
+    return sequence === 1 && this.#batches.hasRoom
+      ? this.#batches.add(id, { id, staged: [], stagedBytes: 0, last: 0 })
+      : null;
   }
 
   /** Returns false if the staged messages would exceed the buffering limit. */
@@ -183,21 +156,11 @@ export class AtomicBatches {
       view.add(draft);
     }
     const { drafts } = view;
-    for (const [index, draft] of drafts.entries()) {
-      if (index < drafts.length - 1) {
-        draft.tags |= messageTag.batchGoesOn;
-      }
+    for (const draft of drafts.slice(0, -1)) {
+      draft.tags |= messageTag.batchGoesOn;
     }
     core.commitBatch(drafts);
-    const ack = batchAck({
-      stream: core.name,
-      domain: core.settings.domain,
-      sequence: drafts.at(-1)?.sequence ?? 0,
-      batchId: batch.id,
-      count: drafts.length,
-      isDuplicate: false,
-    });
-    core.reply(last, ack);
+    core.reply(last, batchAck(core, batch.id, drafts.at(-1)?.sequence ?? 0, drafts.length));
     return null;
   }
 
@@ -229,13 +192,8 @@ export class AtomicBatches {
   }
 
   #remove(id: string): void {
-    const batch = this.#batches.get(id);
-    if (batch !== undefined) {
-      this.#batches.delete(id);
-      this.#deadlines.drop(id);
-      this.#stagedBytes -= batch.stagedBytes;
-      this.#totals.atomic--;
-    }
+    this.#stagedBytes -= this.#batches.byId.get(id)?.stagedBytes ?? 0;
+    this.#batches.remove(id);
   }
 }
 

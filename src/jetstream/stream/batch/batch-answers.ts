@@ -4,22 +4,20 @@
 import { utf8Bytes } from "../../../base/bytes.ts";
 import { goJson } from "../../../base/go-json.ts";
 import type { ApiError } from "../../api-error.ts";
+import type { StreamCore } from "../stream-features.ts";
 
-export interface BatchAck {
-  readonly stream: string;
-  /** The JetStream domain, or "" if there is none. */
-  readonly domain: string;
-  readonly sequence: number;
-  readonly batchId: string;
-  readonly count: number;
-  readonly isDuplicate: boolean;
-}
-
-export function batchAck(ack: BatchAck): Uint8Array {
-  const domain = ack.domain === "" ? "" : `"domain":${goJson(ack.domain)},`;
-  const duplicate = ack.isDuplicate ? `"duplicate": true,` : "";
+/** Acknowledges a batch of `count` messages, of which the last has the stream sequence `sequence`. */
+export function batchAck(
+  { name, settings }: StreamCore,
+  batchId: string,
+  sequence: number,
+  count: number,
+  isDuplicate = false,
+): Uint8Array {
+  const domain = settings.domain === "" ? "" : `"domain":${goJson(settings.domain)},`;
+  const duplicate = isDuplicate ? `"duplicate": true,` : "";
   return utf8Bytes(
-    `{"stream":${goJson(ack.stream)},${domain}"seq":${ack.sequence},${duplicate}"batch":${goJson(ack.batchId)},"count":${ack.count}}`,
+    `{"stream":${goJson(name)},${domain}"seq":${sequence},${duplicate}"batch":${goJson(batchId)},"count":${count}}`,
   );
 }
 

@@ -8,9 +8,9 @@ import { natsHeader } from "../publish/nats-headers.ts";
 import type { StreamEntry } from "../stream-entry.ts";
 import type { BatchFeature, FeatureLifecycle, StreamCore } from "../stream-features.ts";
 import { AtomicBatches } from "./atomic-batch.ts";
-import type { BatchTotals } from "./batch-limits.ts";
 import { FastBatches } from "./fast-batch.ts";
 import { isFastBatchReply } from "./fast-batch-reply.ts";
+import type { BatchTotals } from "./open-batches.ts";
 
 export class Batches implements BatchFeature, FeatureLifecycle {
   readonly #core: StreamCore;
@@ -48,11 +48,6 @@ export class Batches implements BatchFeature, FeatureLifecycle {
       this.#fast ??= new FastBatches(this.#core, this.#totals);
       this.#fast.followed(entry);
     }
-  }
-
-  /** The number of open batches of both kinds. */
-  get size(): number {
-    return (this.#atomic?.size ?? 0) + (this.#fast?.size ?? 0);
   }
 
   start(): void {

@@ -4,7 +4,7 @@ const suffix = ".$FI";
 const suffixBytes: readonly number[] = [0x2e, 0x24, 0x46, 0x49];
 const operations = ["start", "append", "commit", "endOfBatch", "ping"] as const;
 const defaultFlow = 10;
-const largestFlow = 0xffff;
+const maxFlow = 0xffff;
 const digitsOnly = /^\d+$/;
 
 export type FastOperation = (typeof operations)[number];
@@ -25,11 +25,11 @@ export function isFastBatchReply(reply: string): boolean {
 
 /** Like `isFastBatchReply`, for a subject in a byte range. */
 export function isFastBatchReplyAt(bytes: Uint8Array, start: number, length: number): boolean {
-  const place = start + length - suffixBytes.length;
+  const suffixStart = start + length - suffixBytes.length;
   return (
     length > suffixBytes.length &&
-    bytes[place + 3] === suffixBytes[3] &&
-    suffixBytes.every((byte, at) => bytes[place + at] === byte)
+    bytes[suffixStart + 3] === suffixBytes[3] &&
+    suffixBytes.every((byte, at) => bytes[suffixStart + at] === byte)
   );
 }
 
@@ -66,5 +66,5 @@ function fits(operation: FastOperation, sequence: number): boolean {
 
 function flowOf(text: string): number {
   const flow = digitsOnly.test(text) ? Number(text) : 0;
-  return flow === 0 ? defaultFlow : Math.min(flow, largestFlow);
+  return flow === 0 ? defaultFlow : Math.min(flow, maxFlow);
 }

@@ -6,24 +6,23 @@ import { withoutHeader } from "../../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
+import { needsLaterApi } from "../publish/rules/headers.ts";
 import type { StreamCore } from "../stream-features.ts";
 import { batchAck, flowAck, flowError, flowGap } from "./batch-answers.ts";
-import { BatchDeadlines } from "./batch-deadlines.ts";
-import { type BatchTotals, exceedsSize, lacksApiLevel } from "./batch-limits.ts";
 import {
   type FastBatchPublish,
   isFastBatchReply,
   parseFastBatchReply,
 } from "./fast-batch-reply.ts";
+import { type BatchTotals, maxBatchIdLength, OpenBatches, streamRefusal } from "./open-batches.ts";
 
-const longestId = 64;
 /** The largest interval between flow acknowledgements, in messages. It is divided among the open fast batches of a stream. */
 const flowShared = 500;
 
 interface FastBatch {
   readonly id: string;
   readonly allowsGaps: boolean;
-  readonly largestFlow: number;
+  readonly maxFlow: number;
   flow: number;
   /** The highest batch sequence received. */
   last: number;
@@ -37,42 +36,18 @@ interface FastBatch {
 
 export class FastBatches {
   readonly #core: StreamCore;
-  readonly #totals: BatchTotals;
-  readonly #deadlines: BatchDeadlines;
-  /** At most settings.fastBatches.maxInflightPerStream. */
-  readonly #batches: Map<string, FastBatch> = new Map();
+  readonly #batches: OpenBatches<FastBatch>;
 
   constructor(core: StreamCore, totals: BatchTotals) {
     this.#core = core;
-    this.#totals = totals;
-    this.#deadlines = new BatchDeadlines(core.clock, core.timers, (id) => this.#remove(id));
-  }
-
-  get size(): number {
-    return this.#batches.size;
+    this.#batches = new OpenBatches(core, totals, "fast", (id) => this.#batches.remove(id));
   }
 
   /** `reply` is the publisher's original reply subject. The draft has the one that a service import may have replaced it with. */
   take(draft: MessageDraft, reply: string): void {
-    const publish = parseFastBatchReply(reply);
-    const refusal = this.#refusalOf(draft, publish);
-    const batch = refusal !== null || publish === null ? null : this.#batchOf(publish);
-    if (batch === null || publish === null) {
-      const unknown =
-        publish?.sequence === 1
-          ? apiErrors.batchPublishTooManyInflight
-          : apiErrors.batchPublishUnknownBatchId;
-      this.#core.replyError(draft, refusal ?? unknown);
-      return;
-    }
-    if (!this.#takeApiLevel(draft, batch)) {
-      return;
-    }
-    this.#deadlines.extend(batch.id, this.#core.settings.batches.timeoutMillis);
-    if (publish.operation === "ping") {
-      this.#ping(draft, publish, batch);
-    } else {
-      this.#append(draft, publish, batch);
+    const refusal = streamRefusal(draft, this.#core.config) ?? this.#join(draft, reply);
+    if (refusal !== null) {
+      this.#core.replyError(draft, refusal);
     }
   }
 
@@ -85,7 +60,7 @@ export class FastBatches {
       return;
     }
     // The limits on open batches are not checked here, because the leader has already enforced them.
-    const batch = this.#batches.get(publish.id) ?? this.#open(publish);
+    const batch = this.#batches.byId.get(publish.id) ?? this.#open(publish);
     if (publish.sequence <= batch.last) {
       return;
     }
@@ -93,15 +68,15 @@ export class FastBatches {
     batch.storedSequence = draft.sequence;
     batch.publisher = replyBytes.slice(replyStart, replyStart + replyLength);
     if (publish.operation === "commit") {
-      this.#remove(batch.id);
+      this.#batches.remove(batch.id);
     } else {
-      this.#deadlines.extend(batch.id, this.#core.settings.batches.timeoutMillis);
+      this.#batches.extend(batch.id);
     }
   }
 
   /** Called when this server becomes the leader. Tells the publisher of each open batch how far it is stored. */
   start(): void {
-    for (const batch of this.#batches.values()) {
+    for (const batch of this.#batches.byId.values()) {
       if (batch.publisher !== null) {
         const draft = new MessageDraft();
         draft.setReply(batch.publisher);
@@ -113,76 +88,58 @@ export class FastBatches {
   }
 
   stop(): void {
-    for (const id of [...this.#batches.keys()]) {
-      this.#remove(id);
-    }
-    this.#deadlines.clear();
+    this.#batches.clear();
   }
 
-  #refusalOf(draft: MessageDraft, publish: FastBatchPublish | null): ApiError | null {
-    const { config } = this.#core;
-    if (config.sealed) {
-      return apiErrors.streamSealed;
-    }
-    if (exceedsSize(draft, config)) {
-      return apiErrors.streamMessageExceedsMaximum;
-    }
-    if (!config.allowBatched) {
+  #join(draft: MessageDraft, reply: string): ApiError | null {
+    if (!this.#core.config.allowBatched) {
       return apiErrors.batchPublishDisabled;
     }
+    const publish = parseFastBatchReply(reply);
     if (publish === null) {
       return apiErrors.batchPublishInvalidPattern;
     }
-    return publish.id.length > longestId ? apiErrors.batchPublishInvalidBatchId : null;
-  }
-
-  /** Returns the open batch or opens a new one. Returns null if this is not its first message or too many batches are open. */
-  #batchOf(publish: FastBatchPublish): FastBatch | null {
-    const known = this.#batches.get(publish.id);
-    if (known !== undefined) {
-      return known;
+    const { id, sequence, operation } = publish;
+    if (id.length > maxBatchIdLength) {
+      return apiErrors.batchPublishInvalidBatchId;
     }
-    const { fastBatches } = this.#core.settings;
-    if (
-      publish.sequence !== 1 ||
-      this.#batches.size >= fastBatches.maxInflightPerStream ||
-      this.#totals.fast >= fastBatches.maxInflightTotal
-    ) {
-      return null;
+    const known = this.#batches.byId.get(id);
+    if (known === undefined && sequence !== 1) {
+      return apiErrors.batchPublishUnknownBatchId;
     }
-    return this.#open(publish);
+    if (known === undefined && !this.#batches.hasRoom) {
+      return apiErrors.batchPublishTooManyInflight;
+    }
+    if (needsLaterApi(draft.headers)) {
+      this.#batches.remove(id);
+      return apiErrors.requiredApiLevel;
+    }
+    if (draft.headers.has(natsHeader.requiredApiLevel)) {
+      draft.setHeaders(withoutHeader(draft.headerBlock, "Nats-Required-Api-Level"));
+    }
+    const batch = known ?? this.#open(publish);
+    this.#batches.extend(id);
+    if (operation === "ping") {
+      this.#ping(draft, publish, batch);
+    } else {
+      this.#append(draft, publish, batch);
+    }
+    return null;
   }
 
   #open(publish: FastBatchPublish): FastBatch {
-    const isAlone = this.#batches.size === 0;
-    const batch: FastBatch = {
+    const isAlone = this.#batches.byId.size === 0;
+    return this.#batches.add(publish.id, {
       id: publish.id,
       allowsGaps: publish.allowsGaps,
-      largestFlow: publish.flow,
+      maxFlow: publish.flow,
       // The only open batch starts at the requested flow. Otherwise it starts at 1 and ramps up.
       flow: isAlone ? Math.min(flowShared, publish.flow) : 1,
       last: 0,
       storedSequence: 0,
       ackedSequence: 0,
       publisher: null,
-    };
-    this.#batches.set(batch.id, batch);
-    this.#totals.fast++;
-    return batch;
-  }
-
-  /** Checks and removes Nats-Required-Api-Level. Returns false, after sending an error, if the level is not supported. */
-  #takeApiLevel(draft: MessageDraft, batch: FastBatch): boolean {
-    if (!draft.headers.has(natsHeader.requiredApiLevel)) {
-      return true;
-    }
-    if (lacksApiLevel(draft)) {
-      this.#remove(batch.id);
-      this.#core.replyError(draft, apiErrors.requiredApiLevel);
-      return false;
-    }
-    draft.setHeaders(withoutHeader(draft.headerBlock, "Nats-Required-Api-Level"));
-    return true;
+    });
   }
 
   #ping(draft: MessageDraft, publish: FastBatchPublish, batch: FastBatch): void {
@@ -256,8 +213,13 @@ export class FastBatches {
       }
     }
     if (!batch.allowsGaps && batch.last === 1) {
-      this.#remove(batch.id);
-      this.#answerFirst(draft, batch, error, duplicateOf);
+      this.#batches.remove(batch.id);
+      // A batch that fails on its first message gets the same reply as an ordinary publish.
+      if (error === null) {
+        this.#acknowledge(draft, batch, duplicateOf, true);
+      } else {
+        this.#core.replyError(draft, error);
+      }
       return;
     }
     if (error !== null) {
@@ -270,36 +232,20 @@ export class FastBatches {
     this.#end(draft, batch);
   }
 
-  /** A batch that fails on its first message gets the same reply as an ordinary publish. */
-  #answerFirst(
-    draft: MessageDraft,
-    batch: FastBatch,
-    error: ApiError | null,
-    duplicateOf: number,
-  ): void {
-    if (error !== null) {
-      this.#core.replyError(draft, error);
-    } else {
-      this.#acknowledge(draft, batch, duplicateOf, true);
-    }
-  }
-
   /** Closes the batch and sends its final acknowledgement. */
   #end(draft: MessageDraft, batch: FastBatch): void {
-    this.#remove(batch.id);
+    this.#batches.remove(batch.id);
     this.#acknowledge(draft, batch, batch.storedSequence, false);
   }
 
-  #acknowledge(draft: MessageDraft, batch: FastBatch, sequence: number, isKnown: boolean): void {
-    const ack = batchAck({
-      stream: this.#core.name,
-      domain: this.#core.settings.domain,
-      sequence,
-      batchId: readableText(batch.id),
-      count: batch.last,
-      isDuplicate: isKnown,
-    });
-    this.#core.reply(draft, ack);
+  #acknowledge(
+    draft: MessageDraft,
+    batch: FastBatch,
+    sequence: number,
+    isDuplicate: boolean,
+  ): void {
+    const id = readableText(batch.id);
+    this.#core.reply(draft, batchAck(this.#core, id, sequence, batch.last, isDuplicate));
   }
 
   /** Sends a flow acknowledgement if one is due, with the adjusted interval until the next. Returns whether it sent one. */
@@ -308,8 +254,8 @@ export class FastBatches {
       return false;
     }
     batch.ackedSequence += Math.floor((batch.last - batch.ackedSequence) / batch.flow) * batch.flow;
-    const share = Math.max(1, Math.floor(flowShared / this.#batches.size));
-    const max = Math.min(share, batch.largestFlow);
+    const share = Math.max(1, Math.floor(flowShared / this.#batches.byId.size));
+    const max = Math.min(share, batch.maxFlow);
     if (batch.flow < max) {
       batch.flow = Math.min(batch.flow * 2, max);
     } else if (batch.flow > max) {
@@ -317,12 +263,5 @@ export class FastBatches {
     }
     this.#core.reply(draft, flowAck(batch.ackedSequence, batch.flow));
     return true;
-  }
-
-  #remove(id: string): void {
-    if (this.#batches.delete(id)) {
-      this.#deadlines.drop(id);
-      this.#totals.fast--;
-    }
   }
 }

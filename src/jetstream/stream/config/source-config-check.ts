@@ -10,6 +10,8 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamSourceConfig, SubjectTransformConfig } from "./source-config.ts";
 import {
   badSubject,
+  firstBroken,
+  firstRefusal,
   invalid,
   isValidAssetName,
   mappingError,
@@ -78,7 +80,7 @@ function mirrorRefusal(
 }
 
 function mirrorExcludes(config: OpenConfig): ApiError | null {
-  const excluded: readonly (readonly [boolean, ApiError])[] = [
+  return firstBroken([
     [config.firstSequence > 0, apiErrors.mirrorWithFirstSeq],
     [config.subjects.length > 0, apiErrors.mirrorWithSubjects],
     [config.sources.length > 0, apiErrors.mirrorWithSources],
@@ -86,8 +88,7 @@ function mirrorExcludes(config: OpenConfig): ApiError | null {
     [config.allowAtomic, apiErrors.mirrorWithAtomicPublish],
     [config.allowBatched, apiErrors.mirrorWithBatchPublish],
     [config.allowSchedules, apiErrors.mirrorWithMsgSchedules],
-  ];
-  return excluded.find(([isAsked]) => isAsked)?.[1] ?? null;
+  ]);
 }
 
 /** The origin need not exist. If it does, the mirror is checked against it and inherits its direct get setting. */
@@ -119,13 +120,9 @@ function sourcesRefusal(config: OpenConfig, context: StreamCheckContext): ApiErr
   }
   const sources = new Set<string>();
   const consumers = new Set<string>();
-  for (const source of config.sources) {
-    const refusal = sourceRefusal(config, source, sources, consumers, context);
-    if (refusal !== null) {
-      return refusal;
-    }
-  }
-  return null;
+  return firstRefusal(config.sources, (source) =>
+    sourceRefusal(config, source, sources, consumers, context),
+  );
 }
 
 function sourceRefusal(
@@ -173,8 +170,7 @@ function consumerRefusal(source: StreamSourceConfig, errors: OriginErrors): ApiE
   }
   const isUsable =
     isValidAssetName(consumer.name) &&
-    isValidSubject(consumer.deliverSubject) &&
-    !hasWildcard(consumer.deliverSubject) &&
+    isLiteral(consumer.deliverSubject) &&
     source.optStartSequence === 0n &&
     source.optStartTimeNanos === null &&
     source.filterSubject === "";
@@ -219,23 +215,12 @@ function prefixRefusal(config: OpenConfig, { configOf }: StreamCheckContext): Ap
     .filter(({ external }) => external === null)
     .flatMap(({ name }) => configOf(name)?.subjects ?? []);
   const tree = new PatternTree(subjects);
-  for (const { external } of origins) {
-    const refusal =
-      external === null || external.deliver === ""
-        ? null
-        : deliverPrefixRefusal(external.deliver, subjects, tree);
-    if (refusal !== null) {
-      return refusal;
-    }
-  }
-  for (const { external } of origins) {
-    const refusal =
-      external === null || external.api === "" ? null : apiPrefixRefusal(external.api);
-    if (refusal !== null) {
-      return refusal;
-    }
-  }
-  return null;
+  const externals = origins.flatMap(({ external }) => external ?? []);
+  return (
+    firstRefusal(externals, ({ deliver }) =>
+      deliver === "" ? null : deliverPrefixRefusal(deliver, subjects, tree),
+    ) ?? firstRefusal(externals, ({ api }) => (api === "" ? null : apiPrefixRefusal(api)))
+  );
 }
 
 /** `tree` contains `subjects` and quickly rules out most prefixes. */

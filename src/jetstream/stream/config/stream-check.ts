@@ -26,6 +26,27 @@ export type StreamCheck = (config: OpenConfig, context: StreamCheckContext) => A
 
 const notInNames = /[ \t\r\n\f.*>\\/]/;
 
+/** A condition, and the error for a configuration that meets it. */
+export type Rule = readonly [isBroken: boolean, error: ApiError];
+
+export function firstBroken(rules: readonly Rule[]): ApiError | null {
+  return rules.find(([isBroken]) => isBroken)?.[1] ?? null;
+}
+
+/** Returns the error for the first item that has one. */
+export function firstRefusal<Item>(
+  items: readonly Item[],
+  check: (item: Item, index: number) => ApiError | null,
+): ApiError | null {
+  for (const [index, item] of items.entries()) {
+    const refusal = check(item, index);
+    if (refusal !== null) {
+      return refusal;
+    }
+  }
+  return null;
+}
+
 export function invalid(text: string): ApiError {
   return apiErrors.streamInvalidConfig(text);
 }

@@ -10,6 +10,8 @@ import { type ApiError, apiErrors } from "../../api-error.ts";
 import { largestJump } from "../publish/rules/limits.ts";
 import { originRefusal } from "./source-config-check.ts";
 import {
+  firstBroken,
+  firstRefusal,
   invalid,
   isValidAssetName,
   type OpenConfig,
@@ -34,6 +36,7 @@ const checks: readonly StreamCheck[] = [
   limitRefusal,
   sequenceRefusal,
   ageRefusal,
+  defaultWindowRefusal,
   windowRefusal,
   rollupRefusal,
   counterRefusal,
@@ -51,29 +54,24 @@ const checks: readonly StreamCheck[] = [
 
 /** Returns the configuration to store, with defaults filled in. */
 export function checkStreamConfig(
-  asked: StreamConfig,
+  requested: StreamConfig,
   context: StreamCheckContext,
 ): Result<StreamConfig, ApiError> {
-  const config: OpenConfig = { ...asked };
+  const config: OpenConfig = { ...requested };
   try {
-    for (const check of checks) {
-      const refusal = check(config, context);
-      if (refusal !== null) {
-        return refused(refusal);
-      }
-    }
+    const refusal = firstRefusal(checks, (check) => check(config, context));
+    return refusal === null ? accepted(config) : refused(refusal);
   } catch (error) {
     return refused(apiErrors.streamInvalidConfig(containedError(error)));
   }
-  return accepted(config);
 }
 
 /** Validates the configuration of a new stream. A standalone server allows only one replica. */
 export function checkNewStream(
-  asked: StreamConfig,
+  requested: StreamConfig,
   context: StreamCheckContext,
 ): Result<StreamConfig, ApiError> {
-  const checked = checkStreamConfig(asked, context);
+  const checked = checkStreamConfig(requested, context);
   return checked.ok && checked.value.replicas > 1 && context.isClustered !== true
     ? refused(apiErrors.streamReplicasNotSupported)
     : checked;
@@ -149,25 +147,16 @@ function ageRefusal({ maxAgeNanos }: OpenConfig): ApiError | null {
 }
 
 function windowRefusal(config: OpenConfig, context: StreamCheckContext): ApiError | null {
+  const { duplicateWindowNanos: window, maxAgeNanos: age } = config;
   const limit = context.duplicateWindowLimitNanos;
-  const refusal = defaultWindowRefusal(config, context);
-  if (refusal !== null) {
-    return refusal;
-  }
-  const window = config.duplicateWindowNanos;
-  if (window < 0n) {
-    return invalid("duplicates window can not be negative");
-  }
-  if (config.maxAgeNanos !== 0n && window > config.maxAgeNanos) {
-    return invalid("duplicates window can not be larger then max age");
-  }
-  if (limit > 0n && window > limit) {
-    const max = goDuration(Number(limit));
-    return invalid(`duplicates window can not be larger then server limit of ${max}`);
-  }
-  return window > 0n && window < minNanos
-    ? invalid("duplicates window needs to be >= 100ms")
-    : null;
+  const above = (what: string): ApiError =>
+    invalid(`duplicates window can not be larger then ${what}`);
+  return firstBroken([
+    [window < 0n, invalid("duplicates window can not be negative")],
+    [age !== 0n && window > age, above("max age")],
+    [limit > 0n && window > limit, above(`server limit of ${goDuration(Number(limit))}`)],
+    [window > 0n && window < minNanos, invalid("duplicates window needs to be >= 100ms")],
+  ]);
 }
 
 /** The default duplicate window is two minutes, reduced to the server's limit or to `max_age` if either is lower. */
@@ -202,18 +191,12 @@ function counterRefusal(config: OpenConfig): ApiError | null {
   if (!config.allowCounter) {
     return null;
   }
-  if (config.discard === "new") {
-    return invalid("counter stream cannot use discard new");
-  }
-  if (config.allowMessageTtl) {
-    return invalid("counter stream cannot use message TTLs");
-  }
-  if (config.allowSchedules) {
-    return invalid("counter stream cannot use message schedules");
-  }
-  return config.retention === "limits"
-    ? null
-    : invalid("counter stream can only use limits retention");
+  return firstBroken([
+    [config.discard === "new", invalid("counter stream cannot use discard new")],
+    [config.allowMessageTtl, invalid("counter stream cannot use message TTLs")],
+    [config.allowSchedules, invalid("counter stream cannot use message schedules")],
+    [config.retention !== "limits", invalid("counter stream can only use limits retention")],
+  ]);
 }
 
 function discardRefusal(config: OpenConfig): ApiError | null {
@@ -271,15 +254,11 @@ function persistRefusal(config: OpenConfig): ApiError | null {
   if (config.persistMode !== "async") {
     return null;
   }
-  if (config.storage !== "file") {
-    return invalid("async persist mode is only supported on file storage");
-  }
-  if (config.replicas > 1) {
-    return invalid("async persist mode is not supported on replicated streams");
-  }
-  return config.allowAtomic
-    ? invalid("async persist mode is not supported with atomic batch publish")
-    : null;
+  return firstBroken([
+    [config.storage !== "file", invalid("async persist mode is only supported on file storage")],
+    [config.replicas > 1, invalid("async persist mode is not supported on replicated streams")],
+    [config.allowAtomic, invalid("async persist mode is not supported with atomic batch publish")],
+  ]);
 }
 
 function bytesRefusal(config: OpenConfig, context: StreamCheckContext): ApiError | null {

@@ -63,7 +63,11 @@ const limitsKind = record<StreamConfig["consumerLimits"]>("server.StreamConsumer
   maxAckPending: optional("max_ack_pending", integer),
 });
 
-const retention = word("limits", { limits: "limits", interest: "interest", workqueue: "workqueue" });
+const retention = word("limits", {
+  limits: "limits",
+  interest: "interest",
+  workqueue: "workqueue",
+});
 const discard = word("old", { old: "old", new: "new" });
 const storage = word("file", { file: "file", memory: "memory" });
 const compression = word("none", { none: "none", s2: "s2" }, () => "unknown compression algorithm");

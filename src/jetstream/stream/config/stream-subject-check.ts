@@ -9,6 +9,7 @@ import { SubjectTransform } from "../../../subjects/transform.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import {
   badSubject,
+  firstRefusal,
   invalid,
   mappingError,
   type OpenConfig,
@@ -26,21 +27,15 @@ export function subjectRefusal(config: OpenConfig): ApiError | null {
     }
     return null;
   }
-  if (config.mirror !== null) {
-    return apiErrors.mirrorWithSubjects;
-  }
   const { subjects } = config;
   const collision = subjects.every(isValidSubject) ? firstCollision(subjects) : null;
-  const [place, otherPlace] = collision ?? [-1, -1];
-  for (const [index, subject] of subjects.entries()) {
-    const refusal =
+  const [colliding, other] = collision ?? [-1, -1];
+  return firstRefusal(
+    subjects,
+    (subject, index) =>
       oneSubjectRefusal(subject, config) ??
-      (index === place ? overlapRefusal(subject, subjects[otherPlace] ?? "") : null);
-    if (refusal !== null) {
-      return refusal;
-    }
-  }
-  return null;
+      (index === colliding ? overlapRefusal(subject, subjects[other] ?? "") : null),
+  );
 }
 
 export function transformRefusal({ subjectTransform }: OpenConfig): ApiError | null {

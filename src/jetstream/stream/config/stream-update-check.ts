@@ -4,83 +4,53 @@ import { accepted, type Result, refused } from "../../../base/result.ts";
 import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { StreamSourceConfig } from "./source-config.ts";
 import { sourceKind } from "./source-config-json.ts";
-import { invalid, type StreamCheckContext } from "./stream-check.ts";
+import { firstBroken, invalid, type StreamCheckContext } from "./stream-check.ts";
 import type { StreamConfig } from "./stream-config.ts";
 import { checkStreamConfig } from "./stream-config-check.ts";
-
-const notUpdatable = "stream configuration update can not";
 
 /** The caller checks the account and server limits. */
 export function checkStreamUpdate(
   former: StreamConfig,
-  asked: StreamConfig,
+  requested: StreamConfig,
   context: StreamCheckContext,
 ): Result<StreamConfig, ApiError> {
-  const checked = checkStreamConfig(asked, context);
+  const checked = checkStreamConfig(requested, context);
   if (!checked.ok) {
     return checked;
   }
   const config = checked.value;
-  const refusal =
-    kindRefusal(former, config, context.isClustered === true) ??
-    permissionRefusal(former, config) ??
-    featureRefusal(former, config);
+  const refusal = changeRefusal(former, config, context.isClustered === true);
   if (refusal !== null) {
     return refused(refusal);
   }
   return accepted(config.sealed ? sealedConfig(config) : config);
 }
 
-function kindRefusal(
+function changeRefusal(
   former: StreamConfig,
   config: StreamConfig,
   isClustered: boolean,
 ): ApiError | null {
-  if (config.name !== former.name) {
-    return invalid("stream configuration name must match original");
-  }
-  if (config.replicas > 1 && !isClustered) {
-    return apiErrors.streamReplicasNotSupported;
-  }
-  if (config.storage !== former.storage) {
-    return invalid(`${notUpdatable} change storage type`);
-  }
+  const changes = (key: keyof StreamConfig): boolean => former[key] !== config[key];
+  const disables = (key: keyof StreamConfig): boolean => former[key] === true && changes(key);
+  const cannot = (what: string): ApiError => invalid(`stream configuration update can not ${what}`);
   const isOfQueue = former.retention === "workqueue" || config.retention === "workqueue";
-  return config.retention !== former.retention && isOfQueue
-    ? invalid(`${notUpdatable} change retention policy to/from workqueue`)
-    : null;
-}
-
-/** `sealed`, `deny_delete` and `deny_purge` cannot be turned off again. */
-function permissionRefusal(former: StreamConfig, config: StreamConfig): ApiError | null {
-  if (former.sealed && !config.sealed) {
-    return invalid(`${notUpdatable} unseal a sealed stream`);
-  }
-  if (former.denyDelete && !config.denyDelete) {
-    return invalid(`${notUpdatable} cancel deny message deletes`);
-  }
-  return former.denyPurge && !config.denyPurge
-    ? invalid(`${notUpdatable} cancel deny purge`)
-    : null;
-}
-
-function featureRefusal(former: StreamConfig, config: StreamConfig): ApiError | null {
   // Removing the mirror setting promotes the stream to an ordinary one, but a mirror cannot be changed or added.
-  if (config.mirror !== null && !sameOrigin(config.mirror, former.mirror)) {
-    return apiErrors.streamMirrorNotUpdatable;
-  }
-  if (former.allowMessageTtl && !config.allowMessageTtl) {
-    return invalid("message TTL status can not be disabled");
-  }
-  if (former.allowCounter !== config.allowCounter) {
-    return invalid(`${notUpdatable} change message counter setting`);
-  }
-  if (former.allowSchedules && !config.allowSchedules) {
-    return invalid("message schedules can not be disabled");
-  }
-  return former.persistMode === config.persistMode
-    ? null
-    : invalid(`${notUpdatable} change persist mode`);
+  const changesMirror = config.mirror !== null && !sameOrigin(config.mirror, former.mirror);
+  return firstBroken([
+    [changes("name"), invalid("stream configuration name must match original")],
+    [config.replicas > 1 && !isClustered, apiErrors.streamReplicasNotSupported],
+    [changes("storage"), cannot("change storage type")],
+    [changes("retention") && isOfQueue, cannot("change retention policy to/from workqueue")],
+    [disables("sealed"), cannot("unseal a sealed stream")],
+    [disables("denyDelete"), cannot("cancel deny message deletes")],
+    [disables("denyPurge"), cannot("cancel deny purge")],
+    [changesMirror, apiErrors.streamMirrorNotUpdatable],
+    [disables("allowMessageTtl"), invalid("message TTL status can not be disabled")],
+    [changes("allowCounter"), cannot("change message counter setting")],
+    [disables("allowSchedules"), invalid("message schedules can not be disabled")],
+    [changes("persistMode"), cannot("change persist mode")],
+  ]);
 }
 
 function sameOrigin(one: StreamSourceConfig, other: StreamSourceConfig | null): boolean {

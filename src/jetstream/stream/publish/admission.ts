@@ -11,13 +11,15 @@ import type { StreamView } from "../stream-view.ts";
 import type { MessageDraft } from "./message-draft.ts";
 import { ttlDisabledRefusal, ttlRefusal } from "./message-ttl.ts";
 import { natsHeader } from "./nats-headers.ts";
-import { duplicateOf } from "./rules/duplicate.ts";
 import {
+  duplicateOf,
   expectedMessageIdRefusal,
   expectedSequenceRefusal,
+  expectedStreamRefusal,
   expectedSubjectSequenceRefusal,
-} from "./rules/expected-sequence.ts";
-import { expectedStreamRefusal, sourceHeaderRefusal } from "./rules/headers.ts";
+  rollupRefusal,
+  sourceHeaderRefusal,
+} from "./rules/headers.ts";
 import {
   costOf,
   fullRefusal,
@@ -25,7 +27,6 @@ import {
   sequenceRefusal,
   sizeRefusal,
 } from "./rules/limits.ts";
-import { rollupRefusal } from "./rules/rollup.ts";
 
 /** The parts of the stream that the rules use. */
 export interface AdmissionDeps {

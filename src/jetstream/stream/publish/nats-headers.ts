@@ -1,71 +1,50 @@
 // Locates the values of the headers that the server recognizes, in one pass over a header block. Keys are case-sensitive, and the
 // first occurrence of a key wins. Callers interpret the values.
 
+import type { Brand } from "../../../base/brand.ts";
 import { byteTextAt } from "../../../base/byte-text.ts";
 import { utf8Bytes } from "../../../base/bytes.ts";
 
-/** The index of each header in `natsHeaderNames`. */
-export const natsHeader = {
-  messageId: 0,
-  expectedStream: 1,
-  expectedLastSequence: 2,
-  expectedLastSubjectSequence: 3,
-  expectedLastSubjectSequenceSubject: 4,
-  expectedLastMessageId: 5,
-  rollup: 6,
-  ttl: 7,
-  increment: 8,
-  batchId: 9,
-  batchSequence: 10,
-  batchCommit: 11,
-  schedule: 12,
-  scheduleTarget: 13,
-  scheduleTtl: 14,
-  scheduleSource: 15,
-  scheduleTimeZone: 16,
-  scheduleRollup: 17,
-  scheduler: 18,
-  scheduleNext: 19,
-  streamSource: 20,
-  markerReason: 21,
-  keyValueOperation: 22,
-  requestInfo: 23,
-  counterSources: 24,
-  requiredApiLevel: 25,
-  traceDestination: 26,
+const keys = {
+  messageId: "Nats-Msg-Id",
+  expectedStream: "Nats-Expected-Stream",
+  expectedLastSequence: "Nats-Expected-Last-Sequence",
+  expectedLastSubjectSequence: "Nats-Expected-Last-Subject-Sequence",
+  expectedLastSubjectSequenceSubject: "Nats-Expected-Last-Subject-Sequence-Subject",
+  expectedLastMessageId: "Nats-Expected-Last-Msg-Id",
+  rollup: "Nats-Rollup",
+  ttl: "Nats-TTL",
+  increment: "Nats-Incr",
+  batchId: "Nats-Batch-Id",
+  batchSequence: "Nats-Batch-Sequence",
+  batchCommit: "Nats-Batch-Commit",
+  schedule: "Nats-Schedule",
+  scheduleTarget: "Nats-Schedule-Target",
+  scheduleTtl: "Nats-Schedule-TTL",
+  scheduleSource: "Nats-Schedule-Source",
+  scheduleTimeZone: "Nats-Schedule-Time-Zone",
+  scheduleRollup: "Nats-Schedule-Rollup",
+  scheduler: "Nats-Scheduler",
+  scheduleNext: "Nats-Schedule-Next",
+  streamSource: "Nats-Stream-Source",
+  markerReason: "Nats-Marker-Reason",
+  keyValueOperation: "KV-Operation",
+  requestInfo: "Nats-Request-Info",
+  counterSources: "Nats-Counter-Sources",
+  requiredApiLevel: "Nats-Required-Api-Level",
+  traceDestination: "Nats-Trace-Dest",
 } as const;
 
-export type NatsHeader = (typeof natsHeader)[keyof typeof natsHeader];
+export const natsHeaderNames: readonly string[] = Object.values(keys);
 
-export const natsHeaderNames: readonly string[] = [
-  "Nats-Msg-Id",
-  "Nats-Expected-Stream",
-  "Nats-Expected-Last-Sequence",
-  "Nats-Expected-Last-Subject-Sequence",
-  "Nats-Expected-Last-Subject-Sequence-Subject",
-  "Nats-Expected-Last-Msg-Id",
-  "Nats-Rollup",
-  "Nats-TTL",
-  "Nats-Incr",
-  "Nats-Batch-Id",
-  "Nats-Batch-Sequence",
-  "Nats-Batch-Commit",
-  "Nats-Schedule",
-  "Nats-Schedule-Target",
-  "Nats-Schedule-TTL",
-  "Nats-Schedule-Source",
-  "Nats-Schedule-Time-Zone",
-  "Nats-Schedule-Rollup",
-  "Nats-Scheduler",
-  "Nats-Schedule-Next",
-  "Nats-Stream-Source",
-  "Nats-Marker-Reason",
-  "KV-Operation",
-  "Nats-Request-Info",
-  "Nats-Counter-Sources",
-  "Nats-Required-Api-Level",
-  "Nats-Trace-Dest",
-];
+/** An index into `natsHeaderNames`. */
+export type NatsHeader = Brand<number, "NatsHeader">;
+
+type NatsHeaderIndexes = Readonly<Record<keyof typeof keys, NatsHeader>>;
+
+export const natsHeader: NatsHeaderIndexes = Object.fromEntries(
+  Object.keys(keys).map((name, index) => [name, index]),
+) as NatsHeaderIndexes;
 
 interface KnownKey {
   readonly header: number;
@@ -109,7 +88,7 @@ export class NatsHeaders {
     this.clear();
     this.#bytes = bytes;
     const end = start + length;
-    let at = nextLine(bytes, start, end);
+    let at = lineStop(bytes, start, end) + 2;
     while (at < end) {
       const stop = lineStop(bytes, at, end);
       this.#readLine(bytes, at, stop);
@@ -184,11 +163,11 @@ export function digitsIn(bytes: Uint8Array, start: number, end: number): number 
 }
 
 function headerOf(bytes: Uint8Array, start: number, length: number): number {
-  const keys = keysByLength[length];
-  if (keys === undefined) {
+  const candidates = keysByLength[length];
+  if (candidates === undefined) {
     return absent;
   }
-  for (const key of keys) {
+  for (const key of candidates) {
     if (isAt(bytes, start, key.bytes)) {
       return key.header;
     }
@@ -215,20 +194,11 @@ export function lineStop(bytes: Uint8Array, start: number, end: number): number 
   return end;
 }
 
-function nextLine(bytes: Uint8Array, start: number, end: number): number {
-  return lineStop(bytes, start, end) + 2;
-}
-
 function knownKeys(): readonly (readonly KnownKey[])[] {
   const byLength: KnownKey[][] = [];
   for (const [header, name] of natsHeaderNames.entries()) {
     const bytes = utf8Bytes(name);
-    const known = byLength[bytes.length];
-    if (known === undefined) {
-      byLength[bytes.length] = [{ header, bytes }];
-    } else {
-      known.push({ header, bytes });
-    }
+    byLength[bytes.length] = [...(byLength[bytes.length] ?? []), { header, bytes }];
   }
   return byLength;
 }

@@ -81,8 +81,7 @@ export class Republisher {
     if (this.#isHeadersOnly) {
       metadata.line("Nats-Msg-Size: ", draft.bodyLength);
     }
-    metadata.end();
     const to = Uint8Array.from(destination, (character) => character.charCodeAt(0));
-    queue.send(ticket, to, metadata.block, this.#isHeadersOnly ? none : draft.body);
+    queue.send(ticket, to, metadata.end(), this.#isHeadersOnly ? none : draft.body);
   }
 }

@@ -6,29 +6,20 @@ import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
 import type { DirectGetRequest } from "./direct-get-request.ts";
-import type { MessageMetadata, MetadataPurpose } from "./message-metadata.ts";
+import {
+  type DirectResponder,
+  missingStatus,
+  noHeaders,
+  type ReplyTo,
+  replyOf,
+} from "./direct-responder.ts";
 import { sequenceAtNanos } from "./sequence-at.ts";
 
 /** The most messages that a `multi_last` request may match. */
-export const maxLastMessages = 1024;
+const maxLastMessages = 1024;
 
-/** The operations that a batch needs to send its responses. */
-export interface DirectAnswers {
-  readonly store: MessageStore;
-  readonly metadata: MessageMetadata;
-  /** The byte limit for a request that does not set `max_bytes`. */
-  readonly maxBytes: number;
-  isHeld(sequence: number): boolean;
-  mustWait(onWritable: () => void): boolean;
-  sendStatus(to: Uint8Array, status: string, isHeld: boolean): void;
-  sendMessage(to: Uint8Array, message: MessageView, headers: Uint8Array, isHeld: boolean): void;
-}
-
-/** Not 503 for a message that cannot be read now: clients take that status to mean that there are no responders. */
-export const missingStatus = {
-  absent: "404 Message Not Found",
-  unavailable: "500 Message Can Not Be Read Now",
-} as const;
+/** Sends a response, and yields wherever it may pause. */
+type Steps = Generator<void, void, void>;
 
 /** Returns the sequence at which a request starts, or 0 if it gives none. */
 export function startOf(store: MessageStore, request: DirectGetRequest): number | "unavailable" {
@@ -36,201 +27,151 @@ export function startOf(store: MessageStore, request: DirectGetRequest): number 
   return time === null ? seq : attemptRead(store, () => sequenceAtNanos(store, time));
 }
 
-export function beginMetadata(
-  metadata: MessageMetadata,
-  message: MessageView,
-  purpose: MetadataPurpose,
+/** Serves a request that has `batch` or `multi_last`. */
+export function serveMany(
+  responder: DirectResponder,
+  to: ReplyTo,
+  request: DirectGetRequest,
 ): void {
-  metadata.begin(message.bytes, message.headerStart, message.headerLength, purpose);
-  metadata.subject(message.bytes, message.subjectStart, message.subjectLength);
-  metadata.sequence(message.sequence);
-  metadata.time(message.timeMicros, message.restNanos);
+  const { store, accountClient } = responder.stream;
+  const sender = new BatchSender(responder, to, request);
+  const steps = (request.multi_last.length > 0 ? sendLastOfEach : sendBatch)(
+    sender,
+    store,
+    request,
+  );
+  const resume = (): void => {
+    let isDone = false;
+    while (!isDone && !accountClient.mustWait(resume)) {
+      isDone = steps.next().done === true;
+    }
+  };
+  if (steps.next().done !== true) {
+    resume();
+  }
 }
 
 /** Sends the messages and statuses of both kinds of batch. */
 class BatchSender {
-  readonly answers: DirectAnswers;
-  readonly to: Uint8Array;
+  sent = 0;
+  readonly #responder: DirectResponder;
+  readonly #to: ReplyTo;
   readonly #hasMetadata: boolean;
-  readonly #maxBytes: number;
+  #bytesLeft: number;
   /** The sequence last sent, or 0 if there is none. */
-  lastSequence = 0;
-  sentBytes = 0;
+  #lastSequence = 0;
   #isHeld = false;
 
-  constructor(answers: DirectAnswers, to: Uint8Array, request: DirectGetRequest) {
-    this.answers = answers;
-    this.to = to;
+  constructor(responder: DirectResponder, to: ReplyTo, request: DirectGetRequest) {
+    this.#responder = responder;
+    this.#to = { bytes: replyOf(to).slice(), replyStart: 0, replyLength: to.replyLength };
     this.#hasMetadata = !request.no_hdr;
-    this.#maxBytes = request.max_bytes === 0 ? answers.maxBytes : request.max_bytes;
+    this.#bytesLeft = request.max_bytes || responder.stream.settings.maxPending;
   }
 
   /** Returns false once the byte limit has been reached. */
   send(message: MessageView, pending: number): boolean {
-    const { metadata } = this.answers;
+    let headers = noHeaders;
     if (this.#hasMetadata) {
-      beginMetadata(metadata, message, "batch");
+      const metadata = this.#responder.beginHeaders(message, "batch");
       metadata.line("Nats-Num-Pending: ", pending);
-      metadata.line("Nats-Last-Sequence: ", this.lastSequence);
-      metadata.end();
+      metadata.line("Nats-Last-Sequence: ", this.#lastSequence);
+      headers = metadata.end();
     }
     // Once one message waits to become durable, all later ones must wait too, to keep the order.
-    this.#isHeld ||= this.answers.isHeld(message.sequence);
-    const headers = this.#hasMetadata ? metadata.block : noHeaders;
-    this.answers.sendMessage(this.to, message, headers, this.#isHeld);
-    this.lastSequence = message.sequence;
-    this.sentBytes += message.subjectLength + message.headerLength + message.bodyLength;
-    return this.sentBytes < this.#maxBytes;
+    this.#isHeld ||= this.#responder.isHeld(message.sequence);
+    this.#responder.send(this.#to, headers, message, this.#isHeld);
+    this.sent++;
+    this.#lastSequence = message.sequence;
+    this.#bytesLeft -= message.subjectLength + message.headerLength + message.bodyLength;
+    return this.#bytesLeft > 0;
   }
 
   status(status: string): void {
-    this.answers.sendStatus(this.to, status, this.#isHeld);
-  }
-}
-
-const noHeaders: Uint8Array = new Uint8Array(0);
-
-export class BatchRead {
-  readonly #sender: BatchSender;
-  readonly #store: MessageStore;
-  readonly #filter: SubjectFilter;
-  readonly #message: MessageView = new MessageView();
-  readonly #lastAtStart: number;
-  #left: number;
-  #next: number;
-  #pending: number;
-  #isUnavailable: boolean;
-  #hasSent = false;
-
-  constructor(answers: DirectAnswers, to: Uint8Array, request: DirectGetRequest) {
-    this.#sender = new BatchSender(answers, to, request);
-    this.#store = answers.store;
-    this.#filter =
-      request.next_by_subj === "" ? SubjectFilter.all : new SubjectFilter([request.next_by_subj]);
-    this.#left = request.batch;
-    const start = startOf(this.#store, request);
-    this.#next = start === "unavailable" ? 1 : Math.max(1, start);
-    const pending = attemptRead(this.#store, () =>
-      this.#store.count(this.#filter, this.#next, false),
-    );
-    this.#pending = pending === "unavailable" ? 0 : pending;
-    this.#isUnavailable = start === "unavailable" || pending === "unavailable";
-    this.#lastAtStart = this.#store.state.lastSequence;
+    this.#responder.sendStatus(this.#to, status, this.#isHeld);
   }
 
-  run(): void {
-    const message = this.#message;
-    while (this.#left > 0 && !this.#isUnavailable) {
-      if (this.#hasSent && this.#sender.answers.mustWait(() => this.run())) {
-        return;
-      }
-      const result = readNext(this.#store, this.#filter, this.#next, message);
-      if (result !== "found") {
-        this.#isUnavailable = result === "unavailable";
-        break;
-      }
-      this.#hasSent = true;
-      this.#left -= 1;
-      this.#next = message.sequence + 1;
-      this.#pending = Math.max(0, this.#pending - 1);
-      if (!this.#sender.send(message, this.#pending)) {
-        break;
-      }
-    }
-    this.#end();
-  }
-
-  #end(): void {
-    if (!this.#hasSent || this.#isUnavailable) {
-      this.#sender.status(this.#isUnavailable ? missingStatus.unavailable : missingStatus.absent);
-      return;
-    }
-    const pending =
-      this.#store.state.lastSequence > this.#lastAtStart
-        ? this.#store.count(this.#filter, this.#next, false)
-        : this.#pending;
-    const { lastSequence } = this.#sender;
-    this.#sender.status(
-      `204 EOB\r\nNats-Num-Pending: ${pending}\r\nNats-Last-Sequence: ${lastSequence}`,
+  /** Sends the end-of-batch status. `more` holds further header lines. */
+  end(pending: number, more = ""): void {
+    this.status(
+      `204 EOB\r\nNats-Num-Pending: ${pending}\r\nNats-Last-Sequence: ${this.#lastSequence}${more}`,
     );
   }
 }
 
-export class LastOfManyRead {
-  readonly #sender: BatchSender;
-  readonly #store: MessageStore;
-  readonly #request: DirectGetRequest;
-  readonly #message: MessageView = new MessageView();
-  #sequences: readonly number[] = [];
-  #upTo = 0;
-  #at = 0;
-  #pending = 0;
-  #sent = 0;
-
-  constructor(answers: DirectAnswers, to: Uint8Array, request: DirectGetRequest) {
-    this.#sender = new BatchSender(answers, to, request);
-    this.#store = answers.store;
-    this.#request = request;
+function* sendBatch(sender: BatchSender, store: MessageStore, request: DirectGetRequest): Steps {
+  const { next_by_subj: subject, batch } = request;
+  const filter = subject === "" ? SubjectFilter.all : new SubjectFilter([subject]);
+  const countFrom = (from: number): number | "unavailable" =>
+    attemptRead(store, () => store.count(filter, from, false));
+  const start = startOf(store, request);
+  let next = start === "unavailable" ? 1 : Math.max(1, start);
+  const matching = countFrom(next);
+  if (start === "unavailable" || matching === "unavailable") {
+    return sender.status(missingStatus.unavailable);
   }
+  const { lastSequence } = store.state;
+  const message = new MessageView();
+  for (let hasRoom = true; hasRoom && sender.sent < batch; ) {
+    if (sender.sent > 0) {
+      yield;
+    }
+    const result = readNext(store, filter, next, message);
+    if (result === "absent" && sender.sent > 0) {
+      break;
+    }
+    if (result !== "found") {
+      return sender.status(missingStatus[result]);
+    }
+    next = message.sequence + 1;
+    hasRoom = sender.send(message, Math.max(0, matching - sender.sent - 1));
+  }
+  const hasGrown = store.state.lastSequence > lastSequence;
+  const pending = hasGrown ? countFrom(next) : Math.max(0, matching - sender.sent);
+  return pending === "unavailable" ? sender.status(missingStatus.unavailable) : sender.end(pending);
+}
 
-  run(): void {
-    const found = attemptRead(this.#store, () => {
-      this.#upTo = this.#ceiling();
-      return this.#upTo > 0 ? lastSequences(this.#store, this.#request, this.#upTo) : [];
-    });
-    if (found === "unavailable" || isAwaited(this.#store, 0)) {
-      this.#sender.status(missingStatus.unavailable);
-    } else if (found === null) {
-      this.#sender.status("413 Too Many Results");
-    } else if (found.length === 0) {
-      this.#sender.status("404 No Results");
-    } else {
-      this.#sequences = found;
-      this.#pending = found.length;
-      this.#continue();
+function* sendLastOfEach(
+  sender: BatchSender,
+  store: MessageStore,
+  request: DirectGetRequest,
+): Steps {
+  let upTo = 0;
+  const found = attemptRead(store, () => {
+    upTo = ceilingOf(store, request);
+    return upTo > 0 ? lastSequences(store, request, upTo) : [];
+  });
+  if (found === "unavailable" || isAwaited(store, 0)) {
+    return sender.status(missingStatus.unavailable);
+  }
+  if (found === null || found.length === 0) {
+    return sender.status(found === null ? "413 Too Many Results" : "404 No Results");
+  }
+  const message = new MessageView();
+  let pending = found.length;
+  for (const sequence of found) {
+    if (sender.sent > 0) {
+      yield;
+    }
+    pending--;
+    const result = sequence < request.seq ? "absent" : readMessage(store, sequence, message);
+    if (result === "unavailable") {
+      return sender.status(missingStatus.unavailable);
+    }
+    if (result === "found" && (!sender.send(message, pending) || sender.sent === request.batch)) {
+      break;
     }
   }
+  sender.end(pending, `\r\nNats-UpTo-Sequence: ${upTo}`);
+}
 
-  /** Returns the highest sequence to consider, or 0 if no message is old enough. */
-  #ceiling(): number {
-    const { up_to_seq: upToSequence, up_to_time: upToTime } = this.#request;
-    const { firstSequence, lastSequence } = this.#store.state;
-    if (upToTime !== null) {
-      const behind = sequenceAtNanos(this.#store, upToTime);
-      return behind <= firstSequence ? 0 : behind - 1;
-    }
-    return upToSequence === 0 ? lastSequence : upToSequence;
+/** Returns the highest sequence to consider, or 0 if no message is old enough. */
+function ceilingOf(store: MessageStore, request: DirectGetRequest): number {
+  if (request.up_to_time === null) {
+    return request.up_to_seq || store.state.lastSequence;
   }
-
-  #continue(): void {
-    const message = this.#message;
-    const { batch, seq } = this.#request;
-    for (; this.#at < this.#sequences.length; this.#at++) {
-      const sequence = this.#sequences[this.#at] ?? 0;
-      const isFirst = this.#sent === 0;
-      if (!isFirst && this.#sender.answers.mustWait(() => this.#continue())) {
-        return;
-      }
-      this.#pending -= 1;
-      const result = sequence < seq ? "absent" : readMessage(this.#store, sequence, message);
-      if (result === "unavailable") {
-        this.#sender.status(missingStatus.unavailable);
-        return;
-      }
-      if (result === "absent") {
-        continue;
-      }
-      this.#sent += 1;
-      if (!this.#sender.send(message, this.#pending) || this.#sent === batch) {
-        break;
-      }
-    }
-    const { lastSequence } = this.#sender;
-    this.#sender.status(
-      `204 EOB\r\nNats-Num-Pending: ${this.#pending}\r\nNats-Last-Sequence: ${lastSequence}` +
-        `\r\nNats-UpTo-Sequence: ${this.#upTo}`,
-    );
-  }
+  const after = sequenceAtNanos(store, request.up_to_time);
+  return after <= store.state.firstSequence ? 0 : after - 1;
 }
 
 /** Returns the matching sequences in ascending order without duplicates, or null if there are too many. */
@@ -241,6 +182,7 @@ function lastSequences(
 ): readonly number[] | null {
   const found = new Set<number>();
   const newer: string[] = [];
+  const message = new MessageView();
   for (const pattern of request.multi_last) {
     store.eachSubject(new SubjectFilter([pattern]), (subject, totals) => {
       if (totals.last <= upTo) {
@@ -250,25 +192,15 @@ function lastSequences(
       }
       return found.size + newer.length <= maxLastMessages * 2;
     });
-    addNewer(store, newer.splice(0), upTo, found);
+    // These subjects have messages after `upTo`, so their last one at or before it must be searched for.
+    for (const subject of newer.splice(0)) {
+      if (store.previous(new SubjectFilter([subject]), upTo, message)) {
+        found.add(message.sequence);
+      }
+    }
     if (found.size > maxLastMessages) {
       return null;
     }
   }
   return [...found].sort((one, other) => one - other);
-}
-
-/** For subjects whose last message is after `upTo`, adds the last one at or before it. */
-function addNewer(
-  store: MessageStore,
-  subjects: readonly string[],
-  upTo: number,
-  found: Set<number>,
-): void {
-  const message = new MessageView();
-  for (const subject of subjects) {
-    if (store.previous(new SubjectFilter([subject]), upTo, message)) {
-      found.add(message.sequence);
-    }
-  }
 }

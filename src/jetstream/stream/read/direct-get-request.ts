@@ -75,9 +75,6 @@ export function readLastRequest(
   subject: string,
   log: Log,
 ): DirectGetRequest | string {
-  if (body.length === 0) {
-    return { ...requestShape.zero, last_by_subj: subject };
-  }
   const decoded = decodeText(utf8Text(body), requestShape);
   if (!decoded.ok) {
     return undecodable(decoded.refusal, log);

@@ -1,15 +1,8 @@
-// Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API. A message that is
-// not durable yet is only sent once it is.
+// Serves direct gets (ADR-31), which return one raw message or a batch without going through the JetStream API.
 
-import { utf8Bytes } from "../../../base/bytes.ts";
-import { OutgoingMessage } from "../../../base/outgoing-message.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
-import type { Subscriber } from "../../../broker/subscriber.ts";
-import type { Log } from "../../../ports/log.ts";
 import { reservedQueue } from "../../../subjects/reserved.ts";
 import { hasWildcard } from "../../../subjects/subject.ts";
-import type { AccountClient } from "../../client/account-client.ts";
-import { apiLevel } from "../../engine-settings.ts";
 import {
   type ReadResult,
   readLast,
@@ -17,45 +10,27 @@ import {
   readMessage,
   readNext,
 } from "../../store/message-reads.ts";
-import type { MessageStore } from "../../store/message-store.ts";
 import { MessageView } from "../../store/message-view.ts";
 import { SubjectFilter } from "../../store/subject-filter.ts";
-import { NatsHeaders, natsHeader } from "../publish/nats-headers.ts";
+import { NatsHeaders } from "../publish/nats-headers.ts";
 import type { AckQueue } from "../publish/publish-ack.ts";
-import type { StreamSettings } from "../stream-deps.ts";
-import {
-  BatchRead,
-  beginMetadata,
-  type DirectAnswers,
-  LastOfManyRead,
-  missingStatus,
-  startOf,
-} from "./direct-batch.ts";
+import { needsLaterApi } from "../publish/rules/headers.ts";
+import type { StreamCore } from "../stream-features.ts";
+import { serveMany, startOf } from "./direct-batch.ts";
 import {
   badRequest,
   type DirectGetRequest,
   readLastRequest,
   readRequest,
 } from "./direct-get-request.ts";
-import { MessageMetadata } from "./message-metadata.ts";
+import { DirectResponder, missingStatus, noHeaders, replyOf } from "./direct-responder.ts";
 
-const none: Uint8Array = new Uint8Array(0);
 const requiredLevel = "412 Required Api Level";
 /** A replica that cannot serve a request responds as if it were absent. */
 const noResponders = "503";
 
-export interface DirectGetDeps {
-  readonly name: string;
-  readonly log: Log;
-  readonly store: MessageStore;
-  readonly accountClient: AccountClient;
-  readonly settings: StreamSettings;
-  readonly visibleSequence: number;
-  readonly isReplicated: boolean;
-}
-
 /** The parts of a request message that a direct get uses. */
-export type DirectRequest = Pick<
+type DirectRequest = Pick<
   PassingMessage,
   "bytes" | "replyStart" | "replyLength" | "headerStart" | "headerLength" | "body" | "bodyLength"
 >;
@@ -66,32 +41,25 @@ export interface ReadGate {
   wait(onDone: (mayAnswer: boolean) => void): void;
 }
 
-export class DirectGet implements DirectAnswers {
-  readonly #deps: DirectGetDeps;
-  readonly #queue: AckQueue;
-  readonly metadata: MessageMetadata;
+export class DirectGet {
+  readonly #stream: StreamCore;
+  readonly #responder: DirectResponder;
   readonly #message: MessageView = new MessageView();
   readonly #headers: NatsHeaders = new NatsHeaders();
-  readonly #outgoing: OutgoingMessage = new OutgoingMessage();
   #own: Disposable | null = null;
   #origin: { readonly name: string; readonly service: Disposable } | null = null;
   /** Null if the local store is always up to date. */
   gate: ReadGate | null = null;
 
-  constructor(deps: DirectGetDeps, queue: AckQueue) {
-    this.#deps = deps;
-    this.#queue = queue;
-    this.metadata = new MessageMetadata(deps.name);
-  }
-
-  get store(): MessageStore {
-    return this.#deps.store;
+  constructor(stream: StreamCore, queue: AckQueue) {
+    this.#stream = stream;
+    this.#responder = new DirectResponder(stream, queue);
   }
 
   /** Starts or stops serving requests under the stream's own name. */
   serveOwn(isServed: boolean): void {
     if (isServed) {
-      this.#own ??= this.serve(this.#deps.name);
+      this.#own ??= this.serve(this.#stream.name);
     } else {
       this.#own?.[Symbol.dispose]();
       this.#own = null;
@@ -113,17 +81,17 @@ export class DirectGet implements DirectAnswers {
 
   /** Serves requests under this stream name, which may be a mirror's origin, until the result is disposed. */
   serve(stream: string): Disposable {
-    const { accountClient, settings } = this.#deps;
+    const { accountClient, settings } = this.#stream;
     const prefixes = ["$JS.API.DIRECT.GET."];
     if (settings.domain !== "") {
       prefixes.push(`$JS.${settings.domain}.API.DIRECT.GET.`);
     }
+    const subscribe = (subject: string, deliver: (passing: PassingMessage) => void): Disposable =>
+      accountClient.subscribe(subject, { deliver }, reservedQueue);
     const subscriptions = prefixes.flatMap((prefix) => [
-      accountClient.subscribe(`${prefix}${stream}`, new RequestSubscriber(this), reservedQueue),
-      accountClient.subscribe(
-        `${prefix}${stream}.>`,
-        new LastRequestSubscriber(this, prefix.length + stream.length + 1),
-        reservedQueue,
+      subscribe(`${prefix}${stream}`, (passing) => this.#take(passing, null)),
+      subscribe(`${prefix}${stream}.>`, (passing) =>
+        this.#take(passing, passing.subject.slice(prefix.length + stream.length + 1)),
       ),
     ]);
     return {
@@ -135,224 +103,83 @@ export class DirectGet implements DirectAnswers {
     };
   }
 
-  /** Serves a request immediately, or once the read gate allows it. */
-  take(passing: PassingMessage, lastOf: string | null): void {
-    if (passing.replyLength > 0 && this.gate?.mustWait()) {
-      const kept = keptRequest(passing);
-      this.gate.wait((mayAnswer) =>
-        mayAnswer ? this.answer(kept, lastOf) : this.#refuse(kept, noResponders),
-      );
-    } else {
-      this.answer(passing, lastOf);
-    }
-  }
-
-  /** `lastOf` is the subject appended to the API subject, or null if the request is entirely in the body. */
-  answer(passing: DirectRequest, lastOf: string | null): void {
+  /**
+   * Serves a request immediately, or once the read gate allows it. `lastOf` is the subject appended to the API subject, or null
+   * if the request is entirely in the body.
+   */
+  #take(passing: PassingMessage, lastOf: string | null): void {
     if (passing.replyLength === 0) {
       return;
     }
-    if (passing.headerLength > 0 && this.#lacksLevel(passing)) {
-      this.#refuse(passing, requiredLevel);
+    if (lastOf === "") {
+      this.#responder.sendStatus(passing, badRequest);
+    } else if (this.gate?.mustWait()) {
+      const kept = keptRequest(passing);
+      this.gate.wait((mayServe) =>
+        mayServe ? this.#respond(kept, lastOf) : this.#responder.sendStatus(kept, noResponders),
+      );
+    } else {
+      this.#respond(passing, lastOf);
+    }
+  }
+
+  #respond(passing: DirectRequest, lastOf: string | null): void {
+    if (passing.headerLength > 0 && this.#needsLaterApi(passing)) {
+      this.#responder.sendStatus(passing, requiredLevel);
       return;
     }
     if (lastOf !== null && passing.bodyLength === 0) {
-      this.#sendLast(passing, lastOf);
+      this.#sendResult(passing, this.#readLast(lastOf), true);
       return;
     }
-    const { log } = this.#deps;
+    const { log } = this.#stream;
     const request =
       lastOf === null ? readRequest(passing.body, log) : readLastRequest(passing.body, lastOf, log);
     if (typeof request === "string") {
-      this.#refuse(passing, request);
-      return;
-    }
-    this.#serve(passing, request);
-  }
-
-  refuseBad(passing: DirectRequest): void {
-    if (passing.replyLength > 0) {
-      this.#refuse(passing, badRequest);
-    }
-  }
-
-  // --- operations for batches
-
-  get maxBytes(): number {
-    return this.#deps.settings.maxPending;
-  }
-
-  /** Whether a client's connection has too much buffered output. If so, `onWritable` is called once when it has space again. */
-  mustWait(onWritable: () => void): boolean {
-    return this.#deps.accountClient.mustWait(onWritable);
-  }
-
-  sendStatus(to: Uint8Array, status: string, isHeld: boolean): void {
-    const block = utf8Bytes(`NATS/1.0 ${status}\r\n\r\n`);
-    this.#send(to, 0, to.length, block, none, 0, 0, isHeld);
-  }
-
-  sendMessage(to: Uint8Array, message: MessageView, headers: Uint8Array, isHeld: boolean): void {
-    this.#send(
-      to,
-      0,
-      to.length,
-      headers,
-      message.bytes,
-      message.bodyStart,
-      message.bodyLength,
-      isHeld,
-    );
-  }
-
-  /** Whether the message must become durable before it is sent. */
-  isHeld(sequence: number): boolean {
-    return !this.#deps.isReplicated && sequence > this.#deps.visibleSequence;
-  }
-
-  #lacksLevel(passing: DirectRequest): boolean {
-    this.#headers.read(passing.bytes, passing.headerStart, passing.headerLength);
-    const needed = this.#headers.number(natsHeader.requiredApiLevel);
-    return needed !== null && (needed < 0 || needed > apiLevel);
-  }
-
-  #serve(passing: DirectRequest, request: DirectGetRequest): void {
-    if (request.multi_last.length > 0) {
-      new LastOfManyRead(this, replyOf(passing), request).run();
-      return;
-    }
-    if (request.batch > 0) {
-      new BatchRead(this, replyOf(passing), request).run();
-      return;
-    }
-    if (request.last_by_subj !== "" && !request.no_hdr) {
-      this.#sendLast(passing, request.last_by_subj);
-      return;
-    }
-    const message = this.#message;
-    const result = this.#find(request, message);
-    if (result === "found") {
-      this.#sendFound(passing, message, !request.no_hdr);
+      this.#responder.sendStatus(passing, request);
+    } else if (request.multi_last.length > 0 || request.batch > 0) {
+      serveMany(this.#responder, passing, request);
     } else {
-      this.#refuse(passing, missingStatus[result]);
+      this.#sendResult(passing, this.#read(request), !request.no_hdr);
     }
   }
 
-  #find(request: DirectGetRequest, message: MessageView): ReadResult {
-    const { store } = this.#deps;
+  #needsLaterApi(passing: DirectRequest): boolean {
+    this.#headers.read(passing.bytes, passing.headerStart, passing.headerLength);
+    return needsLaterApi(this.#headers);
+  }
+
+  #read(request: DirectGetRequest): ReadResult {
+    const { store } = this.#stream;
     if (request.last_by_subj !== "") {
-      return this.#readLast(request.last_by_subj, message);
+      return this.#readLast(request.last_by_subj);
     }
     const from = startOf(store, request);
     if (from === "unavailable") {
       return from;
     }
     if (request.next_by_subj !== "") {
-      return readNext(store, new SubjectFilter([request.next_by_subj]), from, message);
+      return readNext(store, new SubjectFilter([request.next_by_subj]), from, this.#message);
     }
-    return from > 0 ? readMessage(store, from, message) : "absent";
+    return from > 0 ? readMessage(store, from, this.#message) : "absent";
   }
 
-  #sendLast(passing: DirectRequest, subject: string): void {
-    const message = this.#message;
-    const result = this.#readLast(subject, message);
-    if (result === "found") {
-      this.#sendFound(passing, message, true);
-    } else {
-      this.#refuse(passing, missingStatus[result]);
-    }
-  }
-
-  #readLast(subject: string, message: MessageView): ReadResult {
-    const { store } = this.#deps;
+  #readLast(subject: string): ReadResult {
+    const { store } = this.#stream;
     return hasWildcard(subject)
-      ? readLast(store, new SubjectFilter([subject]), store.state.lastSequence, message)
-      : readLastOf(store, subject, message);
+      ? readLast(store, new SubjectFilter([subject]), store.state.lastSequence, this.#message)
+      : readLastOf(store, subject, this.#message);
   }
 
-  #sendFound(passing: DirectRequest, message: MessageView, hasMetadata: boolean): void {
-    const { metadata } = this;
-    if (hasMetadata) {
-      beginMetadata(metadata, message, "get");
-      metadata.end();
-    }
-    this.#send(
-      passing.bytes,
-      passing.replyStart,
-      passing.replyLength,
-      hasMetadata ? metadata.block : none,
-      message.bytes,
-      message.bodyStart,
-      message.bodyLength,
-      this.isHeld(message.sequence),
-    );
-  }
-
-  #refuse(passing: DirectRequest, status: string): void {
-    this.sendStatus(replyOf(passing), status, false);
-  }
-
-  #send(
-    to: Uint8Array,
-    toStart: number,
-    toLength: number,
-    headers: Uint8Array,
-    body: Uint8Array,
-    bodyStart: number,
-    bodyLength: number,
-    isHeld: boolean,
-  ): void {
-    const { accountClient, store } = this.#deps;
-    if (isHeld && store.durable < store.written) {
-      this.#queue.send(
-        store.written,
-        to.subarray(toStart, toStart + toLength),
-        headers,
-        body.subarray(bodyStart, bodyStart + bodyLength),
-      );
-      return;
-    }
-    const outgoing = this.#outgoing;
-    outgoing.toBytes = to;
-    outgoing.toStart = toStart;
-    outgoing.toLength = toLength;
-    outgoing.headerBytes = headers;
-    outgoing.headerStart = 0;
-    outgoing.headerLength = headers.length;
-    outgoing.bodyBytes = body;
-    outgoing.bodyStart = bodyStart;
-    outgoing.bodyLength = bodyLength;
-    accountClient.deliver(outgoing);
-  }
-}
-
-class RequestSubscriber implements Subscriber {
-  readonly #gets: DirectGet;
-
-  constructor(gets: DirectGet) {
-    this.#gets = gets;
-  }
-
-  deliver(passing: PassingMessage): void {
-    this.#gets.take(passing, null);
-  }
-}
-
-class LastRequestSubscriber implements Subscriber {
-  readonly #gets: DirectGet;
-  readonly #prefixLength: number;
-
-  constructor(gets: DirectGet, prefixLength: number) {
-    this.#gets = gets;
-    this.#prefixLength = prefixLength;
-  }
-
-  deliver(passing: PassingMessage): void {
-    const subject = passing.subject.slice(this.#prefixLength);
-    if (subject === "") {
-      this.#gets.refuseBad(passing);
+  /** Sends the message that was just read, or the status that explains why there is none. */
+  #sendResult(passing: DirectRequest, result: ReadResult, hasMetadata: boolean): void {
+    const responder = this.#responder;
+    const message = this.#message;
+    if (result === "found") {
+      const headers = hasMetadata ? responder.beginHeaders(message, "get").end() : noHeaders;
+      responder.send(passing, headers, message, responder.isHeld(message.sequence));
     } else {
-      this.#gets.take(passing, subject);
+      responder.sendStatus(passing, missingStatus[result]);
     }
   }
 }
@@ -362,10 +189,14 @@ function keptRequest(passing: PassingMessage): DirectRequest {
   const bytes = new Uint8Array(replyLength + headerLength);
   bytes.set(replyOf(passing));
   bytes.set(passing.headers, replyLength);
-  const header = { headerStart: replyLength, headerLength };
-  return { bytes, replyStart: 0, replyLength, ...header, body: passing.body.slice(), bodyLength };
-}
-
-function replyOf(passing: DirectRequest): Uint8Array {
-  return passing.bytes.slice(passing.replyStart, passing.replyStart + passing.replyLength);
+  const body = passing.body.slice();
+  return {
+    bytes,
+    replyStart: 0,
+    replyLength,
+    headerStart: replyLength,
+    headerLength,
+    body,
+    bodyLength,
+  };
 }

@@ -18,12 +18,17 @@ const timeKey: Uint8Array = utf8Bytes("Nats-Time-Stamp: ");
 export type MetadataPurpose = "get" | "batch" | "republish" | "bare";
 
 /** The keys that this file writes for every purpose. */
-const placeKeys = ["Nats-Stream:", "Nats-Subject:", "Nats-Sequence:", "Nats-Time-Stamp:"] as const;
+const positionKeys = [
+  "Nats-Stream:",
+  "Nats-Subject:",
+  "Nats-Sequence:",
+  "Nats-Time-Stamp:",
+] as const;
 const writtenKeys: Readonly<Record<MetadataPurpose, readonly string[]>> = {
-  get: placeKeys,
-  batch: [...placeKeys, "Nats-Num-Pending:", "Nats-Last-Sequence:"],
-  republish: [...placeKeys, "Nats-Last-Sequence:"],
-  bare: [...placeKeys, "Nats-Last-Sequence:", "Nats-Msg-Size:"],
+  get: positionKeys,
+  batch: [...positionKeys, "Nats-Num-Pending:", "Nats-Last-Sequence:"],
+  republish: [...positionKeys, "Nats-Last-Sequence:"],
+  bare: [...positionKeys, "Nats-Last-Sequence:", "Nats-Msg-Size:"],
 };
 
 const secondsPerDay = 86_400;
@@ -61,51 +66,51 @@ export class MessageMetadata {
         0,
       );
     } else {
-      this.append(bareBlock, 0, bareBlock.length);
+      this.#append(bareBlock);
     }
-    this.append(this.#streamLine, 0, this.#streamLine.length);
+    this.#append(this.#streamLine);
   }
 
   subject(bytes: Uint8Array, start: number, length: number): void {
-    this.append(subjectKey, 0, subjectKey.length);
-    this.append(bytes, start, length);
-    this.append(lineEnd, 0, lineEnd.length);
+    this.#append(subjectKey);
+    this.#append(bytes, start, length);
+    this.#append(lineEnd);
   }
 
   subjectText(subject: string): void {
-    this.append(subjectKey, 0, subjectKey.length);
+    this.#append(subjectKey);
     this.#reserve(subject.length);
     for (let at = 0; at < subject.length; at++) {
       this.bytes[this.length++] = subject.charCodeAt(at);
     }
-    this.append(lineEnd, 0, lineEnd.length);
+    this.#append(lineEnd);
   }
 
   sequence(sequence: number): void {
-    this.append(sequenceKey, 0, sequenceKey.length);
+    this.#append(sequenceKey);
     this.#number(sequence);
-    this.append(lineEnd, 0, lineEnd.length);
+    this.#append(lineEnd);
   }
 
   time(micros: number, restNanos: number): void {
-    this.append(timeKey, 0, timeKey.length);
+    this.#append(timeKey);
     this.#time(micros, restNanos);
-    this.append(lineEnd, 0, lineEnd.length);
+    this.#append(lineEnd);
   }
 
   /** Adds a numeric header. `key` includes its colon and space. */
   line(key: string, value: number): void {
-    const bytes = utf8Bytes(key);
-    this.append(bytes, 0, bytes.length);
+    this.#append(utf8Bytes(key));
     this.#number(value);
-    this.append(lineEnd, 0, lineEnd.length);
+    this.#append(lineEnd);
   }
 
-  end(): void {
-    this.append(lineEnd, 0, lineEnd.length);
+  end(): Uint8Array {
+    this.#append(lineEnd);
+    return this.block;
   }
 
-  append(bytes: Uint8Array, start: number, length: number): void {
+  #append(bytes: Uint8Array, start = 0, length: number = bytes.length): void {
     this.#reserve(length);
     const to = this.bytes;
     let at = this.length;
@@ -143,14 +148,14 @@ export class MessageMetadata {
       this.#dayText = utf8Bytes(midnight.slice(0, midnight.indexOf("T") + 1));
     }
     const ofDay = seconds - day * secondsPerDay;
-    this.append(this.#dayText, 0, this.#dayText.length);
+    this.#append(this.#dayText);
     this.#padded(Math.floor(ofDay / 3600), 2);
-    this.#sign(0x3a);
+    this.#byte(0x3a);
     this.#padded(Math.floor(ofDay / 60) % 60, 2);
-    this.#sign(0x3a);
+    this.#byte(0x3a);
     this.#padded(ofDay % 60, 2);
     this.#decimals((micros - seconds * microsPerSecond) * 1000 + restNanos);
-    this.#sign(0x5a);
+    this.#byte(0x5a);
   }
 
   #decimals(nanos: number): void {
@@ -163,11 +168,11 @@ export class MessageMetadata {
       left = (left / 10) | 0;
       digits--;
     }
-    this.#sign(0x2e);
+    this.#byte(0x2e);
     this.#padded(left, digits);
   }
 
-  #sign(byte: number): void {
+  #byte(byte: number): void {
     this.#reserve(1);
     this.bytes[this.length++] = byte;
   }

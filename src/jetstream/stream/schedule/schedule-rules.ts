@@ -36,7 +36,7 @@ export function readSchedule(headers: NatsHeaders): ScheduleReading {
   return parseSchedule(text, zone) ?? apiErrors.messageSchedulesPatternInvalid;
 }
 
-/** Validates a message that has a schedule. Returns null if the stream accepts it. `subject` is the message's own subject. */
+/** Validates a message that has a schedule. The stream must allow schedules. `subject` is the message's own subject. */
 export function scheduleRefusal(
   headers: NatsHeaders,
   spec: ScheduleSpec,
@@ -45,12 +45,7 @@ export function scheduleRefusal(
   nowNanos: bigint,
 ): ApiError | null {
   if (nextFiring(spec, nowNanos, nowNanos) === null) {
-    return config.allowSchedules
-      ? apiErrors.messageSchedulesPatternInvalid
-      : apiErrors.messageSchedulesDisabled;
-  }
-  if (!config.allowSchedules) {
-    return apiErrors.messageSchedulesDisabled;
+    return apiErrors.messageSchedulesPatternInvalid;
   }
   const ttl = headers.text(natsHeader.scheduleTtl);
   if (ttl !== "" && !isTtl(ttl)) {
@@ -106,7 +101,7 @@ export function schedulerRefusal(
 }
 
 /** Accepts "never", a duration of at least one second, or a whole number of seconds. */
-export function isTtl(text: string): boolean {
+function isTtl(text: string): boolean {
   if (text.toLowerCase() === "never") {
     return true;
   }

@@ -1,12 +1,10 @@
 // Parses the Nats-Schedule header and computes when a schedule fires next. The caller passes in the time.
 
 import { goTime } from "../../../base/go-time.ts";
-import { daysSinceEpoch, parseGoDuration, parseGoTime } from "../../../base/parse-go-time.ts";
+import { parseGoDuration, parseGoTime } from "../../../base/parse-go-time.ts";
 import { bigNanosPerSecond } from "../../../base/time-units.ts";
 import { type Cron, nextCronSecond, parseCron } from "./cron.ts";
 import { ScheduleZone } from "./schedule-zone.ts";
-
-const secondsPerDay = 86_400;
 
 export type ScheduleSpec =
   | { readonly kind: "at"; readonly nanos: bigint }
@@ -44,18 +42,15 @@ export function nextFiring(spec: ScheduleSpec, lastNanos: bigint, nowNanos: bigi
 /** Formats a firing time as RFC 3339 in the schedule's time zone, for the Nats-Schedule-Next header. */
 export function firingText(spec: ScheduleSpec, nanos: bigint): string {
   const zone = spec.kind === "cron" ? spec.zone : ScheduleZone.utc;
-  const second = Number(nanos / bigNanosPerSecond);
-  const { year, month, day, hour, minute, second: ofMinute } = zone.localTime(second);
-  const wall =
-    daysSinceEpoch(year, month, day) * secondsPerDay + hour * 3600 + minute * 60 + ofMinute;
-  const offset = Math.trunc((wall - second) / 60);
-  const shown = goTime(nanos + BigInt(wall - second) * bigNanosPerSecond);
-  if (zone === ScheduleZone.utc || offset === 0) {
-    return shown;
+  const offsetSeconds = zone.offsetAt(Number(nanos / bigNanosPerSecond));
+  const offset = Math.trunc(offsetSeconds / 60);
+  const local = goTime(nanos + BigInt(offsetSeconds) * bigNanosPerSecond);
+  if (offset === 0) {
+    return local;
   }
   const ahead = Math.abs(offset);
   const clock = `${two(Math.floor(ahead / 60))}:${two(ahead % 60)}`;
-  return `${shown.slice(0, -1)}${offset < 0 ? "-" : "+"}${clock}`;
+  return `${local.slice(0, -1)}${offset < 0 ? "-" : "+"}${clock}`;
 }
 
 function following(spec: ScheduleSpec & { kind: "every" | "cron" }, nanos: bigint): bigint | null {

@@ -1,5 +1,6 @@
 // Converts between instants and local time in a time zone, using the zone rules of the JavaScript engine. It reads no clock.
 
+import { civilDate } from "../../../base/go-time.ts";
 import { daysSinceEpoch } from "../../../base/parse-go-time.ts";
 
 const secondsPerDay = 86_400;
@@ -51,18 +52,18 @@ export class ScheduleZone {
 
   /** `instant` is Unix time in seconds. */
   localTime(instant: number): LocalTime {
-    return this.#format === null ? civilTime(instant) : shownBy(this.#format, instant);
+    return this.#format === null ? civilTime(instant) : formattedTime(this.#format, instant);
   }
 
   /** Returns the instant of a day's midnight. If the clock skips midnight, the result may be off by a few hours. */
   instantOf(year: number, month: number, day: number): number {
     const wall = daysSinceEpoch(year, month, day) * secondsPerDay;
-    const guess = wall - this.#offsetAt(wall);
-    return wall - this.#offsetAt(guess);
+    const guess = wall - this.offsetAt(wall);
+    return wall - this.offsetAt(guess);
   }
 
   /** Returns the zone's offset from UTC in seconds, positive to the east. */
-  #offsetAt(instant: number): number {
+  offsetAt(instant: number): number {
     const { year, month, day, hour, minute, second } = this.localTime(instant);
     const wall = daysSinceEpoch(year, month, day) * secondsPerDay;
     return wall + hour * 3600 + minute * 60 + second - instant;
@@ -92,49 +93,25 @@ function formatOf(name: string): Intl.DateTimeFormat | null {
       second: "numeric",
     });
     // The engine ignores case, but other implementations look zones up as file names, so a name in the wrong case is rejected.
-    const shown = format.resolvedOptions().timeZone;
-    return shown !== name && shown.toLowerCase() === name.toLowerCase() ? null : format;
+    const resolved = format.resolvedOptions().timeZone;
+    return resolved !== name && resolved.toLowerCase() === name.toLowerCase() ? null : format;
   } catch {
     return null;
   }
 }
 
 /** Parses the formatter's output, which is month/day/year, hour:minute:second. */
-function shownBy(format: Intl.DateTimeFormat, instant: number): LocalTime {
-  const [month, day, year, hour, minute, second] = (
-    format.format(instant * 1000).match(numbers) ?? []
-  ).map(Number);
-  return {
-    year: year ?? 0,
-    month: month ?? 1,
-    day: day ?? 1,
-    hour: hour ?? 0,
-    minute: minute ?? 0,
-    second: second ?? 0,
-  };
+function formattedTime(format: Intl.DateTimeFormat, instant: number): LocalTime {
+  const parts = format.format(instant * 1000).match(numbers) ?? [];
+  const [month = 1, day = 1, year = 0, hour = 0, minute = 0, second = 0] = parts.map(Number);
+  return { year, month, day, hour, minute, second };
 }
 
 /** Converts an instant to a UTC date and time without a formatter. */
 function civilTime(instant: number): LocalTime {
   const days = Math.floor(instant / secondsPerDay);
   const ofDay = instant - days * secondsPerDay;
-  let year = 1970 + Math.floor(days / 365.2425);
-  while (daysSinceEpoch(year, 1, 1) > days) {
-    year--;
-  }
-  while (daysSinceEpoch(year + 1, 1, 1) <= days) {
-    year++;
-  }
-  let month = 12;
-  while (daysSinceEpoch(year, month, 1) > days) {
-    month--;
-  }
-  return {
-    year,
-    month,
-    day: days - daysSinceEpoch(year, month, 1) + 1,
-    hour: Math.floor(ofDay / 3600),
-    minute: Math.floor(ofDay / 60) % 60,
-    second: ofDay % 60,
-  };
+  const { year, month, day } = civilDate(days);
+  const [hour, minute] = [Math.floor(ofDay / 3600), Math.floor(ofDay / 60) % 60];
+  return { year, month, day, hour, minute, second: ofDay % 60 };
 }

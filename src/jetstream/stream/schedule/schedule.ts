@@ -52,6 +52,9 @@ export class Schedules implements ScheduleFeature, FeatureLifecycle {
     const { headers, subject } = draft;
     const { config } = this.#core;
     const reading = readSchedule(headers);
+    if (reading !== "none" && !config.allowSchedules) {
+      return apiErrors.messageSchedulesDisabled;
+    }
     if (isSpec(reading)) {
       const refusal = scheduleRefusal(
         headers,
@@ -68,7 +71,7 @@ export class Schedules implements ScheduleFeature, FeatureLifecycle {
         draft.setHeaders(withHeader(draft.headerBlock, "Nats-Rollup", "sub"));
       }
     } else if (reading !== "none") {
-      return config.allowSchedules ? reading : apiErrors.messageSchedulesDisabled;
+      return reading;
     }
     return schedulerRefusal(headers, subject, config, (scheduler) =>
       this.#holdsOther(scheduler, view),

@@ -4,74 +4,53 @@
 import type { StreamCore } from "../stream-features.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 
-interface Place {
-  readonly identity: string;
-  readonly offset: number;
-  readonly isNear: boolean;
-}
-
-/** Reads the position from the persisted state. Returns null if there is none. */
-function placeIn(state: readonly unknown[]): Place | null {
+/** Reads the position from the persisted state. The defaults apply if there is none. */
+function positionIn(
+  state: readonly unknown[],
+): Pick<MirrorPosition, "identity" | "offset" | "isNear"> {
   // The first two elements are for sources, which a former mirror may have.
-  const [, , place] = state;
-  const [identity, offset, near]: unknown[] = Array.isArray(place) ? place : [];
+  const [, , position] = state;
+  const [identity, offset, near]: unknown[] = Array.isArray(position) ? position : [];
   return typeof identity === "string" && typeof offset === "number"
     ? { identity, offset, isNear: near === 1 }
-    : null;
+    : { identity: "", offset: 0, isNear: false };
 }
 
 /**
  * Whether a mirror's followers may serve direct gets for its origin: it has caught up at least once and has the same sequences.
  */
 export function isCopyIn(state: readonly unknown[]): boolean {
-  const place = placeIn(state);
-  return place?.isNear === true && place.offset === 0;
+  const { isNear, offset } = positionIn(state);
+  return isNear && offset === 0;
 }
 
 export class MirrorPosition {
+  /** The identity of the origin stream, or "" if it is unknown. */
+  identity = "";
+  /** The local sequence of a message minus its sequence in the origin. */
+  offset = 0;
+  /** Whether the mirror has nearly caught up at least once since it began to follow this origin. */
+  isNear = false;
   readonly #core: StreamCore;
   readonly #journal: OriginJournal;
-  #identity = "";
-  #offset = 0;
-  #isNear = false;
 
   constructor(core: StreamCore, journal: OriginJournal) {
     this.#core = core;
     this.#journal = journal;
-    const place = placeIn(journal.state);
-    if (place !== null) {
-      this.#identity = place.identity;
-      this.#offset = place.offset;
-      this.#isNear = place.isNear;
-    }
-  }
-
-  /** The identity of the origin stream, or "" if it is unknown. */
-  get identity(): string {
-    return this.#identity;
-  }
-
-  /** The local sequence of a message minus its sequence in the origin. */
-  get offset(): number {
-    return this.#offset;
-  }
-
-  /** Whether the mirror has nearly caught up at least once since it began to follow this origin. */
-  get isNear(): boolean {
-    return this.#isNear;
+    Object.assign(this, positionIn(journal.state));
   }
 
   /** Records that the mirror has caught up, and replicates that to the followers. */
   reached(): void {
-    if (!this.#isNear) {
-      this.#isNear = true;
+    if (!this.isNear) {
+      this.isNear = true;
       this.#write();
     }
   }
 
   identified(identity: string): void {
-    if (identity !== this.#identity) {
-      this.#identity = identity;
+    if (identity !== this.identity) {
+      this.identity = identity;
       this.#write();
     }
   }
@@ -81,15 +60,15 @@ export class MirrorPosition {
    * sequence.
    */
   restart(offset: number, onDone: () => void): void {
-    this.#identity = "";
-    this.#offset = offset;
-    this.#isNear = false;
+    this.identity = "";
+    this.offset = offset;
+    this.isNear = false;
     this.#write(onDone);
   }
 
   #write(onDone: () => void = (): void => {}): void {
-    const near = this.#isNear ? [1] : [];
-    const state = [0, [], [this.#identity, this.#offset, ...near]];
+    const near = this.isNear ? [1] : [];
+    const state = [0, [], [this.identity, this.offset, ...near]];
     this.#core.propose({ kind: "origins", state }, () => this.#journal.whenDurable(onDone));
   }
 }

@@ -8,26 +8,25 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
-import type { FeatureLifecycle, StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-features.ts";
 import { MirrorPosition } from "./mirror-position.ts";
 import type { OriginJournal } from "./origin-journal.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import type { HashOf } from "./source-header.ts";
 import { type OriginSink, SourceReader } from "./source-reader.ts";
 import type { OriginConsumer } from "./source-request.ts";
-import type { OriginStatus } from "./source-status.ts";
 
 /** A mirror may serve direct gets for its origin once it lags by fewer messages than this. */
-const closeBehind = 10;
+const maxLagToServe = 10;
 
-export class Mirror implements OriginSink, FeatureLifecycle {
+export class Mirror implements OriginSink {
   readonly kind = "mirror" as const;
   readonly source: StreamSourceConfig;
   readonly consumerName: string;
+  readonly reader: SourceReader;
   readonly #core: StreamCore;
   readonly #draft: MessageDraft = new MessageDraft();
-  readonly #place: MirrorPosition;
-  readonly #reader: SourceReader;
+  readonly #position: MirrorPosition;
   #direct: Disposable | null = null;
 
   constructor(
@@ -37,41 +36,29 @@ export class Mirror implements OriginSink, FeatureLifecycle {
     journal: OriginJournal,
   ) {
     this.#core = core;
-    this.#place = new MirrorPosition(core, journal);
+    this.#position = new MirrorPosition(core, journal);
     this.source = source;
     this.consumerName = `JS_MIRROR_${hashOf(readerId(core))}`;
-    this.#reader = new SourceReader(core, this);
-  }
-
-  status(): OriginStatus {
-    return this.#reader.status();
-  }
-
-  linked(): void {
-    this.#reader.linked();
+    this.reader = new SourceReader(core, this);
   }
 
   start(): void {
-    if (this.#place.isNear) {
+    if (this.#position.isNear) {
       // The previous leader already served direct gets for the origin, and the followers still do.
       this.#serveDirect(0);
     }
-    this.#reader.start();
+    this.reader.start();
   }
 
   stop(): void {
-    this.#reader.stop();
+    this.reader.stop();
     this.#endDirect();
   }
 
-  abandon(): void {
-    this.#reader.abandon();
-  }
-
   /** If the mirror setting was removed, the stream is promoted to an ordinary stream. */
-  configured(_former: StreamConfig, current: StreamConfig): void {
+  configured(current: StreamConfig): void {
     if (current.mirror === null) {
-      this.#reader.abandon();
+      this.reader.abandon();
     }
     if (current.mirror === null || !current.mirrorDirect) {
       this.#endDirect();
@@ -84,16 +71,16 @@ export class Mirror implements OriginSink, FeatureLifecycle {
   get position(): number {
     const { store, view } = this.#core;
     const isEmpty = store.state.lastTimeMicros === 0;
-    return isEmpty ? 0 : Math.max(0, view.lastSequence - this.#place.offset);
+    return isEmpty ? 0 : Math.max(0, view.lastSequence - this.#position.offset);
   }
 
   get identity(): string {
-    return this.#place.identity;
+    return this.#position.identity;
   }
 
   opened({ deliveredSequence, pending }: OriginConsumer, identity: string): number {
-    const { offset } = this.#place;
-    this.#place.identified(identity);
+    const { offset } = this.#position;
+    this.#position.identified(identity);
     if (deliveredSequence + offset > this.#core.view.lastSequence) {
       this.#core.skipTo(deliveredSequence + offset + 1);
     }
@@ -105,13 +92,13 @@ export class Mirror implements OriginSink, FeatureLifecycle {
   /** Keeps the stored messages, because they may be all that remains of the former origin. */
   restart(position: number, onReady: () => void): void {
     this.#endDirect();
-    this.#place.restart(this.#core.view.lastSequence - position, onReady);
+    this.#position.restart(this.#core.view.lastSequence - position, onReady);
   }
 
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
-    draft.sequence = delivery.streamSequence + this.#place.offset;
+    draft.sequence = delivery.streamSequence + this.#position.offset;
     draft.timeMicros = delivery.timeMicros;
     draft.restNanos = delivery.restNanos;
     const refusal = this.#core.storeFromOrigin(draft);
@@ -123,10 +110,10 @@ export class Mirror implements OriginSink, FeatureLifecycle {
 
   /** Starts serving the origin's direct gets once the mirror has nearly caught up, provided that it has the same sequences. */
   #serveDirect(pending: number): void {
-    const isCopy = pending < closeBehind && this.#place.offset === 0;
+    const isCopy = pending < maxLagToServe && this.#position.offset === 0;
     if (this.#direct === null && isCopy && this.#core.config.mirrorDirect) {
       this.#direct = this.#core.serveDirect(this.source.name);
-      this.#place.reached();
+      this.#position.reached();
     }
   }
 
@@ -160,8 +147,8 @@ export function fillFromOrigin(
     draft.headerStart = message.headerStart;
     draft.headerLength = headerLength;
     draft.headers.read(bytes, message.headerStart, headerLength);
-    if (betweenOthers.some((header) => draft.headers.has(header))) {
-      draft.setHeaders(withoutHeaders(draft.headerBlock, isBetweenOthers));
+    if (originOnlyHeaders.some((header) => draft.headers.has(header))) {
+      draft.setHeaders(withoutHeaders(draft.headerBlock, isOriginOnly));
     }
   }
   draft.bodyBytes = bytes;
@@ -169,7 +156,7 @@ export function fillFromOrigin(
   draft.bodyLength = message.bodyLength;
 }
 
-const betweenOthers = [
+const originOnlyHeaders = [
   natsHeader.expectedStream,
   natsHeader.expectedLastSequence,
   natsHeader.expectedLastSubjectSequence,
@@ -180,6 +167,6 @@ const betweenOthers = [
   natsHeader.batchCommit,
 ] as const;
 
-function isBetweenOthers(key: string): boolean {
+function isOriginOnly(key: string): boolean {
   return key.startsWith("Nats-Expected-") || key.startsWith("Nats-Batch-");
 }

@@ -17,7 +17,6 @@ export class OriginJournal {
   readonly #journal: StateJournal;
   #state: readonly unknown[];
   #waiting: Waiting[] = [];
-
   readonly #stream: SourcingStream;
   /** States that wait for their messages, oldest first, each with the callers of `whenDurable` that wait for it. */
   readonly #unwritten: { readonly state: readonly unknown[]; readonly waiting: (() => void)[] }[] =

@@ -50,14 +50,14 @@ export function sourceHeader(
   identity: string,
 ): string {
   const [stream = "", filters = "", destinations = ""] = indexName.split(" ");
-  const place = `${stream} ${sequence} ${filters} ${destinations} ${subject}`;
-  return identity === "" ? place : `${place} ${identity}`;
+  const header = `${stream} ${sequence} ${filters} ${destinations} ${subject}`;
+  return identity === "" ? header : `${header} ${identity}`;
 }
 
 /** Returns null if the header is malformed. */
 export function parseSourceHeader(text: string): SourcePosition | null {
   if (text.startsWith(ackPrefix)) {
-    return placeInAck(text);
+    return positionInAck(text);
   }
   const [stream = "", sequenceText = "", filters, destinations, ...more] = text.split(" ");
   const sequence = digitsOnly.test(sequenceText) ? Number(sequenceText) : 0;
@@ -72,7 +72,7 @@ export function parseSourceHeader(text: string): SourcePosition | null {
 }
 
 /** Parses the oldest form of the header, which is the reply subject of the delivery. */
-function placeInAck(reply: string): SourcePosition | null {
+function positionInAck(reply: string): SourcePosition | null {
   const tokens = reply.split(".");
   const isLong = tokens.length >= longAckTokens;
   if (!isLong && tokens.length !== ackTokens) {

@@ -13,6 +13,7 @@ import { isCopyIn } from "./mirror-position.ts";
 import { OriginJournal } from "./origin-journal.ts";
 import { type HashOf, parseSourceHeader } from "./source-header.ts";
 import { SourcePositions } from "./source-positions.ts";
+import type { SourceReader } from "./source-reader.ts";
 import type { OriginStatus } from "./source-status.ts";
 import { Sources } from "./sources.ts";
 
@@ -40,11 +41,11 @@ export class Origins implements FeatureLifecycle, OriginFeature {
   }
 
   mirrorStatus(): OriginStatus | null {
-    return this.#mirror?.status() ?? null;
+    return this.#mirror?.reader.status() ?? null;
   }
 
   sourceStatus(): readonly OriginStatus[] {
-    return this.#sources?.status() ?? [];
+    return this.#sources?.readers.map((reader) => reader.status()) ?? [];
   }
 
   answersFor(): string {
@@ -54,38 +55,27 @@ export class Origins implements FeatureLifecycle, OriginFeature {
   }
 
   linked(): void {
-    this.#mirror?.linked();
-    this.#sources?.linked();
+    for (const reader of this.#readers) {
+      reader.linked();
+    }
   }
 
   start(): void {
     this.#isStarted = true;
-    const { config } = this.#core;
-    this.#make(config);
-    this.#mirror?.start();
-    this.#sources?.start();
+    this.#startMissing(this.#core.config);
   }
 
+  /** Drops the mirror and the sources, because they will not reflect the entries that this server applies as a follower. */
   stop(): void {
     this.#isStarted = false;
     this.#mirror?.stop();
     this.#sources?.stop();
-    this.#forget();
-  }
-
-  /**
-   * Drops the objects from this server's last leadership, because they do not reflect the entries applied as a follower since.
-   */
-  #forget(): void {
     this.#mirror = null;
     this.#sources = null;
   }
 
   applied(state: readonly unknown[]): void {
     this.#openJournal().replace(state);
-    if (!this.#isStarted) {
-      this.#forget();
-    }
     this.#positions?.replaced(state);
   }
 
@@ -98,45 +88,35 @@ export class Origins implements FeatureLifecycle, OriginFeature {
   }
 
   followed(entry: StreamEntry): void {
-    if (!this.#isStarted) {
-      this.#forget();
-    }
     if (this.#core.config.sources.length === 0) {
       return;
     }
     for (const { tags, headers } of messagesOf(entry)) {
       const isSourced = (tags & messageTag.sourced) !== 0;
-      const place = isSourced ? parseSourceHeader(headers.text(natsHeader.streamSource)) : null;
-      if (place !== null) {
-        this.#openPositions().followed(place);
+      const position = isSourced ? parseSourceHeader(headers.text(natsHeader.streamSource)) : null;
+      if (position !== null) {
+        this.#openPositions().followed(position);
       }
     }
   }
 
   /** Deletes the consumers on the origins. Otherwise a later stream with the same name would inherit their positions. */
   abandon(): void {
-    this.#mirror?.abandon();
-    this.#sources?.abandon();
+    for (const reader of this.#readers) {
+      reader.abandon();
+    }
   }
 
-  configured(former: StreamConfig, current: StreamConfig): void {
+  configured(_former: StreamConfig, current: StreamConfig): void {
     if (!this.#isStarted) {
       return;
     }
-    this.#mirror?.configured(former, current);
-    this.#sources?.configured(former, current);
+    this.#mirror?.configured(current);
+    this.#sources?.configured(current);
     if (current.mirror === null) {
       this.#mirror = null;
     }
-    const hadSources = this.#sources !== null;
-    const hadMirror = this.#mirror !== null;
-    this.#make(current);
-    if (!hadMirror) {
-      this.#mirror?.start();
-    }
-    if (!hadSources) {
-      this.#sources?.start();
-    }
+    this.#startMissing(current);
   }
 
   async close(): Promise<void> {
@@ -144,13 +124,19 @@ export class Origins implements FeatureLifecycle, OriginFeature {
     await this.#journal?.close();
   }
 
-  #make(config: StreamConfig): void {
-    if (config.mirror !== null) {
-      const { hashOf } = this.#deps;
-      this.#mirror ??= new Mirror(this.#core, config.mirror, hashOf, this.#openJournal());
+  get #readers(): readonly SourceReader[] {
+    const readers = this.#sources?.readers ?? [];
+    return this.#mirror === null ? readers : [this.#mirror.reader, ...readers];
+  }
+
+  #startMissing({ mirror, sources }: StreamConfig): void {
+    if (mirror !== null && this.#mirror === null) {
+      this.#mirror = new Mirror(this.#core, mirror, this.#deps.hashOf, this.#openJournal());
+      this.#mirror.start();
     }
-    if (config.sources.length > 0) {
-      this.#sources ??= new Sources(this.#core, this.#deps.hashOf, this.#openPositions());
+    if (sources.length > 0 && this.#sources === null) {
+      this.#sources = new Sources(this.#core, this.#deps.hashOf, this.#openPositions());
+      this.#sources.start();
     }
   }
 

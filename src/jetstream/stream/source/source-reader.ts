@@ -3,6 +3,7 @@
 // after the last message taken.
 
 import { byteTextOf, readableText } from "../../../base/byte-text.ts";
+import { newToken } from "../../../base/ids.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Subscriber } from "../../../broker/subscriber.ts";
 import { headerBlock, headerValue } from "../../../protocol/headers.ts";
@@ -17,26 +18,25 @@ import {
   createRequest,
   deleteRequest,
   expectation,
-  mayAsk,
-  type OriginAnswer,
+  isRequestable,
   type OriginConsumer,
   type OriginRequest,
+  type OriginResponse,
   type OriginStream,
   originStream,
-  readAnswer,
+  parseResponse,
   resetRequest,
-  startingPoint,
 } from "./source-request.ts";
 import type { OriginStatus } from "./source-status.ts";
 
-const answerMillis = 30_000;
+const maxTimeoutMillis = 30_000;
 /**
  * The first request timeout, which doubles with each failure. It is short because requests go unanswered while the origin elects
  * a leader.
  */
-const firstAnswerMillis = 2_000;
+const firstTimeoutMillis = 2_000;
 /** The timeout for resetting an existing consumer, which is quicker than creating one. */
-const resetAnswerMillis = 5_000;
+const resetTimeoutMillis = 5_000;
 /** The consumer is recreated if nothing arrives for this long. It sends a heartbeat every second. */
 const silenceMillis = 4_000;
 /** The same limit for a consumer that the user created, whose heartbeat interval may differ. */
@@ -47,9 +47,8 @@ const firstWaitMillis = 10;
 const linkWaitMillis = 100;
 /** The minimum interval between two requests. */
 const retryMillis = 1_000;
-const longestRetryMillis = 60_000;
+const maxRetryMillis = 60_000;
 const jitterMillis = 100;
-const inboxLetters = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
 const inboxLength = 14;
 const flowControlPrefix = "$JS.FC.";
 const noBytes: Uint8Array = new Uint8Array(0);
@@ -101,7 +100,7 @@ export class SourceReader implements Subscriber {
   /** The numbers of consecutive failures to create a consumer and to store a message. */
   #fails = 0;
   #refusals = 0;
-  #askedAt = Number.NEGATIVE_INFINITY;
+  #requestedAt = Number.NEGATIVE_INFINITY;
   #lastSeenAt: number | null = null;
   #isOpen = false;
 
@@ -111,22 +110,8 @@ export class SourceReader implements Subscriber {
     this.#transforms = transformsOf(sink.source);
   }
 
-  /** The origin sequence of the last message taken. */
-  get position(): number {
-    return this.#position;
-  }
-
-  get lag(): number {
-    return this.#lag;
-  }
-
-  /** Whether the reader is currently subscribed to the origin's deliveries. */
-  get isFollowing(): boolean {
-    return this.#subscription !== null;
-  }
-
   start(): void {
-    if (!mayAsk(this.#sink.source)) {
+    if (!isRequestable(this.#sink.source)) {
       // The reader is not open, so this failure is not retried.
       this.#failed(
         this.#setupError("its external API prefix is invalid or reserved by the server"),
@@ -150,17 +135,16 @@ export class SourceReader implements Subscriber {
     // A consumer created before a restart may still exist under the requested name.
     const consumer = readableText(this.#consumer) || consumerName;
     this.stop();
-    if (source.consumer === null && mayAsk(source)) {
+    if (source.consumer === null && isRequestable(source)) {
       const { subject, body } = deleteRequest(source, consumer);
-      this.#core.accountClient.request(byteTextOf(subject), body, answerMillis, () => {});
+      this.#core.accountClient.request(byteTextOf(subject), body, maxTimeoutMillis, () => {});
     }
   }
 
   status(): OriginStatus {
     const { source } = this.#sink;
-    const onHeartbeat = this.#lastSeenAt;
-    const activeMillis =
-      onHeartbeat === null ? null : this.#core.clock.monotonicMillis() - onHeartbeat;
+    const lastSeen = this.#lastSeenAt;
+    const activeMillis = lastSeen === null ? null : this.#core.clock.monotonicMillis() - lastSeen;
     return {
       name: source.name,
       external: source.external,
@@ -175,16 +159,16 @@ export class SourceReader implements Subscriber {
 
   // --- creating the consumer
 
-  #ask(saysSourcing: boolean): void {
+  #requestConsumer(setsSourcing: boolean): void {
     const { source, kind, consumerName, position } = this.#sink;
     const core = this.#core;
     this.#cancel();
-    this.#askedAt = core.clock.monotonicMillis();
+    this.#requestedAt = core.clock.monotonicMillis();
     if (source.consumer !== null) {
-      this.#send(resetRequest(source, source.consumer.name), resetAnswerMillis, saysSourcing);
+      this.#send(resetRequest(source, source.consumer.name), resetTimeoutMillis, setsSourcing);
       return;
     }
-    const random = randomName(core);
+    const random = newToken(core.random, inboxLength);
     const label = kind === "mirror" ? "mirror" : "src";
     const metadata: Record<string, string> = {
       [`_nats.${label}.acc`]: core.account,
@@ -195,17 +179,17 @@ export class SourceReader implements Subscriber {
     }
     const request = createRequest({
       source,
-      name: saysSourcing ? consumerName : `${consumerName}_${random}`,
+      name: setsSourcing ? consumerName : `${consumerName}_${random}`,
       deliverSubject: deliverSubject(source, kind, random),
-      from: startingPoint(source, position),
+      position,
       metadata,
-      saysSourcing,
+      setsSourcing,
     });
-    const timeoutMillis = Math.min(firstAnswerMillis * 2 ** this.#fails, answerMillis);
-    this.#send(request, timeoutMillis, saysSourcing);
+    const timeoutMillis = Math.min(firstTimeoutMillis * 2 ** this.#fails, maxTimeoutMillis);
+    this.#send(request, timeoutMillis, setsSourcing);
   }
 
-  #send(request: OriginRequest, timeoutMillis: number, saysSourcing: boolean): void {
+  #send(request: OriginRequest, timeoutMillis: number, setsSourcing: boolean): void {
     const { subject, body } = request;
     const { identity, position } = this.#sink;
     let isAnswered = false;
@@ -216,40 +200,40 @@ export class SourceReader implements Subscriber {
       (reply) => {
         isAnswered = true;
         this.#request = null;
-        const { body: answer, headers } = reply ?? { body: noBytes, headers: noBytes };
-        this.#answered(answer, originStream(headers), saysSourcing);
+        const { body: response, headers } = reply ?? { body: noBytes, headers: noBytes };
+        this.#onResponse(response, originStream(headers), setsSourcing);
       },
       expectation(identity, position),
     );
     this.#request = isAnswered ? null : sent;
   }
 
-  #answered(body: Uint8Array, stream: OriginStream, saysSourcing: boolean): void {
-    const answer = readAnswer(body);
-    if (answer === null) {
+  #onResponse(body: Uint8Array, stream: OriginStream, setsSourcing: boolean): void {
+    const response = parseResponse(body);
+    if (response === null) {
       this.#failed(body.length === 0 ? null : this.#setupError("invalid consumer create response"));
-    } else if (this.#isOther(answer, stream)) {
-      this.#restart(stream, saysSourcing);
-    } else if (answer.kind === "consumer") {
-      this.#open(answer.consumer, stream.identity);
-    } else if (saysSourcing && refusedByOlder.has(answer.error.errCode)) {
-      this.#ask(false);
+    } else if (this.#isOther(response, stream)) {
+      this.#restart(stream, setsSourcing);
+    } else if (response.kind === "consumer") {
+      this.#open(response.consumer, stream.identity);
+    } else if (setsSourcing && refusedByOlder.has(response.error.errCode)) {
+      this.#requestConsumer(false);
     } else {
-      this.#failed(answer.error);
+      this.#failed(response.error);
     }
   }
 
   /** Whether the origin was recreated or rolled back, so that the known position no longer applies to it. */
-  #isOther(answer: OriginAnswer, stream: OriginStream): boolean {
+  #isOther(response: OriginResponse, stream: OriginStream): boolean {
     const { identity, position } = this.#sink;
-    if (answer.kind === "refusal") {
+    if (response.kind === "refusal") {
       const isKnown = identity !== "" || position > 0;
-      return isKnown && answer.error.errCode === otherStream;
+      return isKnown && response.error.errCode === otherStream;
     }
     return identity !== "" && stream.identity !== "" && identity !== stream.identity;
   }
 
-  #restart({ identity, lastSequence }: OriginStream, saysSourcing: boolean): void {
+  #restart({ identity, lastSequence }: OriginStream, setsSourcing: boolean): void {
     const sink = this.#sink;
     const { account, name, log } = this.#core;
     const isSame = identity !== "" && identity === sink.identity;
@@ -261,7 +245,7 @@ export class SourceReader implements Subscriber {
     );
     sink.restart(isSame ? lastSequence : 0, () => {
       if (this.#isOpen) {
-        this.#ask(saysSourcing);
+        this.#requestConsumer(setsSourcing);
       }
     });
   }
@@ -299,7 +283,7 @@ export class SourceReader implements Subscriber {
         `JetStream: stream ${this.#core.name} of account ${this.#core.account} has no consumer on its ${kind} ${source.name}: ${error.description}`,
       );
     }
-    this.#again();
+    this.#reconnect();
   }
 
   #setupError(reason: string): ApiError {
@@ -312,7 +296,7 @@ export class SourceReader implements Subscriber {
 
   /** Called when a link to another server is established. Retries almost immediately, regardless of the backoff. */
   linked(): void {
-    if (this.#isOpen && !this.isFollowing) {
+    if (this.#isOpen && this.#subscription === null) {
       this.#fails = 0;
       this.#cancel();
       this.#retryIn(linkWaitMillis);
@@ -320,20 +304,20 @@ export class SourceReader implements Subscriber {
   }
 
   #checkHealth(): void {
-    const onHeartbeat = this.#lastSeenAt ?? 0;
+    const lastSeen = this.#lastSeenAt ?? 0;
     const maxMillis = this.#sink.source.consumer === null ? silenceMillis : namedSilenceMillis;
-    if (this.isFollowing && this.#core.clock.monotonicMillis() - onHeartbeat > maxMillis) {
-      this.#again();
+    if (this.#subscription !== null && this.#core.clock.monotonicMillis() - lastSeen > maxMillis) {
+      this.#reconnect();
     }
   }
 
   /** Drops the current consumer and requests a new one, with exponential backoff after failures. */
-  #again(): void {
+  #reconnect(): void {
     this.#cancel();
-    const sinceAsked = this.#core.clock.monotonicMillis() - this.#askedAt;
-    const soon = Math.max(0, retryMillis - sinceAsked);
+    const sinceRequest = this.#core.clock.monotonicMillis() - this.#requestedAt;
+    const soon = Math.max(0, retryMillis - sinceRequest);
     const fails = Math.max(this.#fails, this.#refusals);
-    const later = fails === 0 ? 0 : Math.min(retryMillis * 2 ** (fails - 1), longestRetryMillis);
+    const later = fails === 0 ? 0 : Math.min(retryMillis * 2 ** (fails - 1), maxRetryMillis);
     this.#retryIn(Math.max(soon, later));
   }
 
@@ -342,7 +326,7 @@ export class SourceReader implements Subscriber {
       const wait = Math.ceil(millis) + this.#core.random.below(jitterMillis);
       this.#retry = this.#core.timers.after(wait, () => {
         this.#retry = null;
-        this.#ask(true);
+        this.#requestConsumer(true);
       });
     }
   }
@@ -385,7 +369,7 @@ export class SourceReader implements Subscriber {
       return;
     }
     if (!isNext && streamSequence !== this.#position + 1) {
-      this.#again();
+      this.#reconnect();
       return;
     }
     this.#lag = Math.max(0, pending - 1);
@@ -409,18 +393,18 @@ export class SourceReader implements Subscriber {
         `JetStream: stream ${this.#core.name} of account ${this.#core.account} could not store message ${sequence} from its ${kind} ${source.name}: ${refusal.description}`,
       );
     }
-    this.#again();
+    this.#reconnect();
   }
 
   /** Handles heartbeats and flow control requests. */
   #control(message: PassingMessage): void {
     if (message.hasReply) {
-      this.#answerFlow(message.reply);
+      this.#respondToFlow(message.reply);
       return;
     }
     const delivered = Number(headerValue(message.headers, "Nats-Last-Consumer") ?? 0);
     if (delivered > 0 && delivered !== this.#delivered) {
-      this.#again();
+      this.#reconnect();
       return;
     }
     const stalled = headerValue(message.headers, "Nats-Consumer-Stalled") ?? "";
@@ -431,12 +415,12 @@ export class SourceReader implements Subscriber {
       );
     }
     if (stalled !== "") {
-      this.#answerFlow(stalled);
+      this.#respondToFlow(stalled);
     }
   }
 
   /** Responds only once the messages are durable, because the origin may delete the messages that the response confirms. */
-  #answerFlow(reply: string): void {
+  #respondToFlow(reply: string): void {
     // Any publisher on the deliver subject can choose the reply subject, and the response bypasses permissions, so it is
     // validated.
     if (!reply.startsWith(flowControlPrefix) || !isValidSubject(reply) || hasWildcard(reply)) {
@@ -475,26 +459,14 @@ function isControl(message: PassingMessage): boolean {
 
 /** A transform without a destination only filters, so it is skipped here. */
 function transformsOf(source: StreamSourceConfig): readonly SubjectTransform[] {
-  const transforms: SubjectTransform[] = [];
-  for (const { src, dest } of source.subjectTransforms) {
+  return source.subjectTransforms.flatMap(({ src, dest }) => {
     const parsed = dest === "" ? null : SubjectTransform.parse(src, dest);
-    if (parsed?.ok) {
-      transforms.push(parsed.value);
-    }
-  }
-  return transforms;
+    return parsed?.ok ? [parsed.value] : [];
+  });
 }
 
 function deliverSubject(source: StreamSourceConfig, kind: OriginKind, random: string): string {
   const letter = kind === "mirror" ? "M" : "S";
   const prefix = source.external?.deliver || "$JS";
   return `${prefix}.${letter}.${random}`.replaceAll("..", ".");
-}
-
-function randomName(core: StreamCore): string {
-  let name = "";
-  for (let at = 0; at < inboxLength; at++) {
-    name += inboxLetters.charAt(core.random.below(inboxLetters.length));
-  }
-  return name;
 }

@@ -20,11 +20,6 @@ const heartbeatNanos = nanosPerSecond;
 const inactiveNanos = 10 * nanosPerSecond;
 const ackWaitNanos = 22 * 3600 * nanosPerSecond;
 
-export type StartingPoint =
-  | { readonly kind: "all" }
-  | { readonly kind: "sequence"; readonly sequence: bigint }
-  | { readonly kind: "time"; readonly nanos: bigint };
-
 export interface OriginRequest {
   readonly subject: string;
   readonly body: string;
@@ -34,11 +29,12 @@ export interface OriginConsumerSpec {
   readonly source: StreamSourceConfig;
   readonly name: string;
   readonly deliverSubject: string;
-  readonly from: StartingPoint;
+  /** The origin sequence of the last stored message, or 0 if there is none. */
+  readonly position: number;
   /** Identifies the requesting stream to operators of the origin. */
   readonly metadata: Readonly<Record<string, string>>;
   /** Whether to set the `sourcing` flag, which older servers reject. */
-  readonly saysSourcing: boolean;
+  readonly setsSourcing: boolean;
 }
 
 export interface OriginConsumer {
@@ -58,21 +54,9 @@ export interface OriginStream {
   readonly lastSequence: number;
 }
 
-export type OriginAnswer =
+export type OriginResponse =
   | { readonly kind: "consumer"; readonly consumer: OriginConsumer }
   | { readonly kind: "refusal"; readonly error: ApiError };
-
-/** Starts after the last stored message, or at the configured start if nothing is stored yet. */
-export function startingPoint(source: StreamSourceConfig, position: number): StartingPoint {
-  const { optStartSequence, optStartTimeNanos } = source;
-  if (position > 0) {
-    return { kind: "sequence", sequence: BigInt(position) + 1n };
-  }
-  if (optStartSequence > 0n) {
-    return { kind: "sequence", sequence: optStartSequence };
-  }
-  return optStartTimeNanos === null ? { kind: "all" } : { kind: "time", nanos: optStartTimeNanos };
-}
 
 export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   const { source, name } = wanted;
@@ -85,7 +69,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
   const config = {
     name,
     deliver_subject: wanted.deliverSubject,
-    ...startOf(wanted.from),
+    ...startOf(source, wanted.position),
     ack_policy: "none",
     ack_wait: ackWaitNanos,
     max_deliver: 1,
@@ -97,7 +81,7 @@ export function createRequest(wanted: OriginConsumerSpec): OriginRequest {
     inactive_threshold: inactiveNanos,
     num_replicas: 0,
     direct: true,
-    sourcing: wanted.saysSourcing ? true : undefined,
+    sourcing: wanted.setsSourcing ? true : undefined,
     metadata: wanted.metadata,
   };
   return {
@@ -116,7 +100,7 @@ export function deleteRequest(source: StreamSourceConfig, consumer: string): Ori
 }
 
 /** Returns false if the user-supplied API prefix and stream name form an invalid or reserved subject. */
-export function mayAsk(source: StreamSourceConfig): boolean {
+export function isRequestable(source: StreamSourceConfig): boolean {
   const subject = apiSubject(source, `CONSUMER.CREATE.${source.name}`);
   return isValidSubject(subject) && !isReservedExceptApi(subject);
 }
@@ -141,7 +125,7 @@ export function originStream(headers: Uint8Array): OriginStream {
 }
 
 /** Returns null if the response is not understood. */
-export function readAnswer(body: Uint8Array): OriginAnswer | null {
+export function parseResponse(body: Uint8Array): OriginResponse | null {
   const parsed = parseJsonObject(utf8Text(body));
   if (!parsed.ok) {
     return null;
@@ -182,15 +166,15 @@ function filtersOf(source: StreamSourceConfig): readonly string[] {
     : [source.filterSubject];
 }
 
-function startOf(from: StartingPoint): object {
-  switch (from.kind) {
-    case "sequence":
-      return { deliver_policy: "by_start_sequence", opt_start_seq: exactInteger(from.sequence) };
-    case "time":
-      return { deliver_policy: "by_start_time", opt_start_time: goTime(from.nanos) };
-    default:
-      return { deliver_policy: "all" };
+/** Starts after the last stored message, or at the configured start if nothing is stored yet. */
+function startOf(source: StreamSourceConfig, position: number): object {
+  const sequence = position > 0 ? BigInt(position) + 1n : source.optStartSequence;
+  if (sequence > 0n) {
+    return { deliver_policy: "by_start_sequence", opt_start_seq: exactInteger(sequence) };
   }
+  return source.optStartTimeNanos === null
+    ? { deliver_policy: "all" }
+    : { deliver_policy: "by_start_time", opt_start_time: goTime(source.optStartTimeNanos) };
 }
 
 function apiSubject(source: StreamSourceConfig, request: string): string {

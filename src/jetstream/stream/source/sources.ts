@@ -10,18 +10,17 @@ import type { StreamSourceConfig } from "../config/source-config.ts";
 import type { StreamConfig } from "../config/stream-config.ts";
 import { MessageDraft } from "../publish/message-draft.ts";
 import { natsHeader } from "../publish/nats-headers.ts";
-import type { FeatureLifecycle, StreamCore } from "../stream-features.ts";
+import type { StreamCore } from "../stream-features.ts";
 import { fillFromOrigin, readerId } from "./mirror.ts";
 import type { SourceDelivery } from "./source-delivery.ts";
 import { type HashOf, sourceHeader, sourceIndexName } from "./source-header.ts";
 import type { SourcePositions } from "./source-positions.ts";
 import { type OriginSink, SourceReader } from "./source-reader.ts";
 import type { OriginConsumer } from "./source-request.ts";
-import type { OriginStatus } from "./source-status.ts";
 
 const sourceHeaderName = "Nats-Stream-Source";
 
-export class Sources implements FeatureLifecycle {
+export class Sources {
   readonly #core: StreamCore;
   readonly #retry: RetryTimer;
   readonly #hashOf: HashOf;
@@ -29,7 +28,6 @@ export class Sources implements FeatureLifecycle {
   /** By index name. */
   readonly #sources: Map<string, Source> = new Map();
   #isRecovered = false;
-  #isStarted = false;
 
   constructor(core: StreamCore, hashOf: HashOf, positions: SourcePositions) {
     this.#core = core;
@@ -38,61 +36,39 @@ export class Sources implements FeatureLifecycle {
     this.#positions = positions;
   }
 
-  status(): readonly OriginStatus[] {
-    return [...this.#sources.values()].map((source) => source.reader.status());
-  }
-
-  linked(): void {
-    for (const { reader } of this.#sources.values()) {
-      reader.linked();
-    }
+  get readers(): readonly SourceReader[] {
+    return [...this.#sources.values()].map(({ reader }) => reader);
   }
 
   start(): void {
-    this.#isStarted = true;
-    if (!this.#isRecovered) {
-      this.#take(this.#core.config.sources);
-      this.#isRecovered = this.#positions.recover([...this.#sources.keys()], nameInHeaders);
-    }
+    this.#match(this.#core.config.sources);
+    this.#isRecovered = this.#positions.recover([...this.#sources.keys()], nameInHeaders);
     if (!this.#isRecovered) {
       // Starting from incompletely recovered positions would store messages twice.
       this.#retry.again(() => this.start());
       return;
     }
-    for (const source of this.#sources.values()) {
-      source.reader.start();
+    for (const reader of this.readers) {
+      reader.start();
     }
   }
 
   stop(): void {
-    this.#isStarted = false;
     this.#retry[Symbol.dispose]();
-    for (const source of this.#sources.values()) {
-      source.reader.stop();
+    for (const reader of this.readers) {
+      reader.stop();
     }
     this.#positions.stop();
   }
 
-  abandon(): void {
-    for (const { reader } of this.#sources.values()) {
-      reader.abandon();
-    }
-  }
-
-  configured(_former: StreamConfig, current: StreamConfig): void {
-    if (!this.#isRecovered) {
-      return;
-    }
-    const added = this.#take(current.sources);
-    if (this.#isStarted) {
-      for (const source of added) {
-        source.reader.start();
-      }
+  configured(current: StreamConfig): void {
+    for (const { reader } of this.#isRecovered ? this.#match(current.sources) : []) {
+      reader.start();
     }
   }
 
   /** Adds and removes sources to match the configuration. Returns the added ones. */
-  #take(configs: readonly StreamSourceConfig[]): readonly Source[] {
+  #match(configs: readonly StreamSourceConfig[]): readonly Source[] {
     const wanted = new Map(
       configs.map((config) => [sourceIndexName(config, this.#hashOf), config] as const),
     );
@@ -160,7 +136,7 @@ class Source implements OriginSink {
   store(message: PassingMessage, delivery: SourceDelivery, subject: string): ApiError | null {
     const draft = this.#draft;
     fillFromOrigin(draft, message, subject);
-    const place = sourceHeader(
+    const header = sourceHeader(
       this.#indexName,
       delivery.streamSequence,
       readableText(message.shownSubject),
@@ -170,7 +146,7 @@ class Source implements OriginSink {
     const block = draft.headers.has(natsHeader.streamSource)
       ? withoutHeader(draft.headerBlock, sourceHeaderName)
       : draft.headerBlock;
-    draft.setHeaders(withHeader(block, sourceHeaderName, place));
+    draft.setHeaders(withHeader(block, sourceHeaderName, header));
     const refusal = this.#core.storeFromOrigin(draft);
     if (refusal === null) {
       this.#positions.moved(this.#indexName, delivery.streamSequence);

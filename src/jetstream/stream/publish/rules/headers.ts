@@ -1,8 +1,14 @@
-// Checks the header rules that do not depend on the stream's contents, only on the message and the configuration.
+// Checks the headers with which a publisher states its expectations, gives a message ID or requests a rollup. The results depend
+// only on the message, the configuration and the view.
 
+import { readableText } from "../../../../base/byte-text.ts";
+import { goQuote } from "../../../../protocol/go-quote.ts";
 import { type ApiError, apiErrors } from "../../../api-error.ts";
+import { apiLevel } from "../../../engine-settings.ts";
+import type { StreamConfig } from "../../config/stream-config.ts";
+import type { StreamView } from "../../stream-view.ts";
 import type { MessageDraft } from "../message-draft.ts";
-import { natsHeader } from "../nats-headers.ts";
+import { type NatsHeaders, natsHeader } from "../nats-headers.ts";
 
 /** The largest header length that fits the length field of a stored record. */
 export const maxHeaderBytes = 65_535;
@@ -17,4 +23,69 @@ export function sourceHeaderRefusal(draft: MessageDraft): ApiError | null {
   return !draft.isFromOrigin && draft.headers.hasValue(natsHeader.streamSource)
     ? apiErrors.messageSourceHdrNotAllowed
     : null;
+}
+
+/** Whether Nats-Required-Api-Level is invalid or above this server's API level. */
+export function needsLaterApi(headers: NatsHeaders): boolean {
+  const level = headers.number(natsHeader.requiredApiLevel);
+  return level !== null && (level < 0 || level > apiLevel);
+}
+
+/** Reads the ID into the draft. Returns the sequence of the original message, or 0 if there is none. */
+export function duplicateOf(draft: MessageDraft, view: StreamView): number {
+  draft.messageId = draft.headers.text(natsHeader.messageId);
+  return draft.messageId === "" ? 0 : view.sequenceOfMessageId(draft.messageId);
+}
+
+/** The expectation may refer to a different subject, which may contain wildcards. */
+export function expectedSubjectSequenceRefusal(
+  draft: MessageDraft,
+  view: StreamView,
+): ApiError | null {
+  const expected = draft.headers.number(natsHeader.expectedLastSubjectSequence);
+  const other = draft.headers.text(natsHeader.expectedLastSubjectSequenceSubject);
+  if (expected === null) {
+    return other === "" ? null : apiErrors.streamExpectedLastSeqPerSubjectInvalid;
+  }
+  const last = view.lastSequenceOf(other === "" ? draft.subject : other);
+  return last === expected ? null : apiErrors.streamWrongLastSequence(last);
+}
+
+export function expectedSequenceRefusal(draft: MessageDraft, view: StreamView): ApiError | null {
+  const expected = draft.headers.number(natsHeader.expectedLastSequence);
+  const last = view.lastSequence;
+  return expected === null || expected === last ? null : apiErrors.streamWrongLastSequence(last);
+}
+
+export function expectedMessageIdRefusal(draft: MessageDraft, view: StreamView): ApiError | null {
+  const expected = draft.headers.text(natsHeader.expectedLastMessageId);
+  if (expected === "" || expected === view.lastMessageId) {
+    return null;
+  }
+  return apiErrors.streamWrongLastMsgId(view.lastMessageId);
+}
+
+export function mayRollUp(config: StreamConfig): boolean {
+  return config.allowRollup && !config.denyPurge;
+}
+
+/** Sets the draft's rollup. If rollups are not allowed, one from the server or an origin is ignored instead of rejected. */
+export function rollupRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
+  const requested = draft.headers.text(natsHeader.rollup).toLowerCase();
+  if (requested === "") {
+    return null;
+  }
+  const isAllowed = mayRollUp(config);
+  if (!isAllowed && !draft.isFromOrigin) {
+    return apiErrors.streamRollupFailed("rollup not permitted");
+  }
+  if (requested !== "sub" && requested !== "all") {
+    return apiErrors.streamRollupFailed(
+      `rollup value invalid: ${goQuote(readableText(requested))}`,
+    );
+  }
+  if (isAllowed) {
+    draft.rollup = requested;
+  }
+  return null;
 }

@@ -1,0 +1,112 @@
+// Holds a stream's open batches of one kind, and defines the limits that atomic and fast batches share. All batches have the same
+// idle timeout, so they expire in order of their last activity and one timer is enough.
+
+import { type ApiError, apiErrors } from "../../api-error.ts";
+import type { StreamConfig } from "../config/stream-config.ts";
+import type { MessageDraft } from "../publish/message-draft.ts";
+import type { StreamCore } from "../stream-features.ts";
+
+export const maxBatchIdLength = 64;
+
+/** The numbers of open batches across all streams of the server. */
+export interface BatchTotals {
+  atomic: number;
+  fast: number;
+}
+
+export class OpenBatches<Batch> {
+  readonly #core: StreamCore;
+  readonly #totals: BatchTotals;
+  readonly #kind: keyof BatchTotals;
+  readonly #onTimeout: (id: string) => void;
+  readonly #batches: Map<string, Batch> = new Map();
+  /** The deadline of each batch in monotonic time, earliest first. */
+  readonly #deadlines: Map<string, number> = new Map();
+  #timer: Disposable | null = null;
+
+  /** `onTimeout` must remove the batch. */
+  constructor(
+    core: StreamCore,
+    totals: BatchTotals,
+    kind: keyof BatchTotals,
+    onTimeout: (id: string) => void,
+  ) {
+    this.#core = core;
+    this.#totals = totals;
+    this.#kind = kind;
+    this.#onTimeout = onTimeout;
+  }
+
+  get byId(): ReadonlyMap<string, Batch> {
+    return this.#batches;
+  }
+
+  /** Whether the limits of the stream and of the server allow another batch. */
+  get hasRoom(): boolean {
+    const { batches, fastBatches } = this.#core.settings;
+    const limits = this.#kind === "atomic" ? batches : fastBatches;
+    return (
+      this.#batches.size < limits.maxInflightPerStream &&
+      this.#totals[this.#kind] < limits.maxInflightTotal
+    );
+  }
+
+  add(id: string, batch: Batch): Batch {
+    this.#batches.set(id, batch);
+    this.#totals[this.#kind]++;
+    return batch;
+  }
+
+  /** Restarts a batch's timeout. */
+  extend(id: string): void {
+    const { clock, settings } = this.#core;
+    this.#deadlines.delete(id);
+    this.#deadlines.set(id, clock.monotonicMillis() + settings.batches.timeoutMillis);
+    this.#arm();
+  }
+
+  remove(id: string): void {
+    this.#deadlines.delete(id);
+    this.#totals[this.#kind] -= this.#batches.delete(id) ? 1 : 0;
+  }
+
+  clear(): void {
+    this.#totals[this.#kind] -= this.#batches.size;
+    this.#batches.clear();
+    this.#deadlines.clear();
+    this.#timer?.[Symbol.dispose]();
+    this.#timer = null;
+  }
+
+  #arm(): void {
+    const deadline = this.#timer === null ? this.#deadlines.values().next().value : undefined;
+    if (deadline !== undefined) {
+      const { clock, timers } = this.#core;
+      const wait = Math.max(1, Math.ceil(deadline - clock.monotonicMillis()));
+      this.#timer = timers.after(wait, () => this.#expire());
+    }
+  }
+
+  #expire(): void {
+    this.#timer = null;
+    const now = this.#core.clock.monotonicMillis();
+    for (const [id, deadline] of this.#deadlines) {
+      if (deadline > now) {
+        break;
+      }
+      this.#onTimeout(id);
+    }
+    this.#arm();
+  }
+}
+
+/** The first checks for a message of either kind of batch. */
+export function streamRefusal(draft: MessageDraft, config: StreamConfig): ApiError | null {
+  if (config.sealed) {
+    return apiErrors.streamSealed;
+  }
+  const max = config.maxMessageSize;
+  return max >= 0 && draft.headerLength + draft.bodyLength > max
+    ? apiErrors.streamMessageExceedsMaximum
+    : null;
+}

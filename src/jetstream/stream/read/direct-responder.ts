@@ -1,0 +1,79 @@
+// Sends the messages and statuses that respond to direct gets. A message that is not durable yet is held until it is.
+
+import { utf8Bytes } from "../../../base/bytes.ts";
+import { OutgoingMessage } from "../../../base/outgoing-message.ts";
+import type { PassingMessage } from "../../../broker/message.ts";
+import type { MessageView } from "../../store/message-view.ts";
+import type { AckQueue } from "../publish/publish-ack.ts";
+import type { StreamCore } from "../stream-features.ts";
+import { MessageMetadata, type MetadataPurpose } from "./message-metadata.ts";
+
+/** Locates the reply subject of a request. */
+export type ReplyTo = Pick<PassingMessage, "bytes" | "replyStart" | "replyLength">;
+type Body = Pick<MessageView, "bytes" | "bodyStart" | "bodyLength">;
+
+export const noHeaders: Uint8Array = new Uint8Array(0);
+const noBody: Body = { bytes: noHeaders, bodyStart: 0, bodyLength: 0 };
+
+/** Not 503 for a message that cannot be read now: clients take that status to mean that there are no responders. */
+export const missingStatus = {
+  absent: "404 Message Not Found",
+  unavailable: "500 Message Can Not Be Read Now",
+} as const;
+
+export class DirectResponder {
+  readonly stream: StreamCore;
+  readonly #queue: AckQueue;
+  readonly #metadata: MessageMetadata;
+  readonly #outgoing: OutgoingMessage = new OutgoingMessage();
+
+  constructor(stream: StreamCore, queue: AckQueue) {
+    this.stream = stream;
+    this.#queue = queue;
+    this.#metadata = new MessageMetadata(stream.name);
+  }
+
+  /** Whether the message must become durable before it is sent. */
+  isHeld(sequence: number): boolean {
+    return !this.stream.isReplicated && sequence > this.stream.visibleSequence;
+  }
+
+  /** Starts the header block for a message. The caller may add lines, and must end it. */
+  beginHeaders(message: MessageView, purpose: MetadataPurpose): MessageMetadata {
+    const metadata = this.#metadata;
+    metadata.begin(message.bytes, message.headerStart, message.headerLength, purpose);
+    metadata.subject(message.bytes, message.subjectStart, message.subjectLength);
+    metadata.sequence(message.sequence);
+    metadata.time(message.timeMicros, message.restNanos);
+    return metadata;
+  }
+
+  sendStatus(to: ReplyTo, status: string, isHeld = false): void {
+    this.send(to, utf8Bytes(`NATS/1.0 ${status}\r\n\r\n`), noBody, isHeld);
+  }
+
+  send(to: ReplyTo, headers: Uint8Array, body: Body, isHeld: boolean): void {
+    const { accountClient, store } = this.stream;
+    const { bytes, bodyStart, bodyLength } = body;
+    if (isHeld && store.durable < store.written) {
+      const payload = bytes.subarray(bodyStart, bodyStart + bodyLength);
+      this.#queue.send(store.written, replyOf(to), headers, payload);
+      return;
+    }
+    const outgoing = this.#outgoing;
+    outgoing.toBytes = to.bytes;
+    outgoing.toStart = to.replyStart;
+    outgoing.toLength = to.replyLength;
+    outgoing.headerBytes = headers;
+    outgoing.headerLength = headers.length;
+    outgoing.bodyBytes = bytes;
+    outgoing.bodyStart = bodyStart;
+    outgoing.bodyLength = bodyLength;
+    accountClient.deliver(outgoing);
+  }
+}
+
+/** Returns a view of the reply subject, not a copy. */
+export function replyOf({ bytes, replyStart, replyLength }: ReplyTo): Uint8Array {
+  return bytes.subarray(replyStart, replyStart + replyLength);
+}
