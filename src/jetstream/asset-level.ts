@@ -17,7 +17,16 @@ const lettersWaiting = "midge.dead_letter.waiting";
 const lettersProblem = "midge.dead_letter.problem";
 const levelOf = { v2_11: 1, v2_12: 2, v2_14: 4 } as const;
 
-export function levelOfStream(config: StreamConfig): number {
+/** The configuration to store, whose metadata names the required API level. */
+export function withStreamLevel(config: StreamConfig): StreamConfig {
+  return { ...config, metadata: storedMetadata(config.metadata, levelOfStream(config)) };
+}
+
+export function withConsumerLevel(config: ConsumerConfig): ConsumerConfig {
+  return { ...config, metadata: storedMetadata(config.metadata, levelOfConsumer(config)) };
+}
+
+function levelOfStream(config: StreamConfig): number {
   if (config.allowBatched) {
     return levelOf.v2_14;
   }
@@ -28,7 +37,7 @@ export function levelOfStream(config: StreamConfig): number {
   return config.allowMessageTtl || config.subjectDeleteMarkerTtlNanos > 0n ? levelOf.v2_11 : 0;
 }
 
-export function levelOfConsumer(config: ConsumerConfig): number {
+function levelOfConsumer(config: ConsumerConfig): number {
   if (config.ackPolicy === "flow_control") {
     return levelOf.v2_14;
   }
@@ -42,17 +51,16 @@ export function levelOfConsumer(config: ConsumerConfig): number {
 }
 
 /** The metadata to store: it has the required level, and none of the keys that only replies carry. */
-export function keptMetadata(metadata: Metadata | null, level: number): Metadata {
-  return { ...hiddenMetadata(metadata ?? {}), [requiredLevel]: String(level) };
+function storedMetadata(metadata: Metadata | null, level: number): Metadata {
+  return { ...withoutReplyKeys(metadata ?? {}), [requiredLevel]: String(level) };
 }
 
 /** The metadata for API replies, with the server's version and API level added. */
 export function reportedMetadata(
   metadata: Metadata | null,
-  version: string,
-  level: number,
+  { version, apiLevel }: { readonly version: string; readonly apiLevel: number },
 ): Metadata {
-  return { ...metadata, [serverVersion]: version, [serverLevel]: String(level) };
+  return { ...metadata, [serverVersion]: version, [serverLevel]: String(apiLevel) };
 }
 
 /** Adds the status of waiting dead letters, if there are any. */
@@ -64,19 +72,19 @@ export function withDeadLetterStatus(
     return metadata;
   }
   const { waiting, problem } = status;
-  const shown = { ...metadata, [lettersWaiting]: String(waiting) };
-  return problem === "" ? shown : { ...shown, [lettersProblem]: problem };
+  const reported = { ...metadata, [lettersWaiting]: String(waiting) };
+  return problem === "" ? reported : { ...reported, [lettersProblem]: problem };
 }
 
 /** Removes the keys that only replies carry. */
-export function hiddenMetadata(shown: Metadata): Metadata {
+export function withoutReplyKeys(reported: Metadata): Metadata {
   const {
     [serverVersion]: _version,
     [serverLevel]: _level,
     [lettersWaiting]: _waiting,
     [lettersProblem]: _problem,
     ...metadata
-  } = shown;
+  } = reported;
   return metadata;
 }
 

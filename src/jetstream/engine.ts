@@ -6,7 +6,6 @@ import { newNuid } from "../base/ids.ts";
 import { TurnWork } from "../base/turn-work.ts";
 import { AccountAssets } from "./account/account-assets.ts";
 import type { AccountDeps, AssetFailure } from "./account/account-deps.ts";
-import { serveDomain } from "./account/account-domain.ts";
 import { recoverStream } from "./account/account-recovery.ts";
 import type { AccountStream } from "./account/account-stream.ts";
 import type { ApiConsumer, ApiContext, ApiStream } from "./api/api-context.ts";
@@ -44,8 +43,6 @@ export class Engine {
   readonly #router: ApiRouter;
   readonly #cluster: EngineCluster | null;
   readonly #journalTimes: HistogramView | null;
-  /** The subscriptions for domain-prefixed subjects, keyed by account. */
-  readonly #domains: Map<string, Disposable> = new Map();
   readonly #recovered: PromiseWithResolvers<void> = Promise.withResolvers();
   /** Serializes changes to accounts. The first one waits until recovery is complete. */
   #changes: Promise<void> = this.#recovered.promise;
@@ -142,7 +139,7 @@ export class Engine {
 
   *directConsumersOf({ access }: ApiStream): Iterable<ApiConsumer> {
     const local = this.account(access.account)?.stream(access.name);
-    for (const consumer of local?.local.all ?? []) {
+    for (const consumer of local?.consumerSet.all ?? []) {
       if (consumer.config.direct) {
         yield consumer;
       }
@@ -178,7 +175,7 @@ export class Engine {
     }
     this.#isStopped = true;
     for (const account of this.#accounts.values()) {
-      this.#closeApiOf(account);
+      this.#router.close(account);
     }
     if (this.#cluster !== null) {
       await this.#cluster.stop();
@@ -204,7 +201,7 @@ export class Engine {
     for (const name of names) {
       const account = this.#accounts.get(name);
       if (account !== undefined) {
-        this.#closeApiOf(account);
+        this.#router.close(account);
         this.#accounts.delete(name);
         this.#cluster?.leave(account);
         dropped.push(account.close());
@@ -337,19 +334,11 @@ export class Engine {
     if (account === undefined) {
       return;
     }
-    this.#closeApiOf(account);
     if (account.isEnabled || account.isSystem || !isServedElsewhere) {
       this.#router.open(account);
+    } else {
+      this.#router.close(account);
     }
-    if (account.isEnabled && this.#settings.domain !== "") {
-      this.#domains.set(name, serveDomain(this.#settings.domain, account.accountClient));
-    }
-  }
-
-  #closeApiOf(account: AccountAssets): void {
-    this.#router.close(account);
-    this.#domains.get(account.name)?.[Symbol.dispose]();
-    this.#domains.delete(account.name);
   }
 
   /** Called when a link of the account to another server is connected again. */
@@ -367,14 +356,11 @@ export class Engine {
   // --- dependencies of the engine's components
 
   #makeAccountDeps(): AccountDeps {
-    const { clock, timers, random, log, hashOf, sha256 } = this.#deps;
+    const { clock, timers, hashOf } = this.#deps;
     const settings = (): EngineSettings => this.#settings;
     return {
+      ...this.#deps,
       stores: this.stores,
-      clock,
-      timers,
-      random,
-      log,
       turns: this.#turns,
       longWork: new TurnWork(clock, (run) => timers.endOfTurn(run)),
       interests: this.#interests,
@@ -389,50 +375,33 @@ export class Engine {
       },
       recorderOf: this.#deps.recorderOf ?? ((): null => null),
       newId: this.#newId,
-      hashOf,
-      sha256,
       onFailed: (failure) => this.#onFailed(failure),
     };
   }
 
   #apiContext(): ApiContext {
-    const { serverName, serverId, version, clock, timers, log, systemClient, requester, hashOf } =
-      this.#deps;
-    const watch = new ApiWatch(systemClient, this.#deps.hasWatchers, this.#newId());
+    const { clock, timers, systemClient, hasWatchers } = this.#deps;
     const settings = (): EngineSettings => this.#settings;
     return {
+      ...this.#deps,
       cluster: this.#cluster,
       catalog: this.#cluster?.catalog ?? new LocalCatalog(() => this.context),
-      serverName,
-      serverId,
-      version,
       apiLevel,
-      get domain(): string {
-        return settings().domain;
+      get settings(): EngineSettings {
+        return settings();
       },
-      get isStrict(): boolean {
-        return settings().isStrict;
-      },
-      get requestQueueLimit(): number {
-        return settings().requestQueueLimit;
-      },
-      get infoQueueLimit(): number {
-        return settings().infoQueueLimit;
-      },
-      clock,
-      timers,
       work: new TurnWork(clock, (run) => timers.endOfTurn(run)),
-      log,
       counts: this.counts,
       systemAccount: this.#deps.tenants.find(({ isSystem }) => isSystem)?.name ?? "",
-      systemClient,
-      watch,
-      hashOf,
+      systemAdvisories: new Advisories({
+        accountClient: systemClient,
+        clock,
+        domain: this.#settings.domain,
+        newId: this.#newId,
+      }),
+      watch: new ApiWatch(systemClient, hasWatchers, this.#newId()),
       newId: this.#newId,
       account: (name) => this.account(name),
-      fetchAccount: (name) => this.#deps.fetchAccount?.(name) ?? null,
-      requester,
-      flushLinksTo: this.#deps.flushLinksTo,
     };
   }
 
@@ -443,7 +412,7 @@ export class Engine {
       return;
     }
     this.#failures.set(key, failure);
-    const { log, serverName, serverId, systemClient, clock } = this.#deps;
+    const { log, serverName, serverId } = this.#deps;
     log.error(
       consumer === ""
         ? `JetStream stream '${account} > ${stream}' stopped because its storage failed: ${reason}: fix the disk, then restart the server to accept messages again`
@@ -454,10 +423,7 @@ export class Engine {
       log.error(
         "JetStream out of File resources, will be DISABLED: free disk space, then restart the server",
       );
-      const { domain } = this.#settings;
-      const newId = this.#newId;
-      const advisories = new Advisories({ accountClient: systemClient, clock, domain, newId });
-      advisories.outOfStorage(serverName, serverId, stream);
+      this.context.systemAdvisories.outOfStorage(serverName, serverId, stream);
       this.#deps.onOutOfStorage();
     }
   }

@@ -23,7 +23,7 @@ export const noAccountLimits: AccountUsageLimits = {
 };
 
 /** The limits that apply when an account has tiers but none for a stream's replica count. */
-export const nothing: AccountUsageLimits = {
+export const zeroLimits: AccountUsageLimits = {
   maxMemory: 0,
   maxStorage: 0,
   maxStreams: 0,
@@ -35,7 +35,7 @@ export const nothing: AccountUsageLimits = {
 };
 
 /** The tier of all streams on a standalone server. */
-export const tierHere = "R1";
+export const standaloneTier = "R1";
 
 /** Indexed by replica count; 0 stands for the default of one. */
 const tierNames: readonly string[] = ["R1", "R1", "R2", "R3", "R4", "R5"];
@@ -113,7 +113,7 @@ export class AccountResources {
 
   /** A negative result means no limit. */
   maxOf(storage: Storage, replicas: number): number {
-    const limits = this.limitsFor(replicas) ?? nothing;
+    const limits = this.limitsFor(replicas) ?? zeroLimits;
     return storage === "memory" ? limits.maxMemory : limits.maxStorage;
   }
 

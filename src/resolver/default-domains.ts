@@ -2,7 +2,7 @@
 // domain.
 
 import type { AccountOptions, MappingOptions, Options } from "../config/options/options.ts";
-import { domainNames } from "../jetstream/account/account-domain.ts";
+import { domainNames } from "../jetstream/api/domain-subjects.ts";
 
 const globalAccount = "$G";
 

@@ -12,7 +12,7 @@ import type {
 import type { OpenClient } from "../broker/connection/connection-registry.ts";
 import type { LeafnodeRemote } from "../config/options/leafnode-options.ts";
 import type { MappingOptions, Options } from "../config/options/options.ts";
-import { domainNames } from "../jetstream/account/account-domain.ts";
+import { domainNames } from "../jetstream/api/domain-subjects.ts";
 import { apiLevel } from "../jetstream/engine-settings.ts";
 import type { Cluster } from "../links/cluster.ts";
 import type { Gateways } from "../links/gateways.ts";

@@ -8,11 +8,7 @@ import type {
   AccountUsage,
   AccountUsageLimits,
   ApiAccount,
-  ApiConsumer,
-  ApiStream,
-  ConsumerAction,
   OnApiDone,
-  OnConsumer,
   OnStream,
 } from "../api/api-context.ts";
 import { ApiCounts } from "../api/api-counts.ts";
@@ -21,7 +17,6 @@ import type { OnChange } from "../api/stream-catalog.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import { Advisories } from "../client/advisories.ts";
-import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { AccountResources, noAccountLimits } from "../resources.ts";
 import type { Storage, StreamConfig } from "../stream/config/stream-config.ts";
 import type { Tenant } from "../tenant.ts";
@@ -62,10 +57,8 @@ export class AccountAssets implements ApiAccount {
     this.#deps = accountDeps;
     this.#isEnabled = limits !== null;
     this.resources = new AccountResources(accountDeps.resources, limits ?? noAccountLimits);
-    const { clock } = accountDeps;
     const { domain } = accountDeps.settings;
-    const newId = (): string => accountDeps.newId();
-    this.advisories = new Advisories({ accountClient, clock, domain, newId });
+    this.advisories = new Advisories({ ...accountDeps, accountClient, domain });
     this.host = new StreamHost(this, accountDeps);
   }
 
@@ -124,49 +117,38 @@ export class AccountAssets implements ApiAccount {
         checked.ok ? done(null, existing) : done(checked.refusal, null);
         return;
       }
-      this.host.create(
-        { config: checked.value, createdNanos: this.#deps.clock.wallNanos() },
-        (local) => {
-          if (local !== null) {
-            this.advisories.stream(wanted.name, "create");
-          }
+      const description = { config: checked.value, createdNanos: this.#deps.clock.wallNanos() };
+      this.host.create(description, (local) => {
+        if (local === null) {
           // The reason is only logged, because it names files.
-          done(
-            local === null ? apiErrors.streamCreate("error creating store for stream") : null,
-            local,
-          );
-        },
-      );
+          done(apiErrors.streamCreate("error creating store for stream"), null);
+        } else {
+          this.advisories.stream(wanted.name, "create");
+          done(null, local);
+        }
+      });
     });
   }
 
   updateStream(wanted: StreamConfig, isPedantic: boolean, onDone: OnStream): void {
     this.#changes.runThen(wanted.name, onDone, (done) => {
       const local = this.stream(wanted.name);
-      if (local?.offlineReason !== "") {
-        done(
-          local === null
-            ? missingStreamError(this.validationScope, wanted, isPedantic)
-            : apiErrors.streamOfflineReason(local.offlineReason),
-          null,
-        );
+      const scope = this.validationScope;
+      if (local === null) {
+        done(missingStreamError(scope, wanted, isPedantic), null);
+        return;
+      }
+      if (local.offlineReason !== "") {
+        done(apiErrors.streamOfflineReason(local.offlineReason), null);
         return;
       }
       const former = local.access.config;
       const consumerError = changesConsumerLimits(former, wanted)
-        ? consumerLimitError(local.local.all, wanted.consumerLimits)
+        ? consumerLimitError(local.consumerSet.all, wanted.consumerLimits)
         : null;
-      const checked = validateUpdate(
-        this.validationScope,
-        former,
-        wanted,
-        isPedantic,
-        consumerError,
-      );
+      const checked = validateUpdate(scope, former, wanted, isPedantic, consumerError);
       if (checked.ok) {
-        this.host.reconfigure(local, checked.value, (error) =>
-          done(error, error === null ? local : null),
-        );
+        this.host.reconfigure(local, checked.value, (error) => done(error, error ? null : local));
       } else {
         done(checked.refusal, null);
       }
@@ -230,48 +212,6 @@ export class AccountAssets implements ApiAccount {
       this.#restores.add(restore);
       onReady({ kind: "done", value: restore });
     });
-  }
-
-  // --- consumer requests
-
-  createConsumer(
-    stream: ApiStream,
-    config: ConsumerConfig,
-    action: ConsumerAction,
-    isPedantic: boolean,
-    onDone: OnConsumer,
-  ): void {
-    const local = this.host.streams.get(stream.access.name);
-    if (local === undefined) {
-      onDone(apiErrors.streamNotFound, null);
-    } else if (local.offlineReason !== "") {
-      onDone(apiErrors.streamOfflineReason(local.offlineReason), null);
-    } else {
-      local.local.create(config, action, isPedantic, onDone);
-    }
-  }
-
-  pauseConsumer(
-    stream: ApiStream,
-    consumer: ApiConsumer,
-    config: ConsumerConfig,
-    onDone: OnApiDone,
-  ): void {
-    const local = this.host.streams.get(stream.access.name);
-    if (local === undefined) {
-      onDone(apiErrors.streamNotFound);
-    } else {
-      local.local.reconfigure(consumer.name, config, onDone);
-    }
-  }
-
-  deleteConsumer(stream: ApiStream, consumer: ApiConsumer, onDone: OnApiDone): void {
-    const local = this.host.streams.get(stream.access.name);
-    if (local === undefined) {
-      onDone(apiErrors.streamNotFound);
-    } else {
-      local.local.remove(consumer.name, "asked", onDone);
-    }
   }
 
   // --- lifecycle

@@ -6,6 +6,7 @@ import type {
   AccountUsageLimits,
   ApiConsumer,
   ConsumerAction,
+  ConsumerChanges,
   OnApiDone,
   OnConsumer,
 } from "../api/api-context.ts";
@@ -37,7 +38,7 @@ import { noConsumerStore, type OpenConsumerStore } from "../consumer/state/consu
 import { JournalConsumerStore } from "../consumer/state/journal-consumer-store.ts";
 import { LogConsumerStore } from "../consumer/state/log-consumer-store.ts";
 import { apiLevel, type EngineSettings } from "../engine-settings.ts";
-import { type AccountResources, nothing } from "../resources.ts";
+import { type AccountResources, zeroLimits } from "../resources.ts";
 import { seeded } from "../store/seeded-journal.ts";
 import type { StreamLocation } from "../store/stores.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -55,16 +56,16 @@ export interface ConsumersDeps {
 }
 
 /** The length of a consumer name that the server generates. */
-const givenNameLength = 8;
+const generatedNameLength = 8;
 
-export class AccountConsumers {
+export class AccountConsumers implements ConsumerChanges {
   readonly #deps: ConsumersDeps;
   readonly #byName: Map<string, ApiConsumer> = new Map();
   readonly #running: Map<string, Consumer> = new Map();
   readonly #changes: KeyedQueue = new KeyedQueue();
-  /** Set when the stream is deleted or stopped. No consumer can be created afterwards. */
-  #isClosed = false;
-  #hidden = 0;
+  /** The error for all further create requests, once the stream is deleted, stopped or offline. */
+  closedError: ApiError | null = null;
+  #directCount = 0;
   #settings: ConsumerSettings | null = null;
   #settingsOf: EngineSettings | null = null;
 
@@ -77,7 +78,7 @@ export class AccountConsumers {
   }
 
   /** The consumers that clients see, which excludes direct ones. */
-  *shown(): Iterable<ApiConsumer> {
+  *visible(): Iterable<ApiConsumer> {
     for (const consumer of this.#byName.values()) {
       if (!consumer.config.direct) {
         yield consumer;
@@ -85,8 +86,8 @@ export class AccountConsumers {
     }
   }
 
-  get shownCount(): number {
-    return this.#byName.size - this.#hidden;
+  get visibleCount(): number {
+    return this.#byName.size - this.#directCount;
   }
 
   get all(): Iterable<ApiConsumer> {
@@ -106,13 +107,12 @@ export class AccountConsumers {
     isPedantic: boolean,
     onDone: OnConsumer,
   ): void {
-    const name = nameOf(wanted) === "" ? this.#unusedName() : nameOf(wanted);
+    const name = wanted.durable || wanted.name || this.#unusedName();
     this.#changes.runThen(name, onDone, (done) =>
       this.#create(name, wanted, action, isPedantic, done),
     );
   }
 
-  /** Applies the configuration without validating it. */
   reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void {
     this.#changes.runThen(name, onDone, (done) => {
       const consumer = this.#running.get(name);
@@ -161,8 +161,8 @@ export class AccountConsumers {
       return;
     }
     const snapshot = snapshotOfBackup(state, clock.wallMillis());
-    const made = createdNanos ?? clock.wallNanos();
-    this.#make(name, withLifetime(filled.value), made, snapshot, (failure) => onDone(failure));
+    const created = createdNanos ?? clock.wallNanos();
+    this.#make(name, withLifetime(filled.value), created, snapshot, (failure) => onDone(failure));
   }
 
   adoptOffline(consumer: ApiConsumer): void {
@@ -171,17 +171,17 @@ export class AccountConsumers {
 
   /** Stops all consumers. Their state has been written when the promise resolves. */
   async stop(reason: StopReason): Promise<void> {
-    this.#isClosed = true;
+    this.closedError = apiErrors.streamNotFound;
     await Promise.all([...this.#running.values()].map((consumer) => consumer.stop(reason)));
   }
 
   /** Deletes all consumers when the stream is deleted. Their files are removed with the stream's directory. */
   async removeAll(): Promise<void> {
-    this.#isClosed = true;
+    this.closedError = apiErrors.streamNotFound;
     const running = [...this.#running.values()];
     this.#byName.clear();
     this.#running.clear();
-    this.#hidden = 0;
+    this.#directCount = 0;
     const { longWork } = this.#deps.accountDeps;
     const ends: Promise<void>[] = [];
     await new Promise<void>((resolve) => {
@@ -203,7 +203,7 @@ export class AccountConsumers {
 
   get #accountLimits(): AccountUsageLimits {
     const { resources, stream } = this.#deps;
-    return resources.limitsFor(stream.config.replicas) ?? nothing;
+    return resources.limitsFor(stream.config.replicas) ?? zeroLimits;
   }
 
   #limits(): ConsumerLimits {
@@ -222,8 +222,8 @@ export class AccountConsumers {
     isPedantic: boolean,
     onDone: OnConsumer,
   ): void {
-    if (this.#isClosed) {
-      onDone(apiErrors.streamNotFound, null);
+    if (this.closedError !== null) {
+      onDone(this.closedError, null);
       return;
     }
     const { config: stream } = this.#deps.stream;
@@ -235,33 +235,32 @@ export class AccountConsumers {
     }
     const former = this.#byName.get(name);
     const config = withLifetime(filled.value, former?.config);
+    const isRedefined =
+      former !== undefined &&
+      action === "create" &&
+      !sameConsumerConfig(former.config, filled.value);
     const refusal =
       checkConsumerConfig(config, stream, limits, false) ??
-      (former === undefined
-        ? this.#refusalOfNew(config, action)
-        : action === "create" && !sameConsumerConfig(former.config, filled.value)
-          ? apiErrors.consumerAlreadyExists
-          : this.#refusalOfChange(former, config));
+      (isRedefined ? apiErrors.consumerAlreadyExists : null) ??
+      (former ? this.#refusalOfChange(former, config) : this.#refusalOfNew(config, action));
+    const consumer = this.#running.get(name);
     if (refusal !== null) {
       onDone(refusal, null);
     } else if (former === undefined) {
       this.#make(name, config, this.#deps.accountDeps.clock.wallNanos(), null, onDone);
+    } else if (consumer === undefined) {
+      onDone(apiErrors.consumerOfflineReason(former.offlineReason), null);
+    } else if (sameConsumerConfig(consumer.config, config)) {
+      onDone(null, consumer);
     } else {
-      const consumer = this.#running.get(name) ?? null;
-      if (consumer === null) {
-        onDone(apiErrors.consumerOfflineReason(former.offlineReason), null);
-      } else if (sameConsumerConfig(consumer.config, config)) {
-        onDone(null, consumer);
-      } else {
-        this.#change(consumer, config, (failure) => onDone(failure, failure ? null : consumer));
-      }
+      this.#change(consumer, config, (failure) => onDone(failure, failure ? null : consumer));
     }
   }
 
   /** Generates a name for a consumer whose client gave none. */
   #unusedName(): string {
     for (;;) {
-      const name = this.#deps.accountDeps.newId().slice(-givenNameLength);
+      const name = this.#deps.accountDeps.newId().slice(-generatedNameLength);
       if (!this.#byName.has(name)) {
         return name;
       }
@@ -318,30 +317,25 @@ export class AccountConsumers {
       onDone(this.#storeError(name, messageOf(failure)), null);
       return;
     }
-    // An unreplicated ephemeral consumer may expire within seconds anyway, so the reply does not wait until it is durable.
-    const isAwaited = config.durable !== "" || this.#deps.log !== undefined;
-    this.#describe(consumer, config, (failure) => {
-      if (failure !== null) {
-        const error = this.#storeError(name, failure);
-        if (isAwaited) {
-          this.#remove(consumer, "asked", () => undefined);
-          onDone(error, null);
-        } else {
-          this.remove(name, "asked", () => undefined);
-        }
-        return;
-      }
-      if (!isAwaited) {
-        return;
-      }
-      consumer.whenDurable((lost) =>
-        lost === null ? onDone(null, consumer) : onDone(this.#storeError(name, lost), null),
+    if (config.durable === "" && this.#deps.log === undefined) {
+      // An unreplicated ephemeral consumer may expire within seconds anyway, so the reply does not wait until it is durable.
+      this.#persist(
+        consumer,
+        config,
+        (error) => error && this.remove(name, "asked", () => undefined),
       );
-    });
-    if (!isAwaited) {
       onDone(null, consumer);
       consumer.begin();
+      return;
     }
+    this.#persist(consumer, config, (error) => {
+      if (error === null) {
+        this.#whenDurable(consumer, (lost) => onDone(lost, lost === null ? consumer : null));
+      } else {
+        this.#remove(consumer, "asked", () => undefined);
+        onDone(error, null);
+      }
+    });
   }
 
   #start(
@@ -352,21 +346,15 @@ export class AccountConsumers {
     isAdopted = false,
   ): Consumer {
     const { accountDeps, place, stream } = this.#deps;
-    const { clock, timers, random, log, turns, interests, settings } = accountDeps;
     const consumer = new Consumer({
+      ...accountDeps,
       stream,
       config,
       name,
       createdNanos,
       isAdopted,
       openStore: this.#storeOf(name, config, snapshot),
-      clock,
-      timers,
-      random,
-      log,
-      turns,
-      interests,
-      settings: this.#consumerSettings(settings),
+      settings: this.#consumerSettings(accountDeps.settings),
       events: {
         advise: (subject, type, event) => this.#deps.advisories.send(subject, type, event),
         onInactive: () => this.remove(name, "inactive", () => undefined),
@@ -375,7 +363,7 @@ export class AccountConsumers {
     });
     this.#byName.set(name, consumer);
     this.#running.set(name, consumer);
-    this.#hidden += config.direct ? 1 : 0;
+    this.#directCount += config.direct ? 1 : 0;
     consumer.start();
     return consumer;
   }
@@ -417,59 +405,60 @@ export class AccountConsumers {
   }
 
   #change(consumer: Consumer, config: ConsumerConfig, onDone: OnApiDone): void {
-    this.#describe(consumer, config, (failure) => {
-      if (failure !== null) {
-        onDone(this.#storeError(consumer.name, failure));
-        return;
+    this.#persist(consumer, config, (error) => {
+      if (error === null) {
+        consumer.update(config);
+        this.#whenDurable(consumer, onDone);
+      } else {
+        onDone(error);
       }
-      consumer.update(config);
-      consumer.whenDurable((lost) =>
-        onDone(lost === null ? null : this.#storeError(consumer.name, lost)),
-      );
     });
   }
 
+  #whenDurable(consumer: Consumer, onDone: OnApiDone): void {
+    consumer.whenDurable((lost) => onDone(this.#storeError(consumer.name, lost)));
+  }
+
   /** The reason is only logged, because it names files. */
-  #storeError(name: string, reason: string): ApiError {
+  #storeError(name: string, reason: string | null): ApiError | null {
+    if (reason === null) {
+      return null;
+    }
     const { accountDeps, place } = this.#deps;
     const where = `'${place.account} > ${place.stream} > ${name}'`;
     accountDeps.log.warn(`Consumer create failed for ${where}: ${reason}`);
     return apiErrors.consumerCreate("error creating store for consumer");
   }
 
-  #describe(
-    { name, createdNanos }: ApiConsumer,
-    config: ConsumerConfig,
-    onDone: (failure: string | null) => void,
-  ): void {
+  #persist({ name, createdNanos }: ApiConsumer, config: ConsumerConfig, onDone: OnApiDone): void {
     if (config.direct || !this.#isOnDisk(config)) {
       onDone(null);
       return;
     }
     const { accountDeps, place } = this.#deps;
     const description = encodeConsumerDescription({ name, config, createdNanos });
-    accountDeps.stores.describeConsumer(place, name, description, onDone);
+    accountDeps.stores.describeConsumer(place, name, description, (failure) =>
+      onDone(this.#storeError(name, failure)),
+    );
   }
 
   #remove(consumer: ApiConsumer, reason: DeleteReason, onDone: OnApiDone): void {
     const { name, config } = consumer;
     const { accountDeps, place, log } = this.#deps;
     this.#byName.delete(name);
-    this.#hidden -= config.direct ? 1 : 0;
+    this.#directCount -= config.direct ? 1 : 0;
     const running = this.#running.get(name);
     this.#running.delete(name);
     const removeFiles = (): void => {
       if (log !== undefined) {
         log.whenCommitted(() => onDone(null));
-        return;
-      }
-      if (config.direct) {
+      } else if (config.direct) {
         onDone(null);
-        return;
+      } else {
+        accountDeps.stores.removeConsumer(place, name, (failure) =>
+          onDone(failure === null ? null : apiErrors.consumerStoreFailed(failure)),
+        );
       }
-      accountDeps.stores.removeConsumer(place, name, (failure) =>
-        onDone(failure === null ? null : apiErrors.consumerStoreFailed(failure)),
-      );
     };
     if (running === undefined) {
       removeFiles();
@@ -481,11 +470,7 @@ export class AccountConsumers {
   }
 
   #isOnDisk(config: ConsumerConfig): boolean {
-    const isKept = this.#deps.log === undefined;
-    return isKept && this.#deps.stream.config.storage === "file" && !config.memoryStorage;
+    const isUnreplicated = this.#deps.log === undefined;
+    return isUnreplicated && this.#deps.stream.config.storage === "file" && !config.memoryStorage;
   }
-}
-
-function nameOf(config: ConsumerConfig): string {
-  return config.durable === "" ? config.name : config.durable;
 }

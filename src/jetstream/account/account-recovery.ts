@@ -1,10 +1,12 @@
 // Recovers an account's streams from disk. A stream or consumer that is damaged, or needs features that this server lacks, is
 // kept offline with the reason. It never prevents the recovery of other streams, and no files are removed.
 
+import { utf8Text } from "../../base/bytes.ts";
 import { goDuration } from "../../base/go-time.ts";
 import { messageOf } from "../../base/server-error.ts";
 import { nanosPerMilli } from "../../base/time-units.ts";
-import { requiredLevelOf } from "../asset-level.ts";
+import type { Log } from "../../ports/log.ts";
+import { type Metadata, requiredLevelOf } from "../asset-level.ts";
 import {
   type ConsumerDescription,
   consumerConfigKind,
@@ -23,43 +25,59 @@ import type { AccountDeps } from "./account-deps.ts";
 import { OfflineConsumer } from "./account-offline.ts";
 import type { AccountStream } from "./account-stream.ts";
 
-const decoder: TextDecoder = new TextDecoder();
+const unreadable = "its stored configuration cannot be read";
 const lenientStream = shape("description", { created: timeNanos, config: streamConfigKind });
 const lenientConsumer = shape("description", { created: timeNanos, config: consumerConfigKind });
 
-type Found<T> =
-  | { readonly kind: "well"; readonly description: T }
-  | { readonly kind: "offline"; readonly description: T; readonly reason: string };
+interface Found<T> {
+  readonly description: T;
+  /** "" if this server can run the stream or consumer. */
+  readonly offlineReason: string;
+}
 
 /** Opens the stream and its consumers. The stream accepts no messages before `start()`. */
 export function recoverStream(
   assets: AccountAssets,
   found: FoundStream,
-  deps: AccountDeps,
+  { log, clock }: AccountDeps,
 ): AccountStream {
-  const { log, clock } = deps;
   const where = `'${assets.name} > ${found.place.stream}'`;
-  const read = readStream(found);
-  if (read.kind === "offline") {
-    log.warn(`  Detected unsupported stream ${where}: ${read.reason}`);
-    return hostOffline(assets, read.description, read.reason, found);
+  const { description, offlineReason } = readStream(found);
+  const openOffline = (reason: string): AccountStream => {
+    const offline = assets.host.openOffline(description, reason);
+    for (const consumer of found.consumers) {
+      adoptOffline(offline, readConsumer(consumer).description, reason);
+    }
+    return offline;
+  };
+  if (offlineReason !== "") {
+    log.warn(`  Detected unsupported stream ${where}: ${offlineReason}`);
+    return openOffline(offlineReason);
   }
-  const { config } = read.description;
   const began = clock.monotonicMillis();
   log.notice(`  Starting restore for stream ${where}`);
   let local: AccountStream;
   try {
-    local = assets.host.open(read.description);
+    local = assets.host.open(description);
   } catch (failure) {
-    const reason = `recovery failed: ${messageOf(failure)}`;
-    log.warn(`  Error recreating stream ${JSON.stringify(config.name)}: ${messageOf(failure)}`);
-    return hostOffline(assets, read.description, reason, found);
+    const name = JSON.stringify(description.config.name);
+    log.warn(`  Error recreating stream ${name}: ${messageOf(failure)}`);
+    return openOffline(`recovery failed: ${messageOf(failure)}`);
   }
-  const { messages } = local.access.store.state;
+  const { state, lost } = local.access.store;
   const took = goDuration(Math.round(clock.monotonicMillis() - began) * nanosPerMilli);
-  log.notice(`  Restored ${withCommas(messages)} messages for stream ${where} in ${took}`);
-  reportLost(local, where, deps);
-  recoverConsumers(local, found, where, deps);
+  log.notice(`  Restored ${withCommas(state.messages)} messages for stream ${where} in ${took}`);
+  if (lost !== null) {
+    log.error(
+      `  Stream ${where} lost ${lost.sequences.length} messages (${lost.bytes} bytes) to damaged files: run the doctor command to list them; a backup or a mirror may still have them`,
+    );
+  }
+  if (found.consumers.length > 0) {
+    log.notice(`  Recovering ${found.consumers.length} consumers for stream - ${where}`);
+  }
+  for (const consumer of found.consumers) {
+    recoverConsumer(local, consumer, where, log);
+  }
   // Not for an offline stream, because it is unknown which messages an offline consumer still needs.
   if (local.offlineReason === "") {
     local.stream?.reconcile();
@@ -67,139 +85,87 @@ export function recoverStream(
   return local;
 }
 
-function reportLost(local: AccountStream, where: string, { log }: AccountDeps): void {
-  const { lost } = local.access.store;
-  if (lost !== null) {
-    const count = lost.sequences.length;
-    log.error(
-      `  Stream ${where} lost ${count} messages (${lost.bytes} bytes) to damaged files: run the doctor command to list them; a backup or a mirror may still have them`,
-    );
-  }
-}
-
-function hostOffline(
-  assets: AccountAssets,
-  description: StreamDescription,
-  reason: string,
-  found: FoundStream,
-): AccountStream {
-  const local = assets.host.openOffline(description, reason);
-  for (const consumer of found.consumers) {
-    const { description: itself } = readConsumer(consumer);
-    const { name, config, createdNanos } = itself;
-    local.local.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
-  }
-  return local;
-}
-
-function recoverConsumers(
+function recoverConsumer(
   local: AccountStream,
-  found: FoundStream,
-  where: string,
-  { log }: AccountDeps,
+  found: FoundConsumer,
+  stream: string,
+  log: Log,
 ): void {
-  const { consumers } = found;
-  if (consumers.length > 0) {
-    log.notice(`  Recovering ${consumers.length} consumers for stream - ${where}`);
-  }
-  for (const consumer of consumers) {
-    const read = readConsumer(consumer);
-    const { description } = read;
-    if (read.kind === "well") {
-      adopt(local, description, where, log);
-      continue;
+  const { description, offlineReason } = readConsumer(found);
+  const where = `${stream.slice(0, -1)} > ${description.name}'`;
+  const quoted = JSON.stringify(description.name);
+  // An unsupported consumer takes its stream offline. A damaged one does so only if the retention policy would otherwise remove
+  // messages that it may still need.
+  const holdsMessages = local.access.config.retention !== "limits";
+  if (offlineReason !== "") {
+    log.warn(`  Detected unsupported consumer ${where}: ${offlineReason}`);
+    if (found.description !== null || holdsMessages) {
+      local.takeOffline(`stopped - unsupported consumer ${quoted}`);
     }
-    const { name, config, createdNanos } = description;
-    log.warn(`  Detected unsupported consumer ${where.slice(0, -1)} > ${name}': ${read.reason}`);
-    // An unsupported consumer takes its stream offline. A damaged one does so only if the retention policy would otherwise remove
-    // messages that it may still need.
-    if (consumer.description !== null || local.access.config.retention !== "limits") {
-      local.takeOffline(`stopped - unsupported consumer ${JSON.stringify(name)}`);
-    }
-    local.local.adoptOffline(new OfflineConsumer(name, config, createdNanos, read.reason));
+    adoptOffline(local, description, offlineReason);
+    return;
   }
-}
-
-function adopt(
-  local: AccountStream,
-  description: ConsumerDescription,
-  where: string,
-  log: AccountDeps["log"],
-): void {
   try {
-    local.local.adopt(description);
+    local.consumerSet.adopt(description);
   } catch (failure) {
-    const { name, config, createdNanos } = description;
-    const reason = `recovery failed: ${messageOf(failure)}`;
-    if (local.access.config.retention !== "limits") {
-      local.takeOffline(`stopped - consumer ${JSON.stringify(name)} could not be recovered`);
+    if (holdsMessages) {
+      local.takeOffline(`stopped - consumer ${quoted} could not be recovered`);
     }
-    log.warn(`    Error adding consumer ${where.slice(0, -1)} > ${name}': ${messageOf(failure)}`);
-    local.local.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
+    log.warn(`    Error adding consumer ${where}: ${messageOf(failure)}`);
+    adoptOffline(local, description, `recovery failed: ${messageOf(failure)}`);
   }
+}
+
+function adoptOffline(local: AccountStream, consumer: ConsumerDescription, reason: string): void {
+  const { name, config, createdNanos } = consumer;
+  local.consumerSet.adoptOffline(new OfflineConsumer(name, config, createdNanos, reason));
 }
 
 function readStream({ place, description }: FoundStream): Found<StreamDescription> {
+  const offline = (
+    offlineReason: string,
+    { config, created } = lenientStream.zero,
+  ): Found<StreamDescription> => ({
+    description: { config: { ...config, name: place.stream }, createdNanos: created ?? 0n },
+    offlineReason,
+  });
   if (description === null) {
-    return {
-      kind: "offline",
-      description: unreadStream(place.stream),
-      reason: "its stored configuration cannot be read",
-    };
+    return offline(unreadable);
   }
   const strict = decodeStreamDescription(description);
   if (strict.ok) {
-    const level = requiredLevelOf(strict.value.config.metadata);
-    return level <= apiLevel
-      ? { kind: "well", description: strict.value }
-      : { kind: "offline", description: strict.value, reason: levelReason(level) };
+    return { description: strict.value, offlineReason: levelReason(strict.value.config.metadata) };
   }
-  const lenient = decodeText(decoder.decode(description), lenientStream);
-  if (!lenient.ok) {
-    const reason = `decoding error: ${lenient.refusal}`;
-    return { kind: "offline", description: unreadStream(place.stream), reason };
-  }
-  const { created } = lenient.value;
-  const config = { ...lenient.value.config, name: place.stream };
-  const isNewer = requiredLevelOf(config.metadata) > apiLevel;
-  const reason = `${isNewer ? "unsupported - config error" : "decoding error"}: ${strict.refusal}`;
-  return { kind: "offline", description: { config, createdNanos: created ?? 0n }, reason };
+  const lenient = decodeText(utf8Text(description), lenientStream);
+  return lenient.ok
+    ? offline(decodingReason(lenient.value.config.metadata, strict.refusal), lenient.value)
+    : offline(decodingReason(null, lenient.refusal));
 }
 
 function readConsumer({ name, description }: FoundConsumer): Found<ConsumerDescription> {
-  if (description === null) {
-    return {
-      kind: "offline",
-      description: unreadConsumer(name),
-      reason: "its stored configuration cannot be read",
-    };
+  const strict = description && decodeConsumerDescription(description);
+  if (strict?.ok) {
+    return { description: strict.value, offlineReason: levelReason(strict.value.config.metadata) };
   }
-  const strict = decodeConsumerDescription(description);
-  if (strict.ok) {
-    const level = requiredLevelOf(strict.value.config.metadata);
-    return level <= apiLevel
-      ? { kind: "well", description: strict.value }
-      : { kind: "offline", description: strict.value, reason: levelReason(level) };
-  }
-  const lenient = decodeText(decoder.decode(description), lenientConsumer);
-  const known = lenient.ok ? lenient.value.config : unreadConsumer(name).config;
-  const createdNanos = (lenient.ok ? lenient.value.created : null) ?? 0n;
-  const isNewer = requiredLevelOf(known.metadata) > apiLevel;
-  const reason = `${isNewer ? "unsupported - config error" : "decoding error"}: ${strict.refusal}`;
-  return { kind: "offline", description: { name, config: known, createdNanos }, reason };
+  const lenient = description && decodeText(utf8Text(description), lenientConsumer);
+  const { config, created } = lenient?.ok ? lenient.value : lenientConsumer.zero;
+  return {
+    description: { name, config, createdNanos: created ?? 0n },
+    offlineReason: strict === null ? unreadable : decodingReason(config.metadata, strict.refusal),
+  };
 }
 
-function levelReason(level: number): string {
-  return `unsupported - required API level: ${level}, current API level: ${apiLevel}`;
+/** "" if this server has the API level that the metadata requires. */
+function levelReason(metadata: Metadata | null): string {
+  const level = requiredLevelOf(metadata);
+  return level <= apiLevel
+    ? ""
+    : `unsupported - required API level: ${level}, current API level: ${apiLevel}`;
 }
 
-/** A default configuration for a stream whose stored configuration is unreadable. */
-function unreadStream(name: string): StreamDescription {
-  return { config: { ...lenientStream.zero.config, name }, createdNanos: 0n };
-}
-
-function unreadConsumer(name: string): ConsumerDescription {
-  return { name, config: lenientConsumer.zero.config, createdNanos: 0n };
+function decodingReason(metadata: Metadata | null, error: string): string {
+  const isNewer = requiredLevelOf(metadata) > apiLevel;
+  return `${isNewer ? "unsupported - config error" : "decoding error"}: ${error}`;
 }
 
 function withCommas(count: number): string {

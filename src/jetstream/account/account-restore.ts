@@ -33,7 +33,8 @@ export class AccountRestore implements StreamRestore {
   readonly #consumers: RestoredConsumer[] = [];
   /** Null unless the restore was abandoned; then resolves when the store is closed. */
   #abandoned: Promise<void> | null = null;
-  #isLocal = false;
+  /** Set once the account lists the stream, which then owns the store. */
+  #isOpened = false;
 
   constructor(
     account: HostAccount & { readonly host: StreamHost },
@@ -80,46 +81,45 @@ export class AccountRestore implements StreamRestore {
 
   finish(onDone: OnStream): void {
     this.#whenDurable((failure) => {
-      if (failure !== null) {
+      const error = failure === null ? this.#open(onDone) : apiErrors.streamStoreFailed(failure);
+      if (error !== null) {
         this.abandon();
-        onDone(apiErrors.streamStoreFailed(failure), null);
-        return;
+        onDone(error, null);
       }
-      if (this.#abandoned !== null) {
-        onDone(apiErrors.streamNotFound, null);
-        return;
-      }
-      if (this.#account.host.subjects.collides(this.config.subjects)) {
-        this.abandon();
-        onDone(apiErrors.streamSubjectOverlap, null);
-        return;
-      }
-      const description = {
-        config: this.config,
-        createdNanos: this.createdNanos ?? this.#startNanos,
-      };
-      let local: AccountStream;
-      try {
-        local = this.#account.host.open(description, this.store);
-      } catch (thrown) {
-        this.abandon();
-        onDone(apiErrors.streamStoreFailed(messageOf(thrown)), null);
-        return;
-      }
-      this.#isLocal = true;
-      this.#account.host.persist(description, (reason) =>
-        reason === null
-          ? this.#restoreConsumers(local, onDone)
-          : this.#fail(local, apiErrors.streamStoreFailed(reason), onDone),
-      );
     });
   }
 
+  /** Opens the stream over the filled store, and goes on to `onDone` unless it returns an error. */
+  #open(onDone: OnStream): ApiError | null {
+    const { host } = this.#account;
+    if (this.#abandoned !== null) {
+      return apiErrors.streamNotFound;
+    }
+    if (host.subjects.collides(this.config.subjects)) {
+      return apiErrors.streamSubjectOverlap;
+    }
+    const createdNanos = this.createdNanos ?? this.#startNanos;
+    const description = { config: this.config, createdNanos };
+    let local: AccountStream;
+    try {
+      local = host.open(description, this.store);
+    } catch (failure) {
+      return apiErrors.streamStoreFailed(messageOf(failure));
+    }
+    this.#isOpened = true;
+    host.persist(description, (reason) =>
+      reason === null
+        ? this.#restoreConsumers(local, onDone)
+        : this.#fail(local, apiErrors.streamStoreFailed(reason), onDone),
+    );
+    return null;
+  }
+
   abandon(): void {
-    if (!this.#isLocal) {
-      const place = { account: this.#account.name, stream: this.config.name };
+    if (!this.#isOpened) {
+      const location = { account: this.#account.name, stream: this.config.name };
       const remove = (): void =>
-        this.#deps.stores.removeStream(place, () => this.#options.onEnd(false));
+        this.#deps.stores.removeStream(location, () => this.#options.onEnd(false));
       this.#abandoned ??= this.store.close().then(remove, remove);
     }
   }
@@ -160,13 +160,9 @@ export class AccountRestore implements StreamRestore {
       complete === undefined ? onDone(null, local) : complete(local, onDone);
       return;
     }
-    local.local.restore(consumer, (failure) => {
-      if (failure === null) {
-        this.#restoreConsumers(local, onDone);
-      } else {
-        this.#fail(local, failure, onDone);
-      }
-    });
+    local.consumerSet.restore(consumer, (error) =>
+      error === null ? this.#restoreConsumers(local, onDone) : this.#fail(local, error, onDone),
+    );
   }
 
   #fail(local: AccountStream, failure: ApiError, onDone: OnStream): void {

@@ -1,6 +1,7 @@
 // Combines one of an account's streams, or its offline placeholder, with the stream's consumers.
 
 import type { ApiConsumer, ApiStream, OnApiDone, SourceStatus } from "../api/api-context.ts";
+import { apiErrors } from "../api-error.ts";
 import type { ConsumerLog } from "../consumer/consumer-log.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
 import type { StreamBudget } from "../resources.ts";
@@ -17,7 +18,7 @@ export class AccountStream implements ApiStream {
   readonly budget: StreamBudget;
   /** The subjects that the stream holds in the account's subject index. */
   takenSubjects: readonly string[] = [];
-  #offlineReason: string;
+  #offlineReason = "";
   /** The update in progress, and the callbacks that wait for it. */
   #update: { readonly config: StreamConfig; readonly waiting: (() => void)[] } | null = null;
   readonly #deps: ConsumersDeps;
@@ -26,24 +27,21 @@ export class AccountStream implements ApiStream {
   readonly #leaderConsumers: LeaderConsumers | null;
 
   constructor(
-    access: StreamAccess,
+    deps: ConsumersDeps,
     stream: Stream | null,
     budget: StreamBudget,
-    deps: Omit<ConsumersDeps, "stream">,
-    offlineReason: string,
     leaderConsumers: LeaderConsumers | null = null,
   ) {
-    this.access = access;
+    this.access = deps.stream;
     this.stream = stream;
     this.budget = budget;
-    this.#deps = { ...deps, stream: access };
-    this.#consumers = new AccountConsumers(this.#deps);
+    this.#deps = deps;
+    this.#consumers = new AccountConsumers(deps);
     this.#leaderConsumers = leaderConsumers;
-    this.#offlineReason = offlineReason;
   }
 
   /** The consumers running on this server. A follower has none. */
-  get local(): AccountConsumers {
+  get consumerSet(): AccountConsumers {
     return this.#leaderConsumers?.current ?? this.#consumers;
   }
 
@@ -73,6 +71,7 @@ export class AccountStream implements ApiStream {
   /** Stops serving the stream, because part of it cannot be recovered. */
   takeOffline(reason: string): void {
     this.#offlineReason = reason;
+    this.#consumers.closedError = apiErrors.streamOfflineReason(reason);
     this.stream?.stop();
   }
 
@@ -136,21 +135,21 @@ export class AccountStream implements ApiStream {
 
   consumer(name: string): ApiConsumer | null {
     const followed = this.#leaderConsumers?.followed?.find((consumer) => consumer.name === name);
-    return followed ?? this.local.find(name);
+    return followed ?? this.consumerSet.find(name);
   }
 
   consumers(): Iterable<ApiConsumer> {
-    return this.#leaderConsumers?.followed ?? this.local.shown();
+    return this.#leaderConsumers?.followed ?? this.consumerSet.visible();
   }
 
   get consumerCount(): number {
-    return this.#leaderConsumers?.followedCount ?? this.local.shownCount;
+    return this.#leaderConsumers?.followedCount ?? this.consumerSet.visibleCount;
   }
 
   /** Stops the stream and its consumers, and closes its files without removing them. */
   async close(reason: StopReason): Promise<void> {
     this.stream?.stop();
-    await this.local.stop(reason);
+    await this.consumerSet.stop(reason);
     await this.stream?.close();
   }
 }

@@ -8,7 +8,7 @@ import { apiErrors } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
 import type { Advisories } from "../client/advisories.ts";
 import type { StopReason } from "../consumer/receive/pull-receiver.ts";
-import type { AccountResources } from "../resources.ts";
+import type { AccountResources, StreamBudget } from "../resources.ts";
 import type { MessageStore } from "../store/message-store.ts";
 import type { OnDone, StreamLocation } from "../store/stores.ts";
 import type { CommitTarget, Committer } from "../stream/committer.ts";
@@ -18,6 +18,7 @@ import {
   type StreamDescription,
 } from "../stream/config/stream-config-json.ts";
 import { Stream } from "../stream/stream.ts";
+import type { StreamAccess } from "../stream/stream-access.ts";
 import type { AccountDeps } from "./account-deps.ts";
 import { OfflineStream } from "./account-offline.ts";
 import { openStore } from "./account-stores.ts";
@@ -96,7 +97,7 @@ export class StreamHost {
     const deps = this.#deps;
     const { clock, timers, longWork, random, log, settings, stores } = deps;
     const { accountClient, advisories, resources } = this.#account;
-    const place = this.#placeOf(config.name);
+    const place = this.#locationOf(config.name);
     const budget = resources.budgetFor(config.storage);
     // The stream reports changes relative to this.
     budget.changed(store.state.messages, store.state.bytes);
@@ -131,41 +132,37 @@ export class StreamHost {
           : deps.features.make(core, () => stores.openOrigins(replica.files, "file")),
       ...(replica === null ? {} : { makeCommitter: replica.makeCommitter }),
     });
-    const consumerDeps = { accountDeps: deps, place, advisories, resources };
-    const local: AccountStream = new AccountStream(
-      stream,
-      stream,
-      budget,
-      consumerDeps,
-      "",
-      replica?.consumers,
-    );
-    this.#streams.set(config.name, local);
+    const local: AccountStream = this.#list(stream, stream, budget, replica?.consumers);
     this.#claim(local, config);
     return local;
   }
 
   /** Lists a stream that cannot be served. Its subjects stay free. */
   openOffline({ config, createdNanos }: StreamDescription, reason: string): AccountStream {
-    const { accountClient, advisories, resources } = this.#account;
-    const place = this.#placeOf(config.name);
-    const options = {
+    const { name, accountClient, resources } = this.#account;
+    const empty = this.#deps.stores.openMessages(this.#locationOf(config.name), {
       storage: "memory",
       compression: "none",
       firstSequence: 1,
       isAsync: false,
-    } as const;
-    const empty = this.#deps.stores.openMessages(place, options);
-    const access = new OfflineStream(place.account, accountClient, config, createdNanos, empty);
-    const consumerDeps = { accountDeps: this.#deps, place, advisories, resources };
-    const local = new AccountStream(
-      access,
-      null,
-      resources.budgetFor("memory"),
-      consumerDeps,
-      reason,
-    );
-    this.#streams.set(config.name, local);
+    });
+    const access = new OfflineStream(name, accountClient, config, createdNanos, empty);
+    const local = this.#list(access, null, resources.budgetFor("memory"));
+    local.takeOffline(reason);
+    return local;
+  }
+
+  #list(
+    access: StreamAccess,
+    stream: Stream | null,
+    budget: StreamBudget,
+    consumers?: LeaderConsumers,
+  ): AccountStream {
+    const { advisories, resources } = this.#account;
+    const place = this.#locationOf(access.name);
+    const deps = { accountDeps: this.#deps, place, advisories, resources, stream: access };
+    const local = new AccountStream(deps, stream, budget, consumers);
+    this.#streams.set(access.name, local);
     return local;
   }
 
@@ -176,7 +173,7 @@ export class StreamHost {
       onDone(null);
     } else {
       this.#deps.stores.describeStream(
-        this.#placeOf(name),
+        this.#locationOf(name),
         encodeStreamDescription(description),
         onDone,
       );
@@ -238,12 +235,12 @@ export class StreamHost {
   erase(
     local: AccountStream,
     onDone: OnDone,
-    files: StreamLocation = this.#placeOf(local.name),
+    files: StreamLocation = this.#locationOf(local.name),
   ): void {
     const release = async (): Promise<void> => {
       this.unlist(local);
       local.stream?.abandon();
-      await local.local.removeAll();
+      await local.consumerSet.removeAll();
       await local.stream?.close();
       local.budget[Symbol.dispose]();
     };
@@ -262,7 +259,7 @@ export class StreamHost {
     }
   }
 
-  #placeOf(stream: string): StreamLocation {
+  #locationOf(stream: string): StreamLocation {
     return { account: this.#account.name, stream };
   }
 }

@@ -2,7 +2,7 @@
 
 import { omitEmpty } from "../../base/go-json.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { nothing, tierHere } from "../resources.ts";
+import { standaloneTier, zeroLimits } from "../resources.ts";
 import type { ApiCall } from "./api-call.ts";
 import type { AccountUsage, AccountUsageLimits } from "./api-context.ts";
 
@@ -17,15 +17,12 @@ const noUsage: Omit<AccountUsage, "limits"> = {
 
 /** `INFO` */
 export function accountInfo(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
   const { account, context } = call;
   const usage = context.catalog.usage(account);
   const { total, errors, inflight } = account.counts;
   call.answer({
     ...usageJson(usage),
-    domain: omitEmpty(context.domain),
+    domain: omitEmpty(context.settings.domain),
     // This request is excluded, because it is no longer in flight when the client reads the reply.
     api: { level: context.apiLevel, total, errors, inflight: omitEmpty(inflight - 1) },
     tiers: tiersJson(usage),
@@ -42,7 +39,9 @@ export function purgeAccount(call: ApiCall): void {
   }
   const streams = catalog.configs(name);
   const exists = call.context.account(name) !== null || streams.length > 0;
-  call.context.log.notice(purgeNotice(name, streams.length, exists));
+  call.context.log.notice(
+    `Purge request for account ${name} (streams: ${streams.length}, hasAccount: ${exists})`,
+  );
   let waiting = 1;
   let failure: ApiError | null = null;
   const onDone = (error: ApiError | null): void => {
@@ -64,32 +63,22 @@ export function purgeAccount(call: ApiCall): void {
   onDone(null);
 }
 
-function purgeNotice(account: string, streams: number, isThere: boolean): string {
-  return `Purge request for account ${account} (streams: ${streams}, hasAccount: ${isThere})`;
-}
-
 /** Returns undefined if the account's limits are not tiered. */
 function tiersJson(usage: AccountUsage): object | undefined {
   const { tiers } = usage.limits;
   if (tiers === undefined) {
     return undefined;
   }
-  const { byTier = new Map([[tierHere, usage]]) } = usage;
-  const shown = Object.entries(tiers).map(([name, limits]) => [
+  const { byTier = new Map([[standaloneTier, usage]]) } = usage;
+  const configured = Object.entries(tiers).map(([name, limits]) => [
     name,
     usageJson({ ...(byTier.get(name) ?? noUsage), limits }),
   ]);
-  if (usage.byTier !== undefined) {
-    const others = [...usage.byTier].filter(
-      ([name, { streams }]) => !(name in tiers) && streams > 0,
-    );
-    const without = others.map(([name, used]) => [name, usageJson({ ...used, limits: nothing })]);
-    return Object.fromEntries([...shown, ...without]);
-  }
   // Existing streams remain when a new account JWT removes their tier.
-  return tiers[tierHere] === undefined && usage.streams > 0
-    ? { ...Object.fromEntries(shown), [tierHere]: usageJson({ ...usage, limits: nothing }) }
-    : Object.fromEntries(shown);
+  const removed = [...byTier]
+    .filter(([name, { streams }]) => !(name in tiers) && streams > 0)
+    .map(([name, used]) => [name, usageJson({ ...used, limits: zeroLimits })]);
+  return Object.fromEntries([...configured, ...removed]);
 }
 
 function usageJson(usage: AccountUsage): object {

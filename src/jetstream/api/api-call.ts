@@ -1,11 +1,11 @@
 // Represents one API request while it is executed: its content, its client, and its single reply, which is counted and audited.
 
-import { goJson } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
+import { goJson, omitEmpty } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { jsonPieces } from "../../base/gradual-json.ts";
 import { isContainedError, unexpectedErrorText } from "../../base/input-guard.ts";
 import { loggable } from "../../base/loggable.ts";
+import type { Result } from "../../base/result.ts";
 import type { ClientInfo } from "../../broker/imports/request-info.ts";
 import { headerValue } from "../../protocol/headers.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
@@ -27,7 +27,7 @@ const offlineCodes: readonly number[] = [
 ];
 
 /** What all replies to one kind of request have in common. */
-export interface AnswerForm {
+export interface ReplyForm {
   /** The reply type, for example "stream_create". */
   readonly type: string;
   /** Fields that error replies carry too, because they are never omitted. */
@@ -35,6 +35,9 @@ export interface AnswerForm {
   /** True if executing the request publishes advisories that name the client, so the client's details must be collected. */
   readonly isAnnounced?: boolean;
 }
+
+/** Handles one kind of request. */
+export type Serve = (call: ApiCall) => void;
 
 export class ApiCall {
   readonly context: ApiContext;
@@ -44,11 +47,11 @@ export class ApiCall {
   readonly tokens: readonly string[];
   /** The request body. */
   readonly text: string;
-  readonly #form: AnswerForm;
+  readonly #form: ReplyForm;
   readonly #operation: ApiOperation;
   readonly #onResult: (result: ExecutionResult) => void;
   /** The system account subject that gets a copy of the reply (see api-watch.ts); "" if no tool is watching the API. */
-  readonly #shownReply: string = "";
+  readonly #watchedReply: string = "";
   onAnswered: () => void = () => undefined;
   #isAnswered = false;
   /**
@@ -60,7 +63,7 @@ export class ApiCall {
   constructor(
     context: ApiContext,
     account: ApiAccount,
-    form: AnswerForm,
+    form: ReplyForm,
     operation: ApiOperation,
     onResult: (result: ExecutionResult) => void,
   ) {
@@ -74,7 +77,7 @@ export class ApiCall {
     this.tokens = subject.split(".").slice(skipped);
     this.text = text;
     if (!isRelayed && !account.isSystem && context.watch.isOn) {
-      this.#shownReply = context.watch.showRequest(subject, text, client);
+      this.#watchedReply = context.watch.copyRequest(subject, text, client);
     }
     this.#countInflight(1);
   }
@@ -88,12 +91,11 @@ export class ApiCall {
   /** Returns null if the request has no such header. */
   header(key: string): string | null {
     const { headers } = this.#operation;
-    return headers === ""
-      ? null
-      : headerValue(
-          Uint8Array.from(headers, (one) => one.charCodeAt(0)),
-          key,
-        );
+    if (headers === "") {
+      return null;
+    }
+    const block = Uint8Array.from(headers, (one) => one.charCodeAt(0));
+    return headerValue(block, key);
   }
 
   /** Whether the body is empty or an object without fields. */
@@ -105,42 +107,41 @@ export class ApiCall {
     return value instanceof Map && value.size === 0;
   }
 
-  /** Whether the body starts like a JSON object or array. An optional body that does not is ignored. */
-  get hasJson(): boolean {
-    return /^[ \t\r\n]*[{[]/.test(this.text);
-  }
-
   /** Decodes the body. If it is invalid, replies with an error and returns null. */
   decode<T>(kind: Kind<T>): T | null {
-    const decoded = decodeRequest(this.text, kind, this.context);
-    if (decoded.ok) {
-      return decoded.value;
+    return this.decoded(decodeRequest(this.text, kind, this.context.settings));
+  }
+
+  /** Like `decode` for an optional body. One that does not start like a JSON object or array yields zero values. */
+  decodeOptional<T>(kind: Kind<T>): T | null {
+    return /^[ \t\r\n]*[{[]/.test(this.text) ? this.decode(kind) : kind.zero;
+  }
+
+  /** Like `decode`, for a body that the handler has decoded itself. */
+  decoded<T>(result: Result<T, string>): T | null {
+    if (result.ok) {
+      return result.value;
     }
-    this.refuse(apiErrors.invalidJson(decoded.refusal));
+    this.refuse(apiErrors.invalidJson(result.refusal));
     return null;
   }
 
-  /** Like `decode` for an optional body, whose absence yields zero values. */
-  decodeOptional<T>(kind: Kind<T>): T | null {
-    return this.hasJson ? this.decode(kind) : kind.zero;
+  /** Returns `condition`, after replying with the error if it is false. */
+  check(condition: boolean, error: ApiError): boolean {
+    if (!condition) {
+      this.refuse(error);
+    }
+    return condition;
   }
 
   /** Replies with an error and returns false if the request needs a higher API level or the account has no JetStream. */
   isServed(): boolean {
-    const level = this.header(requiredLevelHeader);
-    if (level !== null && !this.#isLevelMet(level)) {
-      this.refuse(apiErrors.requiredApiLevel);
-      return false;
-    }
-    if (!this.account.isEnabled) {
-      this.refuse(apiErrors.notEnabledForAccount);
-      return false;
-    }
-    return true;
-  }
-
-  #isLevelMet(level: string): boolean {
-    return /^[+-]?\d+$/.test(level) && Number(level) <= this.context.apiLevel;
+    const level = this.header(requiredLevelHeader) ?? "0";
+    const isLevelMet = /^[+-]?\d+$/.test(level) && Number(level) <= this.context.apiLevel;
+    return (
+      this.check(isLevelMet, apiErrors.requiredApiLevel) &&
+      this.check(this.account.isEnabled, apiErrors.notEnabledForAccount)
+    );
   }
 
   /** Finds the stream. If it is missing or offline, replies with an error and returns null. */
@@ -194,11 +195,20 @@ export class ApiCall {
   /** Replies with the fields of a JSON object that is already encoded, followed by `more`. */
   answerEncoded(json: string, more: object): void {
     const parts = [goJson({ type: this.#type }), json, goJson(more)].map((one) => one.slice(1, -1));
-    this.#sendText(`{${parts.filter((part) => part !== "").join(",")}}`, false);
+    this.#send(`{${parts.filter((part) => part !== "").join(",")}}`, false);
   }
 
   answer(fields: Readonly<Record<string, unknown>>, headers?: HeaderLines): void {
-    this.#send({ type: this.#type, ...fields }, false, headers);
+    this.#send(goJson({ type: this.#type, ...fields }), false, headers);
+  }
+
+  /** Replies with the error, or else with `success` and these fields. */
+  conclude(error: ApiError | null, fields: object = {}): void {
+    if (error === null) {
+      this.answer({ success: true, ...fields });
+    } else {
+      this.refuse(error);
+    }
   }
 
   /** Like `answer`, for replies with lists whose items are encoded over several turns. */
@@ -208,7 +218,7 @@ export class ApiCall {
       json += piece;
       yield;
     }
-    this.#sendText(json, false);
+    this.#send(json, false);
   }
 
   /** Sends a reply that is neither counted in the API statistics nor audited. */
@@ -229,7 +239,7 @@ export class ApiCall {
       error: errorJson(this.#reported(error)),
       ...this.#form.always,
     };
-    this.#send(response, true, headers);
+    this.#send(goJson(response), true, headers);
   }
 
   /** The details of an exception caught during decoding go to the log, not to the client. */
@@ -267,28 +277,26 @@ export class ApiCall {
     return `${responsePrefix}${this.#form.type}_response`;
   }
 
-  #send(response: object, isError: boolean, headers?: HeaderLines): void {
-    this.#sendText(goJson(response), isError, headers);
-  }
-
-  #sendText(json: string, isError: boolean, headers: HeaderLines = []): void {
+  #send(json: string, isError: boolean, headers: HeaderLines = []): void {
     if (!this.#leave()) {
       return;
     }
     this.onAnswered();
     if (this.account.isEnabled) {
-      this.#count(isError);
+      for (const counts of [this.context.counts, this.account.counts]) {
+        counts.total += 1;
+        counts.errors += isError ? 1 : 0;
+      }
     }
     this.#publish(json, headers);
-    this.#audit(json);
-  }
-
-  /** Called only for accounts that have JetStream enabled. */
-  #count(isError: boolean): void {
-    for (const counts of [this.context.counts, this.account.counts]) {
-      counts.total += 1;
-      counts.errors += isError ? 1 : 0;
-    }
+    this.account.advisories.send(auditSubject, auditType, {
+      server: this.context.serverName,
+      client: this.client,
+      subject: this.subject,
+      request: omitEmpty(this.text),
+      response: json,
+      domain: omitEmpty(this.context.settings.domain),
+    });
   }
 
   #countInflight(change: number): void {
@@ -308,28 +316,9 @@ export class ApiCall {
 
   #publish(json: string, headers: HeaderLines = []): void {
     this.#onResult({ kind: "reply", json, headers });
-    if (this.#shownReply !== "") {
-      this.context.watch.showAnswer(this.#shownReply, json);
+    if (this.#watchedReply !== "") {
+      this.context.watch.copyReply(this.#watchedReply, json);
     }
-  }
-
-  #audit(response: string): void {
-    const { context, account } = this;
-    if (!account.accountClient.hasInterest(auditSubject)) {
-      return;
-    }
-    const advisory = {
-      type: auditType,
-      id: context.newId(),
-      timestamp: goTime(context.clock.wallNanos()),
-      server: context.serverName,
-      client: this.client,
-      subject: this.subject,
-      request: this.text === "" ? undefined : this.text,
-      response,
-      domain: context.domain === "" ? undefined : context.domain,
-    };
-    account.accountClient.publish(auditSubject, goJson(advisory));
   }
 }
 

@@ -12,9 +12,12 @@ import type { Log } from "../../ports/log.ts";
 import type { Timers } from "../../ports/timers.ts";
 import type { ApiError } from "../api-error.ts";
 import type { AccountClient } from "../client/account-client.ts";
+import type { Advisories } from "../client/advisories.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
+import type { DeleteReason } from "../consumer/consumer.ts";
 import type { ConsumerStatus } from "../consumer/consumer-status.ts";
 import type { ConsumerBackup } from "../consumer/state/consumer-backup.ts";
+import type { EngineSettings } from "../engine-settings.ts";
 import type { StreamSourceConfig, SubjectTransformConfig } from "../stream/config/source-config.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import type { StreamAccess } from "../stream/stream-access.ts";
@@ -31,12 +34,10 @@ export interface ApiContext {
   /** The version reported as `_nats.ver` in the metadata of streams and consumers. */
   readonly version: string;
   readonly apiLevel: number;
-  /** "" means no domain. */
-  readonly domain: string;
-  /** `jetstream{strict}`: whether unknown fields are rejected. */
-  readonly isStrict: boolean;
-  readonly requestQueueLimit: number;
-  readonly infoQueueLimit: number;
+  readonly settings: Pick<
+    EngineSettings,
+    "domain" | "isStrict" | "requestQueueLimit" | "infoQueueLimit"
+  >;
   readonly clock: Clock;
   readonly timers: Timers;
   /** The time budget per turn that all requests share. */
@@ -49,8 +50,8 @@ export interface ApiContext {
   readonly counts: ApiCounts;
   /** The name of the system account, or "" if there is none. */
   readonly systemAccount: string;
-  /** The system account's client, used for example for the advisory about dropped requests. */
   readonly systemClient: AccountClient;
+  readonly systemAdvisories: Advisories;
   readonly watch: ApiWatch;
   /** Returns a short hash of the name, in letters and digits. */
   hashOf(name: string): string;
@@ -62,7 +63,7 @@ export interface ApiContext {
    * Fetches an account that is not loaded. It may exist once the promise resolves, which never rejects. Returns null if there is
    * no resolver to ask.
    */
-  readonly fetchAccount?: (name: string) => Promise<unknown> | null;
+  readonly fetchAccount?: ((name: string) => Promise<unknown> | null) | undefined;
   /** Calls back when the named server has processed everything that was sent to it before. May never call back. */
   readonly flushLinksTo?: ((serverName: string, onFlushed: () => void) => void) | undefined;
   /** The client that sent the message, for the audit advisory; null if it cannot be determined. */
@@ -76,6 +77,7 @@ export interface ApiAccount {
   /** Whether JetStream is on for this account. */
   readonly isEnabled: boolean;
   readonly counts: ApiCounts;
+  readonly advisories: Advisories;
   usage(): AccountUsage;
   /** The byte totals of `usage`, which are available without iterating over the streams. */
   bytesUsed(): AccountBytes;
@@ -95,25 +97,22 @@ export interface ApiAccount {
   deleteStream(name: string, onDone: OnApiDone): void;
   /** Prepares a stream to be filled from a backup, with the same checks as createStream. */
   restoreStream(config: StreamConfig, onReady: OnChange<StreamRestore>): void;
+}
+
+export interface ConsumerChanges {
   /**
-   * Like createStream. `name` equals `durable` if that is given. With neither, the consumer gets a random name of eight letters
-   * and digits, which is not recorded in its configuration.
+   * `name` equals `durable` if that is given. With neither, the consumer gets a random name of eight letters and digits, which
+   * is not recorded in its configuration.
    */
-  createConsumer(
-    stream: ApiStream,
+  create(
     config: ConsumerConfig,
     action: ConsumerAction,
     isPedantic: boolean,
     onDone: OnConsumer,
   ): void;
-  /** `config` differs from the consumer's only in `pauseUntilNanos` and the metadata derived from it. */
-  pauseConsumer(
-    stream: ApiStream,
-    consumer: ApiConsumer,
-    config: ConsumerConfig,
-    onDone: OnApiDone,
-  ): void;
-  deleteConsumer(stream: ApiStream, consumer: ApiConsumer, onDone: OnApiDone): void;
+  /** Applies the configuration without validating it. */
+  reconfigure(name: string, config: ConsumerConfig, onDone: OnApiDone): void;
+  remove(name: string, reason: DeleteReason, onDone: OnApiDone): void;
 }
 
 /** "" means create or update. */
@@ -139,6 +138,7 @@ export interface ApiStream {
   consumers(): Iterable<ApiConsumer>;
   /** Excludes direct consumers. */
   readonly consumerCount: number;
+  readonly consumerSet: ConsumerChanges;
 }
 
 /** The progress of a mirror or source. */

@@ -2,9 +2,7 @@
 // executing server it queues requests, so that a flood neither starves messages nor grows without limit.
 
 import { byteTextAt } from "../../base/byte-text.ts";
-import { goJson } from "../../base/go-json.ts";
-import { goTime } from "../../base/go-time.ts";
-import type { TurnWork } from "../../base/turn-work.ts";
+import { omitEmpty } from "../../base/go-json.ts";
 import {
   type ClientInfo,
   readClientInfo,
@@ -16,7 +14,7 @@ import { apiErrors } from "../api-error.ts";
 import { ApiCall, auditSubject } from "./api-call.ts";
 import type { ApiAccount, ApiContext } from "./api-context.ts";
 import { foreignRequest, type Route, routes, unknownRequest } from "./api-routes.ts";
-import { consumerInfo } from "./consumers.ts";
+import { forwardBuckets, forwardPulls } from "./domain-subjects.ts";
 import { HeldReplies } from "./held-replies.ts";
 import type {
   ApiOperation,
@@ -27,7 +25,7 @@ import type {
   RequestDispatch,
   RoutedRequest,
 } from "./request-dispatch.ts";
-import { type Serve, SlowRequests } from "./slow-requests.ts";
+import { SlowRequests } from "./slow-requests.ts";
 
 /**
  * The API's subscriptions, after "API.". They cover as much as wildcards can while leaving out pull requests and direct gets.
@@ -69,7 +67,6 @@ const apiPrefix = "$JS.API.";
 /** Picks one server of a cluster for a request that its client's own server does not accept. */
 const acceptQueue = "_midge_api_";
 const decoder: TextDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
-const domainQueue = "_midge_domain_";
 /** Built once and shared by all accounts. */
 const ownPatterns: readonly string[] = ownSubjects.map((subject) => apiPrefix + subject);
 const systemPatterns: readonly string[] = systemSubjects.map((subject) => apiPrefix + subject);
@@ -83,8 +80,7 @@ type ApiRequest = RoutedRequest<ApiOperation>;
 type Delivery = "only" | "broadcast" | "queue";
 
 interface Waiting {
-  readonly isInfo: boolean;
-  readonly serve: Serve;
+  readonly serve: () => void;
   readonly call: ApiCall;
 }
 
@@ -92,23 +88,21 @@ export class ApiRouter {
   readonly #context: ApiContext;
   readonly #routes: Map<string, readonly Route[]> = new Map();
   readonly #open: Map<ApiAccount, readonly Disposable[]> = new Map();
-  #waiting: Waiting[] = [];
-  #waitingInfos: Waiting[] = [];
   /** Requests that exceed a turn's budget wait for the next turn, after all clients' messages. */
-  readonly #work: TurnWork;
+  readonly #waiting: Waiting[] = [];
+  readonly #waitingInfos: Waiting[] = [];
   readonly #slow: SlowRequests;
   readonly #held: HeldReplies;
   /** Null on a standalone server. */
   readonly #dispatch: RequestDispatch | null;
   /** Requests that wait for their account to be fetched. */
-  #kept = 0;
+  #awaitingAccount = 0;
 
   constructor(context: ApiContext, dispatch: RequestDispatch | null = null) {
     this.#context = context;
     this.#dispatch = dispatch;
     this.#slow = new SlowRequests(context.clock, context.log);
     this.#held = new HeldReplies(context);
-    this.#work = context.work;
     for (const route of routes) {
       const [first = ""] = route.pattern.split(".");
       this.#routes.set(first, [...(this.#routes.get(first) ?? []), route]);
@@ -118,13 +112,13 @@ export class ApiRouter {
   /** Subscribes to an account's API requests, including those under the domain prefix. */
   open(account: ApiAccount): void {
     this.close(account);
-    const { domain } = this.#context;
-    const { isSystem } = account;
+    const { domain } = this.#context.settings;
+    const { isSystem, accountClient } = account;
     // In a cluster, and on servers without JetStream, an import carries an account's requests into the system account.
     const subscriptions = isSystem
       ? this.#listen(account, 2, systemPatterns)
       : (this.#dispatch === null ? ownPatterns : []).map((pattern) =>
-          account.accountClient.subscribeHere(pattern, {
+          accountClient.subscribeHere(pattern, {
             deliver: (message) => this.#accept(account, message, 2, "only"),
           }),
         );
@@ -134,7 +128,10 @@ export class ApiRouter {
       const patterns = subjects.map((subject) => ofDomain + subject);
       subscriptions.push(...this.#listen(account, 3, patterns));
       if (!isSystem) {
-        subscriptions.push(forwardPulls(account, `${ofDomain}CONSUMER.MSG.NEXT.`));
+        subscriptions.push(forwardPulls(accountClient, ofDomain));
+      }
+      if (account.isEnabled) {
+        subscriptions.push(...forwardBuckets(accountClient, ofDomain));
       }
     }
     this.#open.set(account, subscriptions);
@@ -167,15 +164,15 @@ export class ApiRouter {
   #accept(account: ApiAccount, message: PassingMessage, skipped: number, delivery: Delivery): void {
     const { watch, requester } = this.#context;
     const { subject, reply } = message;
-    if (account.isSystem && watch.isShown(reply)) {
+    if (account.isSystem && watch.isCopy(reply)) {
       return;
     }
-    const asker = account.isSystem ? relayedFor(message) : null;
+    const relayed = account.isSystem ? relayedFor(message) : null;
     // A request that came through a service import is for the account that exports the service.
-    const name = asker === null ? account.name : String(asker.svc ?? asker.acc);
+    const name = relayed === null ? account.name : String(relayed.svc ?? relayed.acc);
     const tokens = subject.split(".").slice(skipped);
     const route = this.#routeOf(account.isSystem && name === account.name, tokens);
-    if (route === unknownRequest || !this.#isAcceptedHere(route, asker, delivery)) {
+    if (route === unknownRequest || !this.#isAcceptedHere(route, relayed, delivery)) {
       return;
     }
     const isClientWanted =
@@ -195,8 +192,8 @@ export class ApiRouter {
         skipped,
         text: message.bodyLength === 0 ? "" : decoder.decode(message.body),
         headers: byteTextAt(message.headers, 0, message.headerLength),
-        client: asker ?? (isClientWanted ? requester(message, name) : null),
-        isRelayed: asker !== null,
+        client: relayed ?? (isClientWanted ? requester(message, name) : null),
+        isRelayed: relayed !== null,
       },
     };
     const finish = (result: ExecutionResult): void => {
@@ -214,8 +211,8 @@ export class ApiRouter {
   }
 
   /** Exactly one server accepts a request: the client's own if it can, otherwise one member of the queue group. */
-  #isAcceptedHere({ scope }: Route, asker: ClientInfo | null, delivery: Delivery): boolean {
-    const origin = typeof asker?.server === "string" ? asker.server : "";
+  #isAcceptedHere({ scope }: Route, relayed: ClientInfo | null, delivery: Delivery): boolean {
+    const origin = typeof relayed?.server === "string" ? relayed.server : "";
     const isOwn = origin === this.#context.serverName;
     if (delivery === "only") {
       // A standalone server receives the requests of its own clients in their accounts.
@@ -248,7 +245,7 @@ export class ApiRouter {
         call.isObserved = true;
         route.serve(call);
       } else if (result.kind === "offline") {
-        const isOfConsumer = route.serve === consumerInfo;
+        const isOfConsumer = route.type === "consumer_info";
         call.refuseLater(isOfConsumer ? apiErrors.consumerOffline : apiErrors.streamOffline);
       } else {
         call.refuse(apiErrors.clusterNotAvail);
@@ -297,10 +294,10 @@ export class ApiRouter {
             call.decline();
           }
         });
-        if (!this.#work.isSpent && !this.#isBehind) {
-          serve(call);
+        if (!this.#context.work.isSpent && !this.#hasBacklog) {
+          serve();
         } else {
-          this.#enqueue({ isInfo: route.isInfo === true, serve, call });
+          this.#enqueue({ serve, call }, route.isInfo === true);
         }
       },
       () => execution.finish({ kind: "retry" }),
@@ -309,7 +306,7 @@ export class ApiRouter {
 
   /** Fetches the account if necessary. If the account does not exist, the system account is used instead. */
   #withAccount(name: string, use: (account: ApiAccount) => void, onClosed?: () => void): void {
-    const { fetchAccount, requestQueueLimit, systemAccount } = this.#context;
+    const { fetchAccount, settings, systemAccount } = this.#context;
     const proceed = (): void => {
       const account = this.#context.account(name) ?? this.#context.account(systemAccount);
       if (account === null) {
@@ -318,15 +315,16 @@ export class ApiRouter {
         use(account);
       }
     };
-    const isWanted = this.#context.account(name) === null && this.#kept < requestQueueLimit;
+    const isWanted =
+      this.#context.account(name) === null && this.#awaitingAccount < settings.requestQueueLimit;
     const fetched = (isWanted ? fetchAccount?.(name) : null) ?? null;
     if (fetched === null) {
       proceed();
       return;
     }
-    this.#kept++;
+    this.#awaitingAccount++;
     void fetched.then(() => {
-      this.#kept--;
+      this.#awaitingAccount--;
       proceed();
     });
   }
@@ -340,76 +338,42 @@ export class ApiRouter {
   }
 
   /** Executes queued requests until the turn's budget is spent. Returns whether any remain. */
-  #goOn(): boolean {
+  #serveQueued(): boolean {
     do {
       const next = this.#waiting.shift() ?? this.#waitingInfos.shift();
-      next?.serve(next.call);
-    } while (this.#isBehind && !this.#work.isSpent);
-    return this.#isBehind;
+      next?.serve();
+    } while (this.#hasBacklog && !this.#context.work.isSpent);
+    return this.#hasBacklog;
   }
 
   get waiting(): { readonly requests: number; readonly infos: number } {
     return { requests: this.#waiting.length, infos: this.#waitingInfos.length };
   }
 
-  get #isBehind(): boolean {
+  get #hasBacklog(): boolean {
     return this.#waiting.length + this.#waitingInfos.length > 0;
   }
 
-  #enqueue(waiting: Waiting): void {
-    const { requestQueueLimit, infoQueueLimit } = this.#context;
-    const { isInfo } = waiting;
+  /** Drops the whole queue when it reaches its limit. */
+  #enqueue(waiting: Waiting, isInfo: boolean): void {
+    const { settings, work, log, systemAdvisories, serverName } = this.#context;
     const queue = isInfo ? this.#waitingInfos : this.#waiting;
-    if (!this.#isBehind) {
-      this.#work.add(() => this.#goOn());
+    if (!this.#hasBacklog) {
+      work.add(() => this.#serveQueued());
     }
     queue.push(waiting);
-    if (queue.length < (isInfo ? infoQueueLimit : requestQueueLimit)) {
+    const dropped = queue.length;
+    if (dropped < (isInfo ? settings.infoQueueLimit : settings.requestQueueLimit)) {
       return;
     }
-    if (isInfo) {
-      this.#waitingInfos = [];
-    } else {
-      this.#waiting = [];
-    }
-    for (const { call } of queue) {
+    for (const { call } of queue.splice(0)) {
       call.drop();
     }
-    this.#warnDropped(queue.length, isInfo);
-  }
-
-  #warnDropped(dropped: number, isInfo: boolean): void {
-    const { log, systemClient, clock, serverName, domain } = this.#context;
     const name = isInfo ? "JetStream API info queue" : "JetStream API queue";
     log.warn(`${name} limit reached, dropping ${dropped} requests`);
-    if (systemClient.hasInterest(limitAdvisorySubject)) {
-      const advisory = {
-        type: limitAdvisoryType,
-        id: this.#context.newId(),
-        timestamp: goTime(clock.wallNanos()),
-        server: serverName,
-        domain: domain === "" ? undefined : domain,
-        dropped,
-      };
-      systemClient.publish(limitAdvisorySubject, goJson(advisory));
-    }
+    const event = { server: serverName, domain: omitEmpty(settings.domain), dropped };
+    systemAdvisories.send(limitAdvisorySubject, limitAdvisoryType, event);
   }
-}
-
-/**
- * Forwards pull requests under the domain prefix to the consumers' plain subjects, keeping the original sender. One subscription
- * serves all consumers, so that they need no second one each.
- */
-function forwardPulls(account: ApiAccount, prefix: string): Disposable {
-  const { accountClient } = account;
-  const deliver = (message: PassingMessage): void => {
-    const { subject, reply, origin } = message;
-    const headers = message.headers.slice();
-    const to = `$JS.API.CONSUMER.MSG.NEXT.${subject.slice(prefix.length)}`;
-    accountClient.publish(to, message.body.slice(), { reply, headers, origin });
-  };
-  // Every server of a cluster subscribes. The queue group ensures that only one forwards each request.
-  return accountClient.subscribe(`${prefix}>`, { deliver }, domainQueue);
 }
 
 /** The original client of a relayed request, from its request info header; null if it has none. */

@@ -1,8 +1,8 @@
-// Maps API subjects to their handlers in one table.
+// Maps API subjects to their handlers, and to the checks that precede each handler, in one table.
 
 import { apiErrors } from "../api-error.ts";
 import { accountInfo, purgeAccount } from "./account.ts";
-import type { AnswerForm, ApiCall } from "./api-call.ts";
+import type { ApiCall, ReplyForm, Serve } from "./api-call.ts";
 import {
   cancelMove,
   cancelMoveOf,
@@ -27,14 +27,13 @@ import {
   unpinConsumer,
 } from "./consumers.ts";
 import type { ApiScope } from "./request-dispatch.ts";
-import type { Serve } from "./slow-requests.ts";
 import { zeroTime } from "./stream-info.ts";
 import { streamList, streamNames } from "./stream-lists.ts";
 import { deleteMessage, getMessage } from "./stream-messages.ts";
 import { restoreStream, snapshotStream } from "./stream-snapshots.ts";
 import { createStream, deleteStream, purgeStream, streamInfo, updateStream } from "./streams.ts";
 
-export interface Route extends AnswerForm {
+export interface Route extends ReplyForm {
   /** The subject after "API."; "*" matches one token and ">" one or more. */
   readonly pattern: string;
   readonly serve: Serve;
@@ -46,141 +45,97 @@ export interface Route extends AnswerForm {
   readonly scope?: ApiScope;
 }
 
+/** Replies with an error and returns false if the request must not reach its handler. */
+type Check = (call: ApiCall) => boolean;
+
+const served: Check = (call) => call.isServed();
+const hasBody: Check = (call) => call.check(!call.isEmpty, apiErrors.badRequest);
+const hasNoBody: Check = (call) => call.check(call.isEmpty, apiErrors.notEmptyRequest);
+
+interface RouteOptions extends Omit<Route, "pattern" | "type" | "serve"> {
+  /** In the order in which nats-server reports their errors. The default is `served` alone. */
+  readonly checks?: readonly Check[];
+}
+
+function route(pattern: string, type: string, handler: Serve, options: RouteOptions = {}): Route {
+  const { checks = [served], ...rest } = options;
+  const serve: Serve = (call) => {
+    if (checks.every((check) => check(call))) {
+      handler(call);
+    }
+  };
+  return { pattern, type, serve, ...rest };
+}
+
 const noPage = { total: 0, offset: 0, limit: 0 };
 const noNames = { ...noPage, streams: null };
 const noStreams = { ...noPage, streams: [] };
-const noConsumers = { ...noPage, consumers: [] };
-const notPaused = { paused: false, pause_until: zeroTime };
+
+const withBody: RouteOptions = { checks: [served, hasBody] };
+const metaInfo: RouteOptions = { isInfo: true, scope: "meta" };
+const consumerPage: RouteOptions = { isInfo: true, always: { ...noPage, consumers: [] } };
+/** The handler makes its own checks, because another error takes precedence over them. */
+const unchecked: RouteOptions = { checks: [] };
+const admin: RouteOptions = { ...unchecked, scope: "meta" };
+const systemAdmin: RouteOptions = { ...admin, isSystem: true };
+const anyAdmin: RouteOptions = { ...admin, isSystem: "too" };
+const everyServer: RouteOptions = { ...systemAdmin, scope: "each" };
 
 export const routes: readonly Route[] = [
-  {
-    pattern: "INFO",
-    type: "account_info",
-    serve: accountInfo,
-    isInfo: true,
-    scope: "meta",
-    isSystem: "too",
-  },
-  { pattern: "STREAM.CREATE.*", type: "stream_create", serve: createStream, scope: "change" },
-  { pattern: "STREAM.UPDATE.*", type: "stream_update", serve: updateStream, scope: "change" },
-  {
-    pattern: "STREAM.NAMES",
-    type: "stream_names",
-    serve: streamNames,
-    always: noNames,
-    isInfo: true,
-    scope: "meta",
-  },
-  {
-    pattern: "STREAM.LIST",
-    type: "stream_list",
-    serve: streamList,
-    always: noStreams,
-    isInfo: true,
-    scope: "meta",
-  },
-  {
-    pattern: "STREAM.INFO.*",
-    type: "stream_info",
-    serve: streamInfo,
-    always: noPage,
+  route("INFO", "account_info", accountInfo, { ...metaInfo, isSystem: "too" }),
+  route("STREAM.CREATE.*", "stream_create", createStream, { scope: "change" }),
+  route("STREAM.UPDATE.*", "stream_update", updateStream, { scope: "change" }),
+  route("STREAM.NAMES", "stream_names", streamNames, { ...metaInfo, always: noNames }),
+  route("STREAM.LIST", "stream_list", streamList, { ...metaInfo, always: noStreams }),
+  route("STREAM.INFO.*", "stream_info", streamInfo, {
     isInfo: true,
     scope: "show",
-  },
-  { pattern: "STREAM.DELETE.*", type: "stream_delete", serve: deleteStream, scope: "meta" },
-  { pattern: "STREAM.PURGE.*", type: "stream_purge", serve: purgeStream, always: { purged: 0 } },
-  { pattern: "STREAM.MSG.GET.*", type: "stream_msg_get", serve: getMessage },
-  { pattern: "STREAM.MSG.DELETE.*", type: "stream_msg_delete", serve: deleteMessage },
-  {
-    pattern: "STREAM.SNAPSHOT.*",
-    type: "stream_snapshot",
-    serve: snapshotStream,
-    isAnnounced: true,
-  },
-  {
-    pattern: "STREAM.RESTORE.*",
-    type: "stream_restore",
-    serve: restoreStream,
+    always: noPage,
+  }),
+  route("STREAM.DELETE.*", "stream_delete", deleteStream, {
+    checks: [served, hasNoBody],
+    scope: "meta",
+  }),
+  route("STREAM.PURGE.*", "stream_purge", purgeStream, { always: { purged: 0 } }),
+  route("STREAM.MSG.GET.*", "stream_msg_get", getMessage, withBody),
+  route("STREAM.MSG.DELETE.*", "stream_msg_delete", deleteMessage, withBody),
+  route("STREAM.SNAPSHOT.*", "stream_snapshot", snapshotStream, { ...withBody, isAnnounced: true }),
+  route("STREAM.RESTORE.*", "stream_restore", restoreStream, {
+    ...withBody,
     scope: "meta",
     always: { deliver_subject: "" },
     isAnnounced: true,
-  },
-  { pattern: "STREAM.PEER.REMOVE.*", type: "stream_remove_peer", serve: removePeer, scope: "meta" },
-  {
-    pattern: "STREAM.PEER.EVACUATE.*",
-    type: "stream_evacuate_peer",
-    serve: removePeer,
-    scope: "meta",
-  },
-  { pattern: "STREAM.CANCEL_MOVE.*", type: "stream_cancel_move", serve: cancelMove, scope: "meta" },
-  { pattern: "STREAM.LEADER.STEPDOWN.*", type: "stream_leader_stepdown", serve: stepDownStream },
-  { pattern: "CONSUMER.CREATE.>", type: "consumer_create", serve: createConsumer },
-  { pattern: "CONSUMER.DURABLE.CREATE.*.*", type: "consumer_create", serve: createDurable },
-  {
-    pattern: "CONSUMER.NAMES.*",
-    type: "consumer_names",
-    serve: consumerNames,
-    always: noConsumers,
+  }),
+  route("STREAM.PEER.REMOVE.*", "stream_remove_peer", removePeer, admin),
+  route("STREAM.PEER.EVACUATE.*", "stream_evacuate_peer", removePeer, admin),
+  route("STREAM.CANCEL_MOVE.*", "stream_cancel_move", cancelMove, admin),
+  route("STREAM.LEADER.STEPDOWN.*", "stream_leader_stepdown", stepDownStream, unchecked),
+  route("CONSUMER.CREATE.>", "consumer_create", createConsumer, unchecked),
+  route("CONSUMER.DURABLE.CREATE.*.*", "consumer_create", createDurable, unchecked),
+  route("CONSUMER.NAMES.*", "consumer_names", consumerNames, consumerPage),
+  route("CONSUMER.LIST.*", "consumer_list", consumerList, consumerPage),
+  route("CONSUMER.INFO.*.*", "consumer_info", consumerInfo, {
+    checks: [hasNoBody, served],
     isInfo: true,
-  },
-  {
-    pattern: "CONSUMER.LIST.*",
-    type: "consumer_list",
-    serve: consumerList,
-    always: noConsumers,
-    isInfo: true,
-  },
-  { pattern: "CONSUMER.INFO.*.*", type: "consumer_info", serve: consumerInfo, isInfo: true },
-  { pattern: "CONSUMER.DELETE.*.*", type: "consumer_delete", serve: deleteConsumer },
-  {
-    pattern: "CONSUMER.PAUSE.*.*",
-    type: "consumer_pause",
-    serve: pauseConsumer,
-    always: notPaused,
-  },
-  { pattern: "CONSUMER.UNPIN.*.*", type: "consumer_unpin", serve: unpinConsumer },
-  {
-    pattern: "CONSUMER.RESET.*.*",
-    type: "consumer_reset",
-    serve: resetConsumer,
-    always: { reset_seq: 0 },
-  },
-  {
-    pattern: "CONSUMER.LEADER.STEPDOWN.*.*",
-    type: "consumer_leader_stepdown",
-    serve: stepDownConsumer,
-  },
-  {
-    pattern: "CONSUMER.PEER.REMOVE.*.*",
-    type: "consumer_remove_peer",
-    serve: removeConsumerPeer,
-    scope: "meta",
-  },
-  {
-    pattern: "CONSUMER.PEER.EVACUATE.*.*",
-    type: "consumer_evacuate_peer",
-    serve: removeConsumerPeer,
-    scope: "meta",
-  },
-  ...[
-    { pattern: "ACCOUNT.PURGE.*", type: "account_purge", serve: purgeAccount },
-    { pattern: "META.LEADER.STEPDOWN", type: "meta_leader_stepdown", serve: stepDownMeta },
-    { pattern: "SERVER.REMOVE", type: "meta_server_remove", serve: removeServer },
-    { pattern: "SERVER.EVACUATE", type: "meta_server_evacuate", serve: evacuateServer },
-  ].map((route): Route => ({ ...route, isSystem: true, scope: "meta" })),
-  ...[
-    { pattern: "ACCOUNT.STREAM.MOVE.*.*", type: "stream_update", serve: moveStream },
-    { pattern: "ACCOUNT.STREAM.CANCEL_MOVE.*.*", type: "stream_cancel_move", serve: cancelMoveOf },
-  ].map((route): Route => ({ ...route, isSystem: "too", scope: "meta" })),
-  // Only for clusters.
-  {
-    pattern: "META.RESCUE",
-    type: "meta_rescue",
-    serve: rescueMeta,
-    isSystem: true,
-    scope: "each",
-  },
-  { pattern: "ACCOUNT.>", type: "system", serve: ignore, isSystem: true, scope: "each" },
+  }),
+  route("CONSUMER.DELETE.*.*", "consumer_delete", deleteConsumer, { checks: [served, hasNoBody] }),
+  route("CONSUMER.PAUSE.*.*", "consumer_pause", pauseConsumer, {
+    ...unchecked,
+    always: { paused: false, pause_until: zeroTime },
+  }),
+  route("CONSUMER.UNPIN.*.*", "consumer_unpin", unpinConsumer),
+  route("CONSUMER.RESET.*.*", "consumer_reset", resetConsumer, { always: { reset_seq: 0 } }),
+  route("CONSUMER.LEADER.STEPDOWN.*.*", "consumer_leader_stepdown", stepDownConsumer, unchecked),
+  route("CONSUMER.PEER.REMOVE.*.*", "consumer_remove_peer", removeConsumerPeer, admin),
+  route("CONSUMER.PEER.EVACUATE.*.*", "consumer_evacuate_peer", removeConsumerPeer, admin),
+  route("ACCOUNT.PURGE.*", "account_purge", purgeAccount, systemAdmin),
+  route("META.LEADER.STEPDOWN", "meta_leader_stepdown", stepDownMeta, systemAdmin),
+  route("SERVER.REMOVE", "meta_server_remove", removeServer, systemAdmin),
+  route("SERVER.EVACUATE", "meta_server_evacuate", evacuateServer, systemAdmin),
+  route("ACCOUNT.STREAM.MOVE.*.*", "stream_update", moveStream, anyAdmin),
+  route("ACCOUNT.STREAM.CANCEL_MOVE.*.*", "stream_cancel_move", cancelMoveOf, anyAdmin),
+  route("META.RESCUE", "meta_rescue", rescueMeta, everyServer),
+  route("ACCOUNT.>", "system", ignore, everyServer),
 ];
 
 /** A request that matches no route gets no reply, because a newer server may support it. */

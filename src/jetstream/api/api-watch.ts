@@ -6,14 +6,14 @@ import { type ClientInfo, requestInfoHeader } from "../../broker/imports/request
 import { headerBlock } from "../../protocol/headers.ts";
 import type { AccountClient } from "../client/account-client.ts";
 
-const shownReply = /^_R_\.\w{22}\.\d+$/;
+const copySubject = /^_R_\.\w{22}\.\d+$/;
 
 export class ApiWatch {
   readonly #accountClient: AccountClient;
   readonly #hasWatchers: () => boolean;
-  /** The prefix of the subjects on which replies are shown. */
+  /** The prefix of the subjects on which replies are copied. */
   readonly #prefix: string;
-  #shown = 0;
+  #copies = 0;
 
   /** `id` must be unique to this server. */
   constructor(accountClient: AccountClient, hasWatchers: () => boolean, id: string) {
@@ -26,21 +26,21 @@ export class ApiWatch {
     return this.#hasWatchers();
   }
 
-  /** Publishes a copy of the request. Returns the subject on which to show its reply. */
-  showRequest(subject: string, body: string, client: ClientInfo | null): string {
-    this.#shown++;
-    const reply = `${this.#prefix}${this.#shown}`;
+  /** Publishes a copy of the request. Returns the subject for the copy of its reply. */
+  copyRequest(subject: string, body: string, client: ClientInfo | null): string {
+    this.#copies++;
+    const reply = `${this.#prefix}${this.#copies}`;
     const headers = headerBlock([[requestInfoHeader, goJson(client)]]);
     this.#accountClient.publish(subject, body, { reply, headers });
     return reply;
   }
 
-  showAnswer(subject: string, json: string): void {
+  copyReply(subject: string, json: string): void {
     this.#accountClient.publish(subject, json);
   }
 
-  /** The API's own subscription receives the copies that this or another server shows; they must not be executed. */
-  isShown(reply: string): boolean {
-    return reply.startsWith(this.#prefix) || shownReply.test(reply);
+  /** The API's own subscription receives the copies that this or another server publishes; they must not be executed. */
+  isCopy(reply: string): boolean {
+    return reply.startsWith(this.#prefix) || copySubject.test(reply);
   }
 }

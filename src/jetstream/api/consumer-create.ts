@@ -1,7 +1,7 @@
 // Handles requests to create or update a consumer, on all three subject forms that clients use.
 
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { keptMetadata, levelOfConsumer } from "../asset-level.ts";
+import { withConsumerLevel } from "../asset-level.ts";
 import type { ConsumerConfig } from "../consumer/config/consumer-config.ts";
 import { filtersOf } from "../consumer/config/consumer-config-check.ts";
 import {
@@ -15,13 +15,13 @@ import type { ApiCall } from "./api-call.ts";
 import type { ApiStream } from "./api-context.ts";
 import { consumerInfoJson } from "./consumer-info.ts";
 import { identityOf } from "./stream-info.ts";
+import { pathSeparators } from "./streams.ts";
 
-const pathSeparators = /[\\/]/;
 /** The length of a generated name suffix. */
 const nameLength = 8;
 
 /** The parts of the request subject. */
-interface Named {
+interface SubjectParts {
   readonly form: "unnamed" | "named" | "durable";
   readonly stream: string;
   /** "" if the subject names no consumer. */
@@ -42,16 +42,11 @@ export function createDurable(call: ApiCall): void {
   create(call, { form: "durable", stream: call.token(3), consumer: call.token(4), filter: "" });
 }
 
-function create(call: ApiCall, named: Named): void {
-  const decoded = decodeConsumerRequest(call.text, call.context);
-  if (!decoded.ok) {
-    call.refuse(apiErrors.invalidJson(decoded.refusal));
+function create(call: ApiCall, named: SubjectParts): void {
+  const request = call.decoded(decodeConsumerRequest(call.text, call.context.settings));
+  if (request === null || !call.isServed()) {
     return;
   }
-  if (!call.isServed()) {
-    return;
-  }
-  const request = decoded.value;
   const refusal = refusalOf(named, request, call.context.catalog.allowsReplicas);
   if (refusal !== null) {
     call.refuse(refusal);
@@ -67,9 +62,9 @@ function create(call: ApiCall, named: Named): void {
   }
   const name = named.form === "unnamed" ? request.config.name : named.consumer;
   const config = forSourcing(call, stream, { ...request.config, name });
-  const isFollower = config.direct || config.sourcing;
-  if (isFollower && !hasFollowed(call, stream)) {
-    refuseFollower(call, stream);
+  const isForSourcing = config.direct || config.sourcing;
+  if (isForSourcing && !matchesIdentity(call, stream)) {
+    refuseMismatch(call, stream);
     return;
   }
   const former = config.name === "" ? null : stream.consumer(config.name);
@@ -87,15 +82,15 @@ function create(call: ApiCall, named: Named): void {
     return;
   }
   const { action, isPedantic } = request;
-  call.account.createConsumer(stream, withLevel(wanted), action, isPedantic, (failure, made) => {
+  stream.consumerSet.create(withConsumerLevel(wanted), action, isPedantic, (failure, consumer) => {
     if (failure !== null) {
       call.refuse(failure);
-    } else if (made !== null) {
+    } else if (consumer !== null) {
       if (former === null) {
-        call.context.catalog.consumersChanged(stream, 1, made.name);
+        call.context.catalog.consumersChanged(stream, 1, consumer.name);
       }
-      const headers = isFollower ? ([[identityHeader, identityOf(call, stream)]] as const) : [];
-      call.answer(consumerInfoJson(call.context, stream, made), headers);
+      const headers = isForSourcing ? ([[identityHeader, identityOf(call, stream)]] as const) : [];
+      call.answer(consumerInfoJson(call.context, stream, consumer), headers);
     }
   });
 }
@@ -122,7 +117,7 @@ function deadLetterError(
 }
 
 /** False if the requesting mirror or source has sequences of a different stream, or sequences that this stream has lost. */
-function hasFollowed(call: ApiCall, stream: ApiStream): boolean {
+function matchesIdentity(call: ApiCall, stream: ApiStream): boolean {
   const identity = call.header(identityHeader) ?? "";
   const lastSequence = Number(call.header(lastSequenceHeader) ?? 0);
   const isSame = identity === "" || identity === identityOf(call, stream);
@@ -130,7 +125,7 @@ function hasFollowed(call: ApiCall, stream: ApiStream): boolean {
 }
 
 /** A mirror or source that sent its last sequence gets this stream's identity and last sequence with the error. */
-function refuseFollower(call: ApiCall, stream: ApiStream): void {
+function refuseMismatch(call: ApiCall, stream: ApiStream): void {
   const identity = identityOf(call, stream);
   const lastSequence = String(stream.access.store.state.lastSequence);
   const headers = [
@@ -143,7 +138,7 @@ function refuseFollower(call: ApiCall, stream: ApiStream): void {
 
 /** Returns null if the subject and the request body agree. */
 function refusalOf(
-  named: Named,
+  named: SubjectParts,
   { stream, config }: ConsumerRequest,
   isClustered: boolean,
 ): ApiError | null {
@@ -200,8 +195,4 @@ function keeping(config: ConsumerConfig, former: ConsumerConfig): ConsumerConfig
   return config.sourcing && config.durable !== ""
     ? { ...config, pauseUntilNanos, deliverPolicy, optStartSequence, optStartTimeNanos }
     : { ...config, pauseUntilNanos };
-}
-
-function withLevel(config: ConsumerConfig): ConsumerConfig {
-  return { ...config, metadata: keptMetadata(config.metadata, levelOfConsumer(config)) };
 }

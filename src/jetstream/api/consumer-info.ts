@@ -20,15 +20,15 @@ export function consumerInfoJson(
 ): Readonly<Record<string, unknown>> {
   const { config } = consumer;
   const status = consumer.status();
-  const metadata = reportedMetadata(config.metadata, context.version, context.apiLevel);
-  const shown = isList
-    ? config
-    : { ...config, metadata: withDeadLetterStatus(metadata, status.deadLetters) };
+  const metadata = withDeadLetterStatus(
+    reportedMetadata(config.metadata, context),
+    status.deadLetters,
+  );
   return {
     stream_name: readableText(stream.access.name),
     name: readableText(consumer.name),
     created: goTime(consumer.createdNanos),
-    config: consumerConfigJson(shown),
+    config: consumerConfigJson(isList ? config : { ...config, metadata }),
     delivered: positionJson(status.delivered),
     ack_floor: positionJson(status.ackFloor),
     num_ack_pending: status.ackPending,

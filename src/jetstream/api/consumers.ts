@@ -7,7 +7,7 @@ import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { GradualList } from "../../base/gradual-json.ts";
 import { sorted } from "../../base/gradual-sort.ts";
 import { apiErrors } from "../api-error.ts";
-import { keptMetadata, levelOfConsumer } from "../asset-level.ts";
+import { withConsumerLevel } from "../asset-level.ts";
 import { zeroTimeNanos } from "../consumer/config/consumer-config-json.ts";
 import { exactNonZero } from "../json/exact-json.ts";
 import { bits64, decodeText, integer, plainText, shape, timeNanos } from "../json/json-kinds.ts";
@@ -27,11 +27,7 @@ const groupName = /^[a-zA-Z0-9/_=-]{1,16}$/;
 
 /** `CONSUMER.INFO.<stream>.<consumer>` */
 export function consumerInfo(call: ApiCall): void {
-  if (!call.isEmpty) {
-    call.refuse(apiErrors.notEmptyRequest);
-    return;
-  }
-  const found = call.isServed() ? consumerOf(call) : null;
+  const found = consumerOf(call);
   if (found !== null) {
     call.answer(consumerInfoJson(call.context, found.stream, found.consumer));
   }
@@ -39,85 +35,60 @@ export function consumerInfo(call: ApiCall): void {
 
 /** `CONSUMER.NAMES.<stream>` */
 export function consumerNames(call: ApiCall): void {
-  const wanted = call.isServed() ? call.decodeOptional(pageKind) : null;
-  const stream = wanted === null ? null : call.stream(call.token(2));
-  if (wanted === null || stream === null) {
-    return;
-  }
-  inTurns(answerNames(call, stream, wanted.offset), call.context.work);
-}
-
-function* answerNames(call: ApiCall, stream: ApiStream, from: number): Gradual<void> {
-  const all = yield* sorted([...stream.consumers()], byName);
-  const offset = Math.min(Math.max(from, 0), all.length);
-  call.answer({
-    total: all.length,
-    offset,
+  answerPage(call, (_stream, consumers) => ({
     limit: namesLimit,
-    consumers: all.slice(offset, offset + namesLimit).map(({ name }) => readableText(name)),
-  });
+    consumers: consumers.slice(0, namesLimit).map(({ name }) => readableText(name)),
+  }));
 }
 
 /** `CONSUMER.LIST.<stream>` */
 export function consumerList(call: ApiCall): void {
-  const wanted = call.isServed() ? call.decodeOptional(pageKind) : null;
-  const stream = wanted === null ? null : call.stream(call.token(2));
-  if (wanted === null || stream === null) {
-    return;
-  }
-  inTurns(answerList(call, stream, wanted.offset), call.context.work);
-}
-
-function* answerList(call: ApiCall, stream: ApiStream, from: number): Gradual<void> {
-  const all = yield* sorted([...stream.consumers()], byName);
-  const offset = Math.min(Math.max(from, 0), all.length);
-  const { online, offline } = pageOf(all, offset, listLimit);
-  yield* call.answerGradually({
-    total: all.length,
-    offset,
-    limit: listLimit,
-    consumers: new GradualList(online, (consumer) =>
-      // The reply is built over several turns, during which the consumer may be deleted.
-      stream.consumer(consumer.name) === consumer
-        ? consumerInfoJson(call.context, stream, consumer, true)
-        : undefined,
-    ),
-    missing: omitEmpty(offline.map(({ name }) => readableText(name))),
-    offline: omitEmpty(
-      Object.fromEntries(
-        offline.map(({ name, offlineReason }) => [readableText(name), offlineReason]),
+  answerPage(call, (stream, consumers) => {
+    const { online, missing, offline } = pageOf(consumers, listLimit, ({ name }) => name);
+    return {
+      limit: listLimit,
+      consumers: new GradualList(online, (consumer) =>
+        // The reply is built over several turns, during which the consumer may be deleted.
+        stream.consumer(consumer.name) === consumer
+          ? consumerInfoJson(call.context, stream, consumer, true)
+          : undefined,
       ),
-    ),
+      missing: omitEmpty(missing),
+      offline: omitEmpty(offline),
+    };
   });
 }
 
-/** `CONSUMER.DELETE.<stream>.<consumer>` */
+/** `fieldsOf` gets the stream's consumers sorted by name, from the requested offset on. */
+function answerPage(
+  call: ApiCall,
+  fieldsOf: (stream: ApiStream, consumers: readonly ApiConsumer[]) => object,
+): void {
+  function* answer(found: ApiStream, from: number): Gradual<void> {
+    const all = yield* sorted([...found.consumers()], (a, b) => (a.name < b.name ? -1 : 1));
+    const offset = Math.min(Math.max(from, 0), all.length);
+    const fields = fieldsOf(found, all.slice(offset));
+    yield* call.answerGradually({ total: all.length, offset, ...fields });
+  }
+  const wanted = call.decodeOptional(pageKind);
+  const stream = wanted && call.stream(call.token(2));
+  if (wanted !== null && stream !== null) {
+    inTurns(answer(stream, wanted.offset), call.context.work);
+  }
+}
+
+/** `CONSUMER.DELETE.<stream>.<consumer>`; an offline consumer may be deleted too. */
 export function deleteConsumer(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
-  if (!call.isEmpty) {
-    call.refuse(apiErrors.notEmptyRequest);
-    return;
-  }
   const stream = call.stream(call.token(2));
-  if (stream === null) {
-    return;
+  const name = call.token(3);
+  if (stream !== null && call.check(stream.consumer(name) !== null, apiErrors.consumerNotFound)) {
+    stream.consumerSet.remove(name, "asked", (error) => {
+      if (error === null) {
+        call.context.catalog.consumersChanged(stream, -1, name);
+      }
+      call.conclude(error);
+    });
   }
-  // An offline consumer may be deleted too.
-  const consumer = stream.consumer(call.token(3));
-  if (consumer === null) {
-    call.refuse(apiErrors.consumerNotFound);
-    return;
-  }
-  call.account.deleteConsumer(stream, consumer, (failure) => {
-    if (failure === null) {
-      call.context.catalog.consumersChanged(stream, -1, consumer.name);
-      call.answer({ success: true });
-    } else {
-      call.refuse(failure);
-    }
-  });
 }
 
 /** `CONSUMER.PAUSE.<stream>.<consumer>`; without a time, or with one in the past, the consumer resumes. */
@@ -129,9 +100,8 @@ export function pauseConsumer(call: ApiCall): void {
   }
   const { stream, consumer } = found;
   const until = wanted.pause_until === zeroTimeNanos ? null : wanted.pause_until;
-  const changed = { ...consumer.config, pauseUntilNanos: until };
-  const metadata = keptMetadata(changed.metadata, levelOfConsumer(changed));
-  call.account.pauseConsumer(stream, consumer, { ...changed, metadata }, (failure) => {
+  const config = withConsumerLevel({ ...consumer.config, pauseUntilNanos: until });
+  stream.consumerSet.reconfigure(consumer.name, config, (failure) => {
     if (failure !== null) {
       call.refuse(failure);
       return;
@@ -147,50 +117,32 @@ export function pauseConsumer(call: ApiCall): void {
 
 /** `CONSUMER.UNPIN.<stream>.<consumer>` */
 export function unpinConsumer(call: ApiCall): void {
-  if (!call.isServed()) {
+  const wanted = call.decoded(decodeText(call.text, unpinKind));
+  const isValid =
+    wanted !== null &&
+    call.check(wanted.group !== "", apiErrors.invalidJson("consumer group not specified")) &&
+    call.check(groupName.test(wanted.group), apiErrors.consumerInvalidGroupName);
+  if (!isValid) {
     return;
   }
-  const decoded = decodeText(call.text, unpinKind);
-  if (!decoded.ok) {
-    call.refuse(apiErrors.invalidJson(decoded.refusal));
-    return;
-  }
-  const { group } = decoded.value;
-  if (group === "") {
-    call.refuse(apiErrors.invalidJson("consumer group not specified"));
-    return;
-  }
-  if (!groupName.test(group)) {
-    call.refuse(apiErrors.consumerInvalidGroupName);
-    return;
-  }
-  const found = consumerOf(call);
-  if (found === null) {
-    return;
-  }
-  if (found.consumer.unpin(group)) {
+  const consumer = consumerOf(call)?.consumer;
+  if (
+    consumer &&
+    call.check(consumer.unpin(wanted.group), apiErrors.consumerInvalidPriorityGroup)
+  ) {
     call.answer({});
-  } else {
-    call.refuse(apiErrors.consumerInvalidPriorityGroup);
   }
 }
 
 /** `CONSUMER.RESET.<stream>.<consumer>`; without a sequence, the consumer goes back to its ack floor. */
 export function resetConsumer(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
-  const decoded = decodeText(call.text === "" ? "{}" : call.text, resetKind);
-  if (!decoded.ok) {
-    call.refuse(apiErrors.invalidJson(decoded.refusal));
-    return;
-  }
-  const found = consumerOf(call);
-  if (found === null) {
+  const wanted = call.decoded(decodeText(call.text === "" ? "{}" : call.text, resetKind));
+  const found = wanted && consumerOf(call);
+  if (wanted === null || found === null) {
     return;
   }
   const { stream, consumer } = found;
-  consumer.reset(decoded.value.seq, (failure, startsFrom) => {
+  consumer.reset(wanted.seq, (failure, startsFrom) => {
     if (failure === null) {
       const info = consumerInfoJson(call.context, stream, consumer);
       const wantsIdentity = call.header(identityHeader) !== null;
@@ -218,8 +170,4 @@ function consumerOf(call: ApiCall): { stream: ApiStream; consumer: ApiConsumer }
     return null;
   }
   return { stream, consumer };
-}
-
-function byName(first: ApiConsumer, second: ApiConsumer): number {
-  return first.name < second.name ? -1 : 1;
 }

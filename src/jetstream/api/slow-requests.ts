@@ -12,8 +12,6 @@ const slowMillis = 1000;
 /** The minimum interval between log lines. Slow requests in between are only counted. */
 const quietMillis = 1000;
 
-export type Serve = (call: ApiCall) => void;
-
 export class SlowRequests {
   readonly #clock: Clock;
   readonly #log: Log;
@@ -26,20 +24,20 @@ export class SlowRequests {
   }
 
   /** Returns a wrapper of `serve` that times the request. */
-  watch(call: ApiCall, serve: Serve): Serve {
-    const made = this.#clock.monotonicMillis();
-    let begun = made;
+  watch(call: ApiCall, serve: () => void): () => void {
+    const queued = this.#clock.monotonicMillis();
+    let begun = queued;
     let worked: number | null = null;
     call.onAnswered = (): void => {
       const end = this.#clock.monotonicMillis();
-      if (end - made >= slowMillis) {
+      if (end - queued >= slowMillis) {
         const work = worked ?? end - begun;
-        this.#warn(call.subject, [begun - made, work, end - begun - work]);
+        this.#warn(call.subject, [begun - queued, work, end - begun - work]);
       }
     };
-    return (one): void => {
+    return (): void => {
       begun = this.#clock.monotonicMillis();
-      serve(one);
+      serve();
       worked = this.#clock.monotonicMillis() - begun;
     };
   }
@@ -51,15 +49,15 @@ export class SlowRequests {
       return;
     }
     const parts = [
-      `${shown(waited)} queued behind other requests`,
-      `${shown(worked)} processing`,
-      `${shown(later)} waiting for disk, other servers or deferred work`,
+      `${durationText(waited)} queued behind other requests`,
+      `${durationText(worked)} processing`,
+      `${durationText(later)} waiting for disk, other servers or deferred work`,
     ];
     const others =
       this.#suppressed === 0
         ? ""
         : `; ${this.#suppressed} more slow requests since the last report`;
-    const whole = shown(waited + worked + later);
+    const whole = durationText(waited + worked + later);
     this.#log.warn(
       `JetStream API request ${JSON.stringify(subject)} took ${whole}: ${parts.join(", ")}${others}`,
     );
@@ -68,6 +66,6 @@ export class SlowRequests {
   }
 }
 
-function shown(millis: number): string {
+function durationText(millis: number): string {
   return goDuration(Math.round(millis) * nanosPerMilli);
 }

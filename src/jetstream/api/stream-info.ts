@@ -3,6 +3,7 @@
 import { readableText } from "../../base/byte-text.ts";
 import { omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
+import type { Gradual } from "../../base/gradual.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { apiErrors } from "../api-error.ts";
 import { reportedMetadata } from "../asset-level.ts";
@@ -43,18 +44,12 @@ export function streamInfoJson(
   const { config } = access;
   const { form } = wanted;
   const mirror = stream.mirrorStatus();
-  const shown =
-    form === "list"
-      ? config
-      : {
-          ...config,
-          metadata: reportedMetadata(config.metadata, context.version, context.apiLevel),
-        };
+  const metadata = reportedMetadata(config.metadata, context);
   return {
-    config: streamConfigJson(shown),
+    config: streamConfigJson(form === "list" ? config : { ...config, metadata }),
     created: goTime(access.createdNanos),
     state: stateJson(stream, wanted),
-    domain: form === "create" ? undefined : omitEmpty(context.domain),
+    domain: form === "create" ? undefined : omitEmpty(context.settings.domain),
     cluster:
       context.catalog.clusterInfo(access.account, access.name) ??
       (form === "info" ? { leader: context.serverName } : undefined),
@@ -67,13 +62,14 @@ export function streamInfoJson(
 
 /** The stream and its mirrors; undefined when it has none. */
 function alternatesJson(
-  { catalog, domain }: ApiContext,
+  { catalog, settings: { domain } }: ApiContext,
   { account, name }: ApiStream["access"],
   near: readonly string[] = [],
 ): readonly object[] | undefined {
   const all = catalog.alternates(account, name);
-  const places = [...near].reverse();
-  const nearness = (one: { readonly cluster: string }): number => places.indexOf(one.cluster);
+  const farthestFirst = [...near].reverse();
+  const nearness = (one: { readonly cluster: string }): number =>
+    farthestFirst.indexOf(one.cluster);
   return all.length < 2
     ? undefined
     : all
@@ -126,64 +122,35 @@ export interface SubjectPage {
  * Counts the messages of each matching subject and returns one page, in subject order, starting at `offset`. Counting may take
  * several turns; if the stream is deleted meanwhile, the reply is "stream not found".
  */
-export function countSubjects(
+export function* countSubjects(
   call: ApiCall,
   stream: ApiStream,
   pattern: string,
   offset: number,
   onDone: (page: SubjectPage) => void,
-): void {
-  const { work } = call.context;
-  const count = new SubjectCount(stream.access.store, new SubjectFilter([pattern]), offset);
-  work.begin(() => {
-    if (call.account.stream(stream.access.name) !== stream) {
-      call.refuse(apiErrors.streamNotFound);
-      return false;
-    }
-    while (!count.goOn()) {
-      if (work.isSpent) {
-        return true;
-      }
-    }
-    onDone(count.page);
-    return false;
-  });
-}
-
-class SubjectCount {
-  readonly #store: ApiStream["access"]["store"];
-  readonly #wanted: SubjectFilter;
-  readonly #offset: number;
-  /** Has no prototype, because any property name can be a subject. */
-  readonly #subjects: Record<string, number> = Object.create(null);
-  #listed = 0;
-  #total = 0;
-  #last: string | undefined;
-
-  constructor(store: ApiStream["access"]["store"], wanted: SubjectFilter, offset: number) {
-    this.#store = store;
-    this.#wanted = wanted;
-    this.#offset = offset;
-  }
-
-  /** Counts one batch. Returns whether all subjects have been counted. */
-  goOn(): boolean {
-    const end = this.#total + subjectBatchSize;
+): Gradual<void> {
+  const { store, name } = stream.access;
+  const filter = new SubjectFilter([pattern]);
+  // It has no prototype, because any property name can be a subject.
+  const subjects: Record<string, number> = Object.create(null);
+  let total = 0;
+  let last: string | undefined;
+  while (call.check(call.account.stream(name) === stream, apiErrors.streamNotFound)) {
+    const end = total + subjectBatchSize;
     const visit = (subject: string, { messages }: SubjectTotals): boolean => {
-      if (this.#total >= this.#offset && this.#listed < maxSubjectDetails) {
-        this.#subjects[readableText(subject)] = messages;
-        this.#listed += 1;
+      if (total >= offset && total - offset < maxSubjectDetails) {
+        subjects[readableText(subject)] = messages;
       }
-      this.#total += 1;
-      this.#last = subject;
-      return this.#total < end;
+      total += 1;
+      last = subject;
+      return total < end;
     };
-    this.#store.eachSubject(this.#wanted, visit, this.#last);
-    return this.#total < end;
-  }
-
-  get page(): SubjectPage {
-    return { subjects: this.#listed === 0 ? undefined : this.#subjects, total: this.#total };
+    store.eachSubject(filter, visit, last);
+    if (total < end) {
+      onDone({ subjects: total > offset ? subjects : undefined, total });
+      return;
+    }
+    yield;
   }
 }
 

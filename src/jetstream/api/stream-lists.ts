@@ -5,6 +5,7 @@ import { omitEmpty } from "../../base/go-json.ts";
 import { type Gradual, inTurns } from "../../base/gradual.ts";
 import { integer, shape, subjectText } from "../json/json-kinds.ts";
 import type { ApiCall } from "./api-call.ts";
+import type { StreamPage } from "./stream-catalog.ts";
 
 export const namesLimit = 1024;
 export const listLimit = 256;
@@ -15,20 +16,20 @@ const namesKind = shape("server.JSApiStreamNamesRequest", {
 });
 const listKind = shape("server.JSApiStreamListRequest", { offset: integer, subject: subjectText });
 
-interface Wanted {
+interface ListRequest {
   readonly offset: number;
   readonly subject: string;
 }
 
 /** `STREAM.NAMES` */
 export function streamNames(call: ApiCall): void {
-  const wanted = call.isServed() ? call.decodeOptional(namesKind) : null;
+  const wanted = call.decodeOptional(namesKind);
   if (wanted !== null) {
     inTurns(answerNames(call, wanted), call.context.work);
   }
 }
 
-function* answerNames(call: ApiCall, wanted: Wanted): Gradual<void> {
+function* answerNames(call: ApiCall, wanted: ListRequest): Gradual<void> {
   const { catalog } = call.context;
   const names = yield* catalog.names(call.account, wanted.subject);
   const offset = Math.min(Math.max(wanted.offset, 0), names.length);
@@ -40,13 +41,13 @@ function* answerNames(call: ApiCall, wanted: Wanted): Gradual<void> {
 
 /** `STREAM.LIST` */
 export function streamList(call: ApiCall): void {
-  const wanted = call.isServed() ? call.decodeOptional(listKind) : null;
+  const wanted = call.decodeOptional(listKind);
   if (wanted !== null) {
     inTurns(answerList(call, wanted), call.context.work);
   }
 }
 
-function* answerList(call: ApiCall, wanted: Wanted): Gradual<void> {
+function* answerList(call: ApiCall, wanted: ListRequest): Gradual<void> {
   const { catalog, work } = call.context;
   const names = yield* catalog.names(call.account, wanted.subject);
   const offset = Math.min(Math.max(wanted.offset, 0), names.length);
@@ -57,28 +58,24 @@ function* answerList(call: ApiCall, wanted: Wanted): Gradual<void> {
   });
 }
 
-export interface Page<T> {
+export interface Page<T> extends Omit<StreamPage, "streams"> {
   readonly online: readonly T[];
-  readonly offline: readonly T[];
 }
 
-/** Offline items do not count towards the limit. */
+/** Takes the first `limit` online streams or consumers. Offline ones among them do not count towards the limit. */
 export function pageOf<T extends { readonly offlineReason: string }>(
   all: readonly T[],
-  offset: number,
   limit: number,
+  nameOf: (item: T) => string,
 ): Page<T> {
   const online: T[] = [];
-  const offline: T[] = [];
-  for (const each of all.slice(offset)) {
-    if (each.offlineReason !== "") {
-      offline.push(each);
-      continue;
-    }
-    online.push(each);
-    if (online.length === limit) {
+  const reasons: [name: string, reason: string][] = [];
+  for (const item of all) {
+    if (item.offlineReason !== "") {
+      reasons.push([readableText(nameOf(item)), item.offlineReason]);
+    } else if (online.push(item) === limit) {
       break;
     }
   }
-  return { online, offline };
+  return { online, missing: reasons.map(([name]) => name), offline: Object.fromEntries(reasons) };
 }

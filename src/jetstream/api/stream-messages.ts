@@ -48,19 +48,8 @@ const getKind = shape("server.JSApiMsgGetRequest", getFields);
 
 /** `STREAM.MSG.GET.<stream>` */
 export function getMessage(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
-  if (call.isEmpty) {
-    call.refuse(apiErrors.badRequest);
-    return;
-  }
   const wanted = call.decode(getKind);
-  if (wanted === null) {
-    return;
-  }
-  if (wanted.batch > 0 || wanted.max_bytes > 0 || !isConsistent(wanted)) {
-    call.refuse(apiErrors.badRequest);
+  if (wanted === null || !call.check(isConsistent(wanted), apiErrors.badRequest)) {
     return;
   }
   const stream = call.stream(call.token(3));
@@ -80,36 +69,18 @@ export function getMessage(call: ApiCall): void {
 
 /** `STREAM.MSG.DELETE.<stream>` */
 export function deleteMessage(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
-  if (call.isEmpty) {
-    call.refuse(apiErrors.badRequest);
-    return;
-  }
   const wanted = call.decode(deleteKind);
   const stream = wanted === null ? null : call.stream(call.token(3));
   if (wanted === null || stream === null) {
     return;
   }
-  const { config } = stream.access;
-  if (config.sealed) {
+  const { access } = stream;
+  if (access.config.sealed) {
     call.refuse(apiErrors.streamSealed);
-    return;
-  }
-  if (config.denyDelete) {
+  } else if (access.config.denyDelete) {
     call.refuse(apiErrors.streamMsgDeleteFailed("message delete not permitted"));
-    return;
-  }
-  const isThere = stream.access.removeMessage(wanted.seq, !wanted.no_erase, (failure) => {
-    if (failure === null) {
-      call.answer({ success: true });
-    } else {
-      call.refuse(failure);
-    }
-  });
-  if (!isThere) {
-    call.refuse(missingFailure(stream.access, wanted.seq));
+  } else if (!access.removeMessage(wanted.seq, !wanted.no_erase, (error) => call.conclude(error))) {
+    call.refuse(missingFailure(access, wanted.seq));
   }
 }
 
@@ -127,7 +98,7 @@ function missingFailure({ config, store }: StreamAccess, wanted: number): ApiErr
     : apiErrors.sequenceNotFound(wanted);
 }
 
-/** Whether the request selects a message in exactly one way. */
+/** Whether the request selects a single message in exactly one way. */
 function isConsistent(wanted: GetRequest): boolean {
   const hasSequence = wanted.seq > 0;
   const hasStart = wanted.start_time !== null;
@@ -135,7 +106,8 @@ function isConsistent(wanted: GetRequest): boolean {
   const hasNext = wanted.next_by_subj !== "";
   const namesNone = !(hasSequence || hasStart || hasLast || hasNext);
   const namesTwo = hasLast && (hasSequence || hasStart || hasNext);
-  return !(namesNone || namesTwo || (hasSequence && hasStart));
+  const isBatch = wanted.batch > 0 || wanted.max_bytes > 0;
+  return !(isBatch || namesNone || namesTwo || (hasSequence && hasStart));
 }
 
 /** Only durable messages are visible. */

@@ -1,7 +1,7 @@
 // Handles the requests to back up and restore a stream: validates them, publishes the advisories and starts the transfer. The
 // backup formats are implemented in backup/.
 
-import { goJson } from "../../base/go-json.ts";
+import { goJson, omitEmpty } from "../../base/go-json.ts";
 import { goTime } from "../../base/go-time.ts";
 import { bigNanosPerMicro } from "../../base/time-units.ts";
 import { hasWildcard, isValidSubject } from "../../subjects/subject.ts";
@@ -27,11 +27,10 @@ import { RestoreReceiver } from "./backup/restore-receiver.ts";
 import { SnapshotSender } from "./backup/snapshot-sender.ts";
 import type { StreamRestore } from "./backup/stream-restore.ts";
 import { stateJson, streamInfoJson } from "./stream-info.ts";
-import { changeOf } from "./streams.ts";
+import { changeOf, pathSeparators } from "./streams.ts";
 
 const chunkBounds = { min: 1024, max: 1 << 20, usual: 128 << 10 };
 const windowBounds = { min: 1024, max: 32 << 20, usual: 8 << 20 };
-const pathSeparators = /[\\/]/;
 const createdType = "io.nats.jetstream.api.v1.stream_create_response";
 
 const snapshotKind = shape("server.JSApiStreamSnapshotRequest", {
@@ -65,13 +64,6 @@ const restoreKind = shape("server.JSApiStreamRestoreRequest", {
 
 /** `STREAM.SNAPSHOT.<stream>` */
 export function snapshotStream(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
-  if (call.isEmpty) {
-    call.refuse(apiErrors.badRequest);
-    return;
-  }
   const stream = call.stream(call.token(2));
   const wanted = stream === null ? null : call.decode(snapshotKind);
   if (stream === null || wanted === null) {
@@ -82,27 +74,14 @@ export function snapshotStream(call: ApiCall): void {
     call.refuse(apiErrors.snapshotDeliverSubjectInvalid);
     return;
   }
-  const chunkBytes = within(chunkBounds, wanted.chunk_size);
-  sendSnapshot(call, stream, {
-    deliverSubject: to,
-    hasConsumers: !wanted.no_consumers,
-    chunkBytes,
-    windowBytes: Math.max(chunkBytes, within(windowBounds, wanted.window_size)),
-  });
+  sendSnapshot(call, stream, wanted);
 }
 
 function within(bounds: typeof chunkBounds, wanted: number): number {
   return Math.min(Math.max(bounds.min, wanted === 0 ? bounds.usual : wanted), bounds.max);
 }
 
-interface SnapshotRequest {
-  readonly deliverSubject: string;
-  readonly hasConsumers: boolean;
-  readonly chunkBytes: number;
-  readonly windowBytes: number;
-}
-
-function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: SnapshotRequest): void {
+function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: typeof snapshotKind.zero): void {
   const { context, account } = call;
   const { log, clock, timers } = context;
   const { name, config } = stream.access;
@@ -110,22 +89,21 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: SnapshotRequest)
   log.notice(`Starting snapshot for stream ${where}`);
   const began = clock.wallNanos();
   const state = stateJson(stream);
-  const writer = new BackupWriter(stream, state, wanted.hasConsumers, began);
+  const writer = new BackupWriter(stream, state, !wanted.no_consumers, began);
   call.answer({ config: streamConfigJson(config), state });
-  advise(call, "snapshot_create", `STREAM.SNAPSHOT_CREATE.${name}`, { stream: name, state });
-  const { deliverSubject, chunkBytes, windowBytes } = wanted;
+  advise(call, "snapshot_create", { stream: name, state });
+  const chunkBytes = within(chunkBounds, wanted.chunk_size);
   new SnapshotSender({
     accountClient: account.accountClient,
     timers,
     writer,
-    deliverSubject,
+    deliverSubject: wanted.deliver_subject,
     ackSubject: `$JS.SNAPSHOT.ACK.${name}.${context.newId()}`,
     chunkBytes,
-    windowBytes,
+    windowBytes: Math.max(chunkBytes, within(windowBounds, wanted.window_size)),
     onEnd: (failure) => {
       const span = { start: goTime(began), end: goTime(clock.wallNanos()) };
-      const event = { stream: name, ...span };
-      advise(call, "snapshot_complete", `STREAM.SNAPSHOT_COMPLETE.${name}`, event, failure);
+      advise(call, "snapshot_complete", { stream: name, ...span }, failure);
       if (failure === null) {
         log.notice(`Completed snapshot for stream ${where}`);
       } else {
@@ -137,13 +115,6 @@ function sendSnapshot(call: ApiCall, stream: ApiStream, wanted: SnapshotRequest)
 
 /** `STREAM.RESTORE.<stream>` */
 export function restoreStream(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
-  if (call.isEmpty) {
-    call.refuse(apiErrors.badRequest);
-    return;
-  }
   const wanted = call.decode(restoreKind);
   if (wanted === null) {
     return;
@@ -177,14 +148,14 @@ function receiveBackup(
   const nowMicros = Number(began / bigNanosPerMicro);
   const subject = `$JS.SNAPSHOT.RESTORE.${name}.${context.newId()}`;
   log.notice(`Starting restore for stream ${where}`);
-  advise(call, "restore_create", `STREAM.RESTORE_CREATE.${name}`, { stream: name });
+  advise(call, "restore_create", { stream: name });
   new RestoreReceiver({
     accountClient: account.accountClient,
     timers,
     restore,
     wanted: { firstSequence, lastSequence, nowMicros },
     subject,
-    answerOf: (error, stream) =>
+    replyOf: (error, stream) =>
       goJson({
         type: createdType,
         ...(error === null ? {} : { error: errorJson(error) }),
@@ -192,8 +163,7 @@ function receiveBackup(
       }),
     onEnd: (failure, bytes) => {
       const span = { start: goTime(began), end: goTime(clock.wallNanos()) };
-      const event = { stream: name, ...span, bytes };
-      advise(call, "restore_complete", `STREAM.RESTORE_COMPLETE.${name}`, event);
+      advise(call, "restore_complete", { stream: name, ...span, bytes });
       if (failure === null) {
         log.notice(`Completed restore of ${bytes} bytes for stream ${where}`);
       } else {
@@ -205,25 +175,16 @@ function receiveBackup(
 }
 
 function advise(
-  call: ApiCall,
+  { context, account, client }: ApiCall,
   kind: string,
-  name: string,
-  event: Readonly<Record<string, unknown>>,
+  event: { readonly stream: string } & Readonly<Record<string, unknown>>,
   error: string | null = null,
 ): void {
-  const { context, account } = call;
-  const { domain } = context;
-  const subject = `$JS.EVENT.ADVISORY.${name}`;
-  if (account.accountClient.hasInterest(subject)) {
-    const advisory = {
-      type: `io.nats.jetstream.advisory.v1.${kind}`,
-      id: context.newId(),
-      timestamp: goTime(context.clock.wallNanos()),
-      ...event,
-      client: call.client,
-      domain: domain === "" ? undefined : domain,
-      error: error ?? undefined,
-    };
-    account.accountClient.publish(subject, goJson(advisory));
-  }
+  const subject = `$JS.EVENT.ADVISORY.STREAM.${kind.toUpperCase()}.${event.stream}`;
+  account.advisories.send(subject, `io.nats.jetstream.advisory.v1.${kind}`, {
+    ...event,
+    client,
+    domain: omitEmpty(context.settings.domain),
+    error: error ?? undefined,
+  });
 }

@@ -1,7 +1,8 @@
 // Handles the requests that create, update, show, purge and delete one stream.
 
+import { inTurns } from "../../base/gradual.ts";
 import { apiErrors } from "../api-error.ts";
-import { keptMetadata, levelOfStream } from "../asset-level.ts";
+import { withStreamLevel } from "../asset-level.ts";
 import { flag, integer, sequence, shape, subjectText } from "../json/json-kinds.ts";
 import type { StreamConfig } from "../stream/config/stream-config.ts";
 import { decodeStreamRequest, type StreamRequest } from "../stream/config/stream-config-json.ts";
@@ -26,7 +27,7 @@ const purgeKind = shape("server.JSApiStreamPurgeRequest", {
   keep: sequence,
 });
 
-const pathSeparators = /[\\/]/;
+export const pathSeparators: RegExp = /[\\/]/;
 
 /** `STREAM.CREATE.<stream>` */
 export function createStream(call: ApiCall): void {
@@ -61,7 +62,7 @@ export function updateStream(call: ApiCall): void {
 
 /** `STREAM.INFO.<stream>` */
 export function streamInfo(call: ApiCall): void {
-  const wanted = call.isServed() ? call.decodeOptional(infoKind) : null;
+  const wanted = call.decodeOptional(infoKind);
   const stream = wanted === null ? null : call.stream(call.token(2));
   if (wanted === null || stream === null) {
     return;
@@ -86,31 +87,20 @@ export function streamInfo(call: ApiCall): void {
   if (wanted.subjects_filter === "") {
     answer({ subjects: undefined, total: 0 });
   } else {
-    countSubjects(call, stream, wanted.subjects_filter, offset, answer);
+    inTurns(countSubjects(call, stream, wanted.subjects_filter, offset, answer), call.context.work);
   }
 }
 
 /** `STREAM.DELETE.<stream>` */
 export function deleteStream(call: ApiCall): void {
-  if (!call.isServed()) {
-    return;
-  }
-  if (!call.isEmpty) {
-    call.refuse(apiErrors.notEmptyRequest);
-    return;
-  }
-  const onDone = call.afterChange<null>(() => call.answer({ success: true }));
+  const onDone = call.afterChange<null>(() => call.conclude(null));
   call.context.catalog.delete(call.account.name, call.token(2), onDone);
 }
 
 /** `STREAM.PURGE.<stream>` */
 export function purgeStream(call: ApiCall): void {
-  const wanted = call.isServed() ? call.decodeOptional(purgeKind) : null;
-  if (wanted === null) {
-    return;
-  }
-  if (wanted.seq > 0 && wanted.keep > 0) {
-    call.refuse(apiErrors.badRequest);
+  const wanted = call.decodeOptional(purgeKind);
+  if (wanted === null || !call.check(wanted.seq === 0 || wanted.keep === 0, apiErrors.badRequest)) {
     return;
   }
   const stream = call.stream(call.token(2));
@@ -124,36 +114,20 @@ export function purgeStream(call: ApiCall): void {
     call.refuse(apiErrors.streamPurgeFailed("stream purge not permitted"));
   } else {
     const { seq, keep, filter } = wanted;
-    stream.access.purge({ filter, sequence: seq, keep }, (failure, purged) => {
-      if (failure === null) {
-        call.answer({ success: true, purged });
-      } else {
-        call.refuse(failure);
-      }
-    });
+    stream.access.purge({ filter, sequence: seq, keep }, (error, purged) =>
+      call.conclude(error, { purged }),
+    );
   }
 }
 
 /** Decodes a create or update request. If it is invalid, replies with an error and returns null. */
 function streamRequest(call: ApiCall): StreamRequest | null {
-  if (!call.isServed()) {
-    return null;
-  }
-  const decoded = decodeStreamRequest(call.text, call.context);
-  if (!decoded.ok) {
-    call.refuse(apiErrors.invalidJson(decoded.refusal));
-    return null;
-  }
-  const { config, isPedantic } = decoded.value;
-  if (config.name !== call.token(2)) {
-    call.refuse(apiErrors.streamMismatch);
-    return null;
-  }
-  return { config, isPedantic };
+  const request = call.decoded(decodeStreamRequest(call.text, call.context.settings));
+  const isNamed = request?.config.name === call.token(2);
+  return request !== null && call.check(isNamed, apiErrors.streamMismatch) ? request : null;
 }
 
 export function changeOf(call: ApiCall, wanted: StreamConfig, isPedantic: boolean): StreamChange {
   const { account, nearClusters: near, isObserved } = call;
-  const config = { ...wanted, metadata: keptMetadata(wanted.metadata, levelOfStream(wanted)) };
-  return { account, config, isPedantic, near, isObserved };
+  return { account, config: withStreamLevel(wanted), isPedantic, near, isObserved };
 }

@@ -1,7 +1,6 @@
 // Implements the stream catalog of a standalone server: every stream is on this server, and its account's files are the only
 // record of it.
 
-import { readableText } from "../../base/byte-text.ts";
 import { goJson } from "../../base/go-json.ts";
 import type { Gradual } from "../../base/gradual.ts";
 import { GradualList } from "../../base/gradual-json.ts";
@@ -97,8 +96,7 @@ export class LocalCatalog implements StreamCatalog {
     onPage: (page: StreamPage) => void,
   ): void {
     const all = names.flatMap((name) => account.stream(name) ?? []);
-    const { online, offline } = pageOf(all, 0, limit);
-    const nameOf = ({ access }: ApiStream): string => readableText(access.name);
+    const { online, missing, offline } = pageOf(all, limit, ({ access }) => access.name);
     onPage({
       // The reply is built over several turns, during which a stream may be deleted.
       streams: new GradualList(online, (stream) =>
@@ -106,8 +104,8 @@ export class LocalCatalog implements StreamCatalog {
           ? streamInfoJson(this.#context(), stream, { form: "list" })
           : undefined,
       ),
-      missing: offline.map(nameOf),
-      offline: Object.fromEntries(offline.map((stream) => [nameOf(stream), stream.offlineReason])),
+      missing,
+      offline,
     });
   }
 

@@ -42,7 +42,7 @@ import {
 } from "../api/stream-catalog.ts";
 import { streamInfoJson } from "../api/stream-info.ts";
 import { type ApiError, apiErrors } from "../api-error.ts";
-import { hiddenMetadata } from "../asset-level.ts";
+import { withoutReplyKeys } from "../asset-level.ts";
 import type { ClusterAdvisories } from "../cluster/cluster-advisories.ts";
 import type { ClusterRestores } from "../cluster/cluster-restores.ts";
 import {
@@ -365,7 +365,7 @@ export class MetaCatalog implements StreamCatalog {
     } else if (operation.kind === "checkConsumers") {
       const { inactiveNanos, maxAckPending } = operation;
       const limits = { inactiveThresholdNanos: BigInt(inactiveNanos), maxAckPending };
-      const error = consumerLimitError(local.local.all, limits);
+      const error = consumerLimitError(local.consumerSet.all, limits);
       if (error === null) {
         const untilMillis = this.#deps.context().clock.monotonicMillis() + consumerHoldMillis;
         this.#checked.set(local, { config: local.access.config, untilMillis });
@@ -396,8 +396,9 @@ export class MetaCatalog implements StreamCatalog {
 
   find(account: ApiAccount, stream: string): ApiStream | null {
     // A stream that was deleted stays among the account's streams until its files are erased.
-    const isListed = this.#find(account.name, stream) !== null;
-    return isListed ? account.stream(stream) : this.#deps.local.unreplicated(account.name, stream);
+    const known =
+      this.#find(account.name, stream) ?? this.#deps.local.unreplicated(account.name, stream);
+    return known && account.stream(stream);
   }
 
   configs(name: string): readonly StreamConfig[] {
@@ -490,6 +491,6 @@ function withoutServerMetadata(info: Readonly<Record<string, unknown>>): object 
   const config = info["config"] as { readonly metadata?: Readonly<Record<string, string>> };
   return {
     ...info,
-    config: { ...config, metadata: omitEmpty(hiddenMetadata(config.metadata ?? {})) },
+    config: { ...config, metadata: omitEmpty(withoutReplyKeys(config.metadata ?? {})) },
   };
 }

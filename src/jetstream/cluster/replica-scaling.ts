@@ -26,7 +26,7 @@ export async function promote(
   const { id, account, place } = replica;
   replica.state = { kind: "promoting" };
   registry.stopAndHold(id, local.stream);
-  await local.local.stop("leadership");
+  await local.consumerSet.stop("leadership");
   if (stream.isInMemory) {
     account.host.unlist(local);
     const opened = openReplicated(registry, id, account, stream);
@@ -41,7 +41,7 @@ export async function promote(
     return;
   }
   const origins = local.stream === null ? [] : originEntries(local.stream);
-  const entries = [...origins, ...entriesOf(local.local.logged)];
+  const entries = [...origins, ...entriesOf(local.consumerSet.logged)];
   const { lastSequence } = local.access.store.state;
   const progress = progressOf({ index: firstIndex, stored: firstIndex, lastSequence, entries });
   let failure = await completion((done) =>
@@ -63,11 +63,11 @@ export async function promote(
 /** Replicas of memory streams are kept in files. */
 function copy(
   registry: ReplicaRegistry,
-  { stream, local }: AccountStream,
+  { stream, consumerSet }: AccountStream,
   { replicated }: Replicated,
 ): Promise<boolean> {
   const target = replicated.receiveSnapshot(firstIndex);
-  const snapshot = stream && new StreamSnapshot(stream, entriesOf(local.logged));
+  const snapshot = stream && new StreamSnapshot(stream, entriesOf(consumerSet.logged));
   return new Promise((resolve) => {
     registry.deps.accountDeps.longWork.add(() => {
       const piece = snapshot?.next() ?? null;
@@ -86,7 +86,7 @@ export async function demote(
   const state = { kind: "demoting", local, replicated } as const;
   replica.state = state;
   registry.stopAndHold(replica.id, local.stream);
-  await local.local.stop("leadership");
+  await local.consumerSet.stop("leadership");
   await replicated.settle();
   if (replica.state === state) {
     replica.state = { kind: "opening" };

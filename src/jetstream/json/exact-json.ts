@@ -31,9 +31,10 @@ export interface JsonProblem {
   readonly offset: number;
 }
 
-export type JsonTexts =
-  | { readonly values: readonly JsonValue[]; readonly error: null }
-  | { readonly values: readonly JsonValue[]; readonly error: JsonProblem };
+export interface JsonTexts {
+  readonly values: readonly JsonValue[];
+  readonly error: JsonProblem | null;
+}
 
 /** Matches texts for which JSON.parse could lose a number's notation, its digits, or the order of keys. */
 const needsCare = /(?:^|"\s*:|[[,])\s*-?\d+[.eE]|"\d+"\s*:|\d{16}/;
@@ -76,39 +77,34 @@ function exactly(value: unknown, depth: number): JsonValue {
 
 /** Parses a sequence of JSON values. On an error, the values before it are returned too. */
 export function parseJsonTexts(text: string): JsonTexts {
-  const plain = plainValue(text);
-  if (plain !== undefined) {
-    return { values: [plain], error: null };
-  }
-  const parser = new Parser(text);
-  const values: JsonValue[] = [];
-  try {
+  return parse(text, (parser, values) => {
     while (!parser.isAtEnd) {
       values.push(parser.value(0));
     }
-    return { values, error: null };
-  } catch (error) {
-    if (error instanceof JsonSyntaxError) {
-      return { values, error };
-    }
-    throw error;
-  }
+  });
 }
 
 /** Parses exactly one value. Trailing text is an error. */
 export function parseJsonText(text: string): JsonTexts {
+  return parse(text, (parser, values) => {
+    const value = parser.value(0);
+    parser.end();
+    values.push(value);
+  });
+}
+
+function parse(text: string, read: (parser: Parser, values: JsonValue[]) => void): JsonTexts {
   const plain = plainValue(text);
   if (plain !== undefined) {
     return { values: [plain], error: null };
   }
-  const parser = new Parser(text);
+  const values: JsonValue[] = [];
   try {
-    const value = parser.value(0);
-    parser.end();
-    return { values: [value], error: null };
+    read(new Parser(text), values);
+    return { values, error: null };
   } catch (error) {
     if (error instanceof JsonSyntaxError) {
-      return { values: [], error };
+      return { values, error };
     }
     throw error;
   }

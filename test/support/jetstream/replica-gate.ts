@@ -312,11 +312,11 @@ export class EngineFollower {
   };
 }
 
-function checkHosted({ stream, local }: AccountStream): void {
+function checkHosted({ stream, consumerSet }: AccountStream): void {
   const follower = stream === null ? undefined : followers.get(stream.store);
   if (follower !== undefined) {
     follower.stream = stream;
-    for (const consumer of local.all) {
+    for (const consumer of consumerSet.all) {
       if (consumer instanceof Consumer) {
         follower.consumers.set(consumer.name, consumer);
       }

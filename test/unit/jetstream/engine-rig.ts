@@ -204,7 +204,7 @@ export class EngineRig {
     const outcome = pending<ApiConsumer>();
     const whole = { ...askedConfig, ...config };
     const local = this.stream(stream);
-    this.account().createConsumer(local, whole, action, false, (failure, consumer) =>
+    local.consumerSet.create(whole, action, false, (failure, consumer) =>
       settle(outcome, failure, consumer),
     );
     this.turn();

@@ -3,11 +3,12 @@
 //
 //   entry  name length | time, zigzag | sequence | header length | body length | name | headers | body
 
+import { equalBytes, utf8Bytes } from "../../../base/bytes.ts";
 import { BackupError } from "./backup-error.ts";
 import { ByteQueue } from "./byte-queue.ts";
 import { fromZigzag, readVarint, toZigzag, writeVarint } from "./wide-varint.ts";
 
-export const archiveMagic: Uint8Array = new TextEncoder().encode("NATSARC1");
+export const archiveMagic: Uint8Array = utf8Bytes("NATSARC1");
 
 const headFields = 5;
 const maxHeadBytes = headFields * 10;
@@ -43,18 +44,16 @@ export function archiveHead(name: Uint8Array, head: ArchiveHead): Uint8Array {
   return whole;
 }
 
+type EntryHead = ArchiveHead & { readonly nameLength: number };
+
 export class ArchiveReader {
   readonly #queue: ByteQueue = new ByteQueue();
   readonly #onEntry: (entry: ArchiveEntry) => void;
   #hasMagic = false;
-  #head: (ArchiveHead & { readonly nameLength: number }) | null = null;
+  #head: EntryHead | null = null;
 
   constructor(onEntry: (entry: ArchiveEntry) => void) {
     this.#onEntry = onEntry;
-  }
-
-  get isBetweenEntries(): boolean {
-    return this.#queue.length === 0 && this.#head === null;
   }
 
   /** Adds bytes and calls `onEntry` for each completed entry. The bytes are retained, not copied. Throws BackupError. */
@@ -64,28 +63,34 @@ export class ArchiveReader {
       if (this.#queue.length < archiveMagic.length) {
         return;
       }
-      const magic = this.#queue.take(archiveMagic.length);
-      if (!magic.every((byte, index) => byte === archiveMagic[index])) {
+      if (!equalBytes(this.#queue.take(archiveMagic.length), archiveMagic)) {
         throw new BackupError("archive: invalid archive stream");
       }
       this.#hasMagic = true;
     }
-    while (this.#readHead() && this.#readContent()) {
-      // Repeats until the next entry is incomplete.
+    for (;;) {
+      this.#head ??= this.#readHead();
+      const head = this.#head;
+      const length = head ? head.nameLength + head.headerLength + head.bodyLength : 0;
+      if (head === null || this.#queue.length < length) {
+        return;
+      }
+      const entry = this.#queue.take(length);
+      this.#head = null;
+      const name = entry.subarray(0, head.nameLength);
+      this.#onEntry({ ...head, name, content: entry.subarray(head.nameLength) });
     }
   }
 
-  #readHead(): boolean {
-    if (this.#head !== null) {
-      return true;
-    }
+  /** Returns null if the head is incomplete. */
+  #readHead(): EntryHead | null {
     const bytes = this.#queue.peek(maxHeadBytes);
     const values: bigint[] = [];
     let at = 0;
     while (values.length < headFields) {
       const read = readVarint(bytes, at);
       if (read === "short") {
-        return false;
+        return null;
       }
       if (read === "wrong") {
         throw new BackupError("archive: invalid archive stream");
@@ -100,33 +105,13 @@ export class ArchiveReader {
     if (sequence > Number.MAX_SAFE_INTEGER) {
       throw new BackupError(`sequence ${sequence} exceeds the maximum that this server supports`);
     }
-    this.#head = {
+    this.#queue.take(at);
+    return {
       nameLength: Number(nameLength),
       timeNanos: fromZigzag(time),
       sequence: Number(sequence),
       headerLength: Number(headers),
       bodyLength: Number(body),
     };
-    this.#queue.take(at);
-    return true;
-  }
-
-  #readContent(): boolean {
-    const head = this.#head;
-    if (head === null) {
-      return false;
-    }
-    const length = head.nameLength + head.headerLength + head.bodyLength;
-    if (this.#queue.length < length) {
-      return false;
-    }
-    const bytes = this.#queue.take(length);
-    this.#head = null;
-    this.#onEntry({
-      ...head,
-      name: bytes.subarray(0, head.nameLength),
-      content: bytes.subarray(head.nameLength),
-    });
-    return true;
   }
 }

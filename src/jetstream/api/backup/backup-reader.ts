@@ -1,7 +1,7 @@
 // Reads a backup of either version, incrementally, into a stream that is being restored.
 
 import { byteTextAt, byteTextOf } from "../../../base/byte-text.ts";
-import { utf8Text } from "../../../base/bytes.ts";
+import { equalBytes, utf8Text } from "../../../base/bytes.ts";
 import { S2Error } from "../../../storage/block/s2-block.ts";
 import { S2StreamReader } from "../../../storage/block/s2-stream.ts";
 import { decodeText, integer, sequence, shape } from "../../json/json-kinds.ts";
@@ -17,7 +17,7 @@ const stateName = "state.json";
 const consumerPrefix = "consumers/";
 
 /** The interface of the readers for both backup versions. */
-interface Form {
+interface FormatReader {
   write(bytes: Uint8Array): void;
   /** Throws BackupError if the backup is incomplete. */
   end(): void;
@@ -28,7 +28,7 @@ export class BackupReader {
   readonly #wanted: BackupRequest;
   readonly #stream: S2StreamReader = new S2StreamReader((bytes) => this.#take(bytes));
   readonly #opening: ByteQueue = new ByteQueue();
-  #form: Form | null = null;
+  #format: FormatReader | null = null;
 
   constructor(restore: StreamRestore, wanted: BackupRequest) {
     this.#restore = restore;
@@ -46,10 +46,10 @@ export class BackupReader {
   end(): void {
     this.#check();
     asBackupError(() => this.#stream.end());
-    if (this.#form === null) {
+    if (this.#format === null) {
       throw new BackupError("unexpected EOF");
     }
-    this.#form.end();
+    this.#format.end();
   }
 
   #check(): void {
@@ -60,18 +60,16 @@ export class BackupReader {
   }
 
   #take(bytes: Uint8Array): void {
-    if (this.#form !== null) {
-      this.#form.write(bytes);
+    if (this.#format !== null) {
+      this.#format.write(bytes);
       return;
     }
     this.#opening.add(bytes);
     if (this.#opening.length >= archiveMagic.length) {
-      const magic = this.#opening.peek(archiveMagic.length);
-      const isArchive = magic.every((byte, index) => byte === archiveMagic[index]);
-      this.#form = isArchive
+      this.#format = equalBytes(this.#opening.peek(archiveMagic.length), archiveMagic)
         ? new ArchiveBackup(this.#restore, this.#wanted)
         : new FileBackup(this.#restore, this.#wanted);
-      this.#form.write(this.#opening.take(this.#opening.length));
+      this.#format.write(this.#opening.take(this.#opening.length));
     }
   }
 }
@@ -93,7 +91,7 @@ const stateKind = shape("server.StreamState", {
 });
 
 /** Reads a version 2 backup: the stream state, the consumers, the messages and an end entry. */
-class ArchiveBackup implements Form {
+class ArchiveBackup implements FormatReader {
   readonly #restore: StreamRestore;
   readonly #reader: ArchiveReader = new ArchiveReader((entry) => this.#take(entry));
   readonly #messages: RestoredMessages;
@@ -104,8 +102,7 @@ class ArchiveBackup implements Form {
 
   constructor(restore: StreamRestore, wanted: BackupRequest) {
     this.#restore = restore;
-    const { allowMessageTtl } = restore.config;
-    this.#messages = new RestoredMessages(restore.store, allowMessageTtl, wanted.nowMicros);
+    this.#messages = new RestoredMessages(restore, wanted.nowMicros);
   }
 
   write(bytes: Uint8Array): void {

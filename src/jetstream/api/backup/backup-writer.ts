@@ -25,7 +25,7 @@ export class BackupWriter {
   readonly #ready: ByteQueue = new ByteQueue();
   readonly #out: S2StreamWriter = new S2StreamWriter((bytes) => this.#ready.add(bytes.slice()));
   readonly #view: MessageView = new MessageView();
-  #consumers: ApiConsumer[];
+  readonly #consumers: ApiConsumer[];
   #next = 0;
   #hasEnded = false;
 
@@ -50,15 +50,9 @@ export class BackupWriter {
     return this.#ready.take(Math.min(length, this.#ready.length));
   }
 
-  /** Whether the whole backup has been taken. */
-  get isAtEnd(): boolean {
-    return this.#hasEnded && this.#ready.length === 0;
-  }
-
   #makeMore(): void {
-    const [consumer, ...others] = this.#consumers;
+    const consumer = this.#consumers.shift();
     if (consumer !== undefined) {
-      this.#consumers = others;
       this.#writeConsumer(consumer);
     } else if (!this.#writeMessage()) {
       this.#out.write(archiveHead(noName, ending));

@@ -1,8 +1,10 @@
 // Buffers bytes that arrive in chunks and are read in chunks of other sizes. Bytes are copied only when a read spans several
 // chunks.
 
+import { concatBytes } from "../../../base/bytes.ts";
+
 export class ByteQueue {
-  #parts: Uint8Array[] = [];
+  readonly #parts: Uint8Array[] = [];
   #length = 0;
 
   get length(): number {
@@ -20,9 +22,8 @@ export class ByteQueue {
   /** Returns up to `length` bytes from the front without removing them. */
   peek(length: number): Uint8Array {
     const wanted = Math.min(length, this.#length);
-    const [first] = this.#parts;
-    if (first !== undefined && first.length < wanted) {
-      this.#parts = [this.#joined(wanted), ...this.#rest(wanted)];
+    if ((this.#parts[0]?.length ?? 0) < wanted) {
+      this.#parts.unshift(concatBytes(this.#removeParts(wanted)));
     }
     return this.#parts[0]?.subarray(0, wanted) ?? new Uint8Array(0);
   }
@@ -30,38 +31,23 @@ export class ByteQueue {
   /** Removes and returns `length` bytes. The queue must hold at least that many. */
   take(length: number): Uint8Array {
     const taken = this.peek(length);
-    const [first, ...others] = this.#parts;
-    if (first !== undefined && length > 0) {
-      this.#parts = first.length === length ? others : [first.subarray(length), ...others];
-      this.#length -= length;
-    }
+    this.#removeParts(length);
+    this.#length -= length;
     return taken;
   }
 
-  #joined(length: number): Uint8Array {
-    const joined = new Uint8Array(length);
-    let at = 0;
-    for (const part of this.#parts) {
-      const count = Math.min(part.length, length - at);
-      joined.set(part.subarray(0, count), at);
-      at += count;
-      if (at === length) {
-        break;
+  /** Removes `length` bytes from the front, splitting the last part if necessary. */
+  #removeParts(length: number): readonly Uint8Array[] {
+    const removed: Uint8Array[] = [];
+    let left = length;
+    while (left > 0 && this.#parts.length > 0) {
+      const part = this.#parts.shift() ?? new Uint8Array(0);
+      if (part.length > left) {
+        this.#parts.unshift(part.subarray(left));
       }
+      removed.push(part.subarray(0, left));
+      left -= part.length;
     }
-    return joined;
-  }
-
-  #rest(length: number): Uint8Array[] {
-    const rest: Uint8Array[] = [];
-    let at = 0;
-    for (const part of this.#parts) {
-      const from = Math.max(0, length - at);
-      if (from < part.length) {
-        rest.push(part.subarray(from));
-      }
-      at += part.length;
-    }
-    return rest;
+    return removed;
   }
 }

@@ -3,7 +3,7 @@
 
 import { readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
-import { goJson } from "../../../base/go-json.ts";
+import { goJson, omitEmpty } from "../../../base/go-json.ts";
 import { bigNanosPerMilli, millisPerSecond } from "../../../base/time-units.ts";
 import type { ConsumerConfig } from "../../consumer/config/consumer-config.ts";
 import {
@@ -11,12 +11,11 @@ import {
   consumerConfigKind,
 } from "../../consumer/config/consumer-config-json.ts";
 import type { BackedUpPending, ConsumerBackup } from "../../consumer/state/consumer-backup.ts";
-import { exactInteger, type JsonValue, parseJsonText } from "../../json/exact-json.ts";
+import { exactInteger, parseJsonText } from "../../json/exact-json.ts";
 import {
   bits64,
   decodeText,
   type Kind,
-  type Place,
   sequence,
   shape,
   timeNanos,
@@ -40,15 +39,14 @@ export function consumerRecordJson({ config, state }: ConsumerRecord): Uint8Arra
       Timestamp: exactInteger(BigInt(timeMillis) * bigNanosPerMilli),
     },
   ]);
-  const redelivered = [...state.redelivered].map(([at, count]) => [String(at), count]);
   return utf8Bytes(
     goJson({
       config: consumerConfigJson(config),
       state: {
         delivered: pairJson(state.deliveredConsumer, state.deliveredStream),
         ack_floor: pairJson(state.floorConsumer, state.floorStream),
-        pending: pending.length === 0 ? undefined : Object.fromEntries(pending),
-        redelivered: redelivered.length === 0 ? undefined : Object.fromEntries(redelivered),
+        pending: omitEmpty(Object.fromEntries(pending)),
+        redelivered: omitEmpty(Object.fromEntries(state.redelivered)),
       },
     }),
   );
@@ -63,7 +61,7 @@ function bySequence<T>(kind: Kind<T>): Kind<readonly (readonly [number, T])[]> {
   return {
     zero: [],
     typeName: `map[uint64]${kind.typeName}`,
-    read(value: JsonValue, place: Place): readonly (readonly [number, T])[] {
+    read(value, place): readonly (readonly [number, T])[] {
       if (!(value instanceof Map)) {
         place.refuseType(value, this.typeName);
         return [];
@@ -121,9 +119,7 @@ export function readConsumerRecord(name: string, bytes: Uint8Array): ConsumerRec
   };
 }
 
-const metaKind = shape("server.FileConsumerInfo", {
-  created: timeNanos,
-});
+const metaKind = shape("server.FileConsumerInfo", { created: timeNanos });
 
 /** Decodes a consumer's `meta.inf` file. Throws BackupError. */
 export function readConsumerMeta(
@@ -168,8 +164,8 @@ class StateReader {
     const pending = this.#pending(isOld, floorConsumer, floorStream);
     const redelivered = new Map<number, number>();
     for (let left = this.#number(); left > 0; left--) {
-      const sequenceBehind = this.#number();
-      redelivered.set(this.#exact(sequenceBehind + floorStream), this.#number());
+      const offset = this.#number();
+      redelivered.set(this.#exact(offset + floorStream), this.#number());
     }
     return {
       floorConsumer,
@@ -188,11 +184,11 @@ class StateReader {
     const count = this.#number();
     const base = count > 0 ? this.#signed() : 0;
     for (let left = count; left > 0; left--) {
-      const sequenceBehind = this.#number();
+      const offset = this.#number();
       const consumerSequence = isOld ? 0 : this.#exact(this.#number() + floorConsumer);
       const seconds = this.#signed();
       pending.push({
-        sequence: this.#exact(sequenceBehind + floorStream),
+        sequence: this.#exact(offset + floorStream),
         consumerSequence,
         timeMillis: Math.max(0, (isOld ? base + seconds : base - seconds) * millisPerSecond),
       });

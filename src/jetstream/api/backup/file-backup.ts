@@ -1,7 +1,7 @@
 // Reads a version 1 backup: a tar archive of nats-server's own files for the stream, its message blocks and its consumers. Blocks
 // arrive in order; a message's tombstone may be in a later block.
 
-import { byteTextAt, byteTextOf } from "../../../base/byte-text.ts";
+import { byteTextAt, byteTextOf, readableText } from "../../../base/byte-text.ts";
 import { utf8Bytes, utf8Text } from "../../../base/bytes.ts";
 import { decodeText, shape, subjectText, timeNanos } from "../../json/json-kinds.ts";
 import { BackupError } from "./backup-error.ts";
@@ -29,8 +29,7 @@ export class FileBackup {
   constructor(restore: StreamRestore, wanted: BackupRequest) {
     this.#restore = restore;
     this.#wanted = wanted;
-    const { allowMessageTtl } = restore.config;
-    this.#messages = new RestoredMessages(restore.store, allowMessageTtl, wanted.nowMicros);
+    this.#messages = new RestoredMessages(restore, wanted.nowMicros);
     restore.store.skipTo(wanted.firstSequence);
   }
 
@@ -78,7 +77,7 @@ export class FileBackup {
 
   #takeBlock(number: string, content: Uint8Array): void {
     const { config, store } = this.#restore;
-    const key = this.#restore.sha256(utf8Bytes(`${utf8Name(config.name)}-${Number(number)}`));
+    const key = this.#restore.sha256(utf8Bytes(`${readableText(config.name)}-${Number(number)}`));
     const torn = readMessageBlock(content, key, {
       message: (record) => this.#takeMessage(record),
       deleted: (sequence) => {
@@ -113,9 +112,4 @@ export class FileBackup {
     const state = readConsumerState(name, content);
     this.#restore.addConsumer({ name: byteTextOf(name), ...description, state });
   }
-}
-
-/** Decodes a name held as one character per byte as UTF-8, which is how Go sees it. */
-function utf8Name(name: string): string {
-  return utf8Text(Uint8Array.from(name, (character) => character.charCodeAt(0)));
 }

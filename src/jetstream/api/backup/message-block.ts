@@ -8,9 +8,9 @@ import { HighwayHash } from "./highway-hash.ts";
 
 const headBytes = 22;
 const checksumBytes = 8;
-const headersMark = 0x8000_0000;
-const erasedMark = 0x8000_0000;
-const deletionMark = 0x4000_0000;
+const headersFlag = 0x8000_0000;
+const erasedFlag = 0x8000_0000;
+const tombstoneFlag = 0x4000_0000;
 const sequenceMask = 0x3fff_ffff;
 const twoTo32 = 2 ** 32;
 const subjectLengthAt = 20;
@@ -46,32 +46,32 @@ export function readMessageBlock(
   const view = new DataView(block.buffer, block.byteOffset, block.byteLength);
   let at = 0;
   while (at < block.length) {
-    const length = at + headBytes > block.length ? 0 : view.getUint32(at, true) % headersMark;
-    if (!isWhole(block, view, at, length) || !isRight(block, view, at, length, hash)) {
+    const length = at + headBytes > block.length ? 0 : view.getUint32(at, true) % headersFlag;
+    const end = at + length - checksumBytes;
+    const isWhole = length >= headBytes + checksumBytes && at + length <= block.length;
+    const record = isWhole ? { ...contentOf(view, at, end), bytes: block } : null;
+    if (record === null || record.bodyStart > end || !hasChecksum(record, at, end, hash)) {
       return block.length - at;
     }
-    readRecord(block, view, at, length, visitor);
+    const flags = view.getUint32(at + 8, true);
+    if ((flags & (tombstoneFlag | erasedFlag)) !== 0 || record.sequence === 0) {
+      visitor.deleted(record.sequence);
+    } else {
+      visitor.message(record);
+    }
     at += length;
   }
   return 0;
 }
 
-function isWhole(block: Uint8Array, view: DataView, at: number, length: number): boolean {
-  if (length < headBytes + checksumBytes || at + length > block.length) {
-    return false;
-  }
-  const content = contentOf(view, at, length);
-  return content.bodyStart <= at + length - checksumBytes;
-}
-
-function contentOf(view: DataView, at: number, length: number): Omit<BlockRecord, "bytes"> {
-  const hasHeaders = view.getUint32(at, true) >= headersMark;
+/** The record starts at `at`, and its checksum at `end`. */
+function contentOf(view: DataView, at: number, end: number): Omit<BlockRecord, "bytes"> {
+  const hasHeaders = view.getUint32(at, true) >= headersFlag;
   const subjectLength = view.getUint16(at + subjectLengthAt, true);
   const subjectStart = at + headBytes;
-  const behind = subjectStart + subjectLength;
-  const end = at + length - checksumBytes;
-  const headerStart = hasHeaders ? behind + 4 : behind;
-  const headerLength = hasHeaders && behind + 4 <= end ? view.getUint32(behind, true) : 0;
+  const subjectEnd = subjectStart + subjectLength;
+  const headerStart = hasHeaders ? subjectEnd + 4 : subjectEnd;
+  const headerLength = hasHeaders && subjectEnd + 4 <= end ? view.getUint32(subjectEnd, true) : 0;
   const bodyStart = headerStart + headerLength;
   return {
     sequence:
@@ -86,34 +86,11 @@ function contentOf(view: DataView, at: number, length: number): Omit<BlockRecord
   };
 }
 
-function isRight(
-  block: Uint8Array,
-  view: DataView,
-  at: number,
-  length: number,
-  hash: HighwayHash,
-): boolean {
-  const { subjectStart, subjectLength, headerStart } = contentOf(view, at, length);
-  const end = at + length - checksumBytes;
+function hasChecksum(record: BlockRecord, at: number, end: number, hash: HighwayHash): boolean {
+  const { bytes: block, subjectStart, subjectLength, headerStart } = record;
   const hashed = new Uint8Array(hashedBytes + subjectLength + end - headerStart);
   hashed.set(block.subarray(at + hashedFrom, at + hashedFrom + hashedBytes));
   hashed.set(block.subarray(subjectStart, subjectStart + subjectLength), hashedBytes);
   hashed.set(block.subarray(headerStart, end), hashedBytes + subjectLength);
   return hash.of(hashed).every((byte, index) => byte === block[end + index]);
-}
-
-function readRecord(
-  block: Uint8Array,
-  view: DataView,
-  at: number,
-  length: number,
-  visitor: BlockVisitor,
-): void {
-  const record = { ...contentOf(view, at, length), bytes: block };
-  const high = view.getUint32(at + 8, true);
-  if ((high & (deletionMark | erasedMark)) !== 0 || record.sequence === 0) {
-    visitor.deleted(record.sequence);
-  } else {
-    visitor.message(record);
-  }
 }

@@ -4,8 +4,7 @@
 import { containedError, withoutDetails } from "../../../base/input-guard.ts";
 import type { PassingMessage } from "../../../broker/message.ts";
 import type { Timers } from "../../../ports/timers.ts";
-import type { ApiError } from "../../api-error.ts";
-import { apiErrors } from "../../api-error.ts";
+import { type ApiError, apiErrors } from "../../api-error.ts";
 import type { AccountClient } from "../../client/account-client.ts";
 import type { ApiStream } from "../api-context.ts";
 import { BackupError } from "./backup-error.ts";
@@ -15,7 +14,7 @@ import type { BackupRequest, StreamRestore } from "./stream-restore.ts";
 /** The restore fails if no chunk arrives for this long. */
 const stallMillis = 5000;
 
-export interface RestoreReceiving {
+export interface RestoreReceiverDeps {
   readonly accountClient: AccountClient;
   readonly timers: Timers;
   readonly restore: StreamRestore;
@@ -23,24 +22,24 @@ export interface RestoreReceiving {
   /** The subject on which chunks arrive. */
   readonly subject: string;
   /** Builds the final reply, as JSON, from the stream or the error. */
-  readonly answerOf: (error: ApiError | null, stream: ApiStream | null) => string;
+  readonly replyOf: (error: ApiError | null, stream: ApiStream | null) => string;
   readonly onEnd: (failure: string | null, bytes: number) => void;
 }
 
 export class RestoreReceiver {
-  readonly #parts: RestoreReceiving;
+  readonly #deps: RestoreReceiverDeps;
   readonly #reader: BackupReader;
   #subscription: Disposable | null = null;
   #timer: Disposable | null = null;
   #bytes = 0;
 
-  constructor(parts: RestoreReceiving) {
-    this.#parts = parts;
-    this.#reader = new BackupReader(parts.restore, parts.wanted);
+  constructor(deps: RestoreReceiverDeps) {
+    this.#deps = deps;
+    this.#reader = new BackupReader(deps.restore, deps.wanted);
   }
 
   start(): void {
-    const { accountClient, subject } = this.#parts;
+    const { accountClient, subject } = this.#deps;
     this.#subscription = accountClient.subscribe(subject, {
       deliver: (message) => this.#take(message),
     });
@@ -63,7 +62,7 @@ export class RestoreReceiver {
     this.#bytes += message.bodyLength;
     if (this.#attempt(() => this.#reader.write(message.body.slice()), reply)) {
       this.#awaitMore();
-      this.#parts.accountClient.publish(reply, "");
+      this.#deps.accountClient.publish(reply, "");
     }
   }
 
@@ -72,10 +71,10 @@ export class RestoreReceiver {
       return;
     }
     this.#stop();
-    const { restore, accountClient, answerOf, onEnd } = this.#parts;
+    const { restore, accountClient, replyOf, onEnd } = this.#deps;
     restore.finish((error, stream) => {
       const refusal = error === null ? null : apiErrors.streamRestore(error.description);
-      accountClient.publish(reply, answerOf(refusal, stream));
+      accountClient.publish(reply, replyOf(refusal, stream));
       onEnd(error?.description ?? null, this.#bytes);
     });
   }
@@ -94,17 +93,17 @@ export class RestoreReceiver {
 
   #fail(reason: string, reply: string): void {
     this.#stop();
-    const { restore, accountClient, answerOf, onEnd } = this.#parts;
+    const { restore, accountClient, replyOf, onEnd } = this.#deps;
     restore.abandon();
     if (reply !== "") {
-      accountClient.publish(reply, answerOf(apiErrors.streamRestore(withoutDetails(reason)), null));
+      accountClient.publish(reply, replyOf(apiErrors.streamRestore(withoutDetails(reason)), null));
     }
     onEnd(reason, this.#bytes);
   }
 
   #awaitMore(): void {
     this.#timer?.[Symbol.dispose]();
-    this.#timer = this.#parts.timers.after(stallMillis, () => this.#fail("is stalled", ""));
+    this.#timer = this.#deps.timers.after(stallMillis, () => this.#fail("is stalled", ""));
   }
 
   #stop(): void {

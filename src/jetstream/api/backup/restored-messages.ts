@@ -13,6 +13,7 @@ import { expiryOf, parseTtl } from "../../stream/publish/message-ttl.ts";
 import { NatsHeaders, natsHeader } from "../../stream/publish/nats-headers.ts";
 import { maxHeaderBytes } from "../../stream/publish/rules/headers.ts";
 import { BackupError } from "./backup-error.ts";
+import type { StreamRestore } from "./stream-restore.ts";
 
 /** A message, with the positions of its headers and body in `bytes`. */
 export interface MessageParts {
@@ -34,9 +35,9 @@ export class RestoredMessages {
   readonly #headers: NatsHeaders = new NatsHeaders();
   readonly #message: NewMessage = emptyMessage();
 
-  constructor(store: MessageStore, hasTtl: boolean, nowMicros: number) {
+  constructor({ store, config }: StreamRestore, nowMicros: number) {
     this.#store = store;
-    this.#hasTtl = hasTtl;
+    this.#hasTtl = config.allowMessageTtl;
     this.#nowMicros = nowMicros;
   }
 

@@ -22,7 +22,7 @@ const statusHeaders = {
   noFlow: "NATS/1.0 408 No Flow Response\r\n\r\n",
 } as const;
 
-export interface SnapshotSending {
+export interface SnapshotSenderDeps {
   readonly accountClient: AccountClient;
   readonly timers: Timers;
   readonly writer: Pick<BackupWriter, "take">;
@@ -36,27 +36,27 @@ export interface SnapshotSending {
 }
 
 export class SnapshotSender {
-  readonly #parts: SnapshotSending;
+  readonly #deps: SnapshotSenderDeps;
   readonly #maxInFlight: number;
   #acks: Disposable | null = null;
   #timer: Disposable | null = null;
-  #underWay = 0;
+  #inFlight = 0;
   #sent = 0;
   #isWaiting = false;
   /** The client subscribed to exactly the deliver subject. A wildcard subscription over its inboxes does not count. */
   #wasSubscribed = false;
   #hasEnded = false;
 
-  constructor(parts: SnapshotSending) {
-    this.#parts = parts;
-    this.#maxInFlight = Math.max(1, Math.floor(parts.windowBytes / parts.chunkBytes));
+  constructor(deps: SnapshotSenderDeps) {
+    this.#deps = deps;
+    this.#maxInFlight = Math.max(1, Math.floor(deps.windowBytes / deps.chunkBytes));
   }
 
   start(): void {
-    const { accountClient, ackSubject } = this.#parts;
+    const { accountClient, ackSubject } = this.#deps;
     this.#acks = accountClient.subscribe(`${ackSubject}.>`, {
       deliver: () => {
-        this.#underWay = Math.max(0, this.#underWay - 1);
+        this.#inFlight = Math.max(0, this.#inFlight - 1);
         this.#pump();
       },
     });
@@ -64,20 +64,20 @@ export class SnapshotSender {
   }
 
   #awaitInterest(leftMillis: number, checkMillis: number): void {
-    const { accountClient, deliverSubject } = this.#parts;
+    const { accountClient, deliverSubject } = this.#deps;
     this.#wasSubscribed = accountClient.hasListener(deliverSubject);
     if (leftMillis <= 0 || this.#wasSubscribed) {
       this.#pump();
       return;
     }
     const next = Math.min(checkMillis * 2, interestCheckMillis.max);
-    this.#timer = this.#parts.timers.after(checkMillis, () =>
+    this.#timer = this.#deps.timers.after(checkMillis, () =>
       this.#awaitInterest(leftMillis - checkMillis, next),
     );
   }
 
   get #hasInterest(): boolean {
-    const { accountClient, deliverSubject } = this.#parts;
+    const { accountClient, deliverSubject } = this.#deps;
     return this.#wasSubscribed
       ? accountClient.hasListener(deliverSubject)
       : accountClient.hasInterest(deliverSubject);
@@ -91,31 +91,31 @@ export class SnapshotSender {
       this.#end("no interest", statusHeaders.noInterest);
       return;
     }
-    const { timers, accountClient, chunkBytes } = this.#parts;
-    for (let bytes = 0; bytes < turnBytes && this.#underWay < this.#maxInFlight; ) {
+    const { timers, accountClient, chunkBytes } = this.#deps;
+    for (let bytes = 0; bytes < turnBytes && this.#inFlight < this.#maxInFlight; ) {
       bytes += chunkBytes;
       if (!this.#sendChunk()) {
         return;
       }
-      if (accountClient.mustWait(() => this.#goOn())) {
+      if (accountClient.mustWait(() => this.#resume())) {
         this.#isWaiting = true;
         return;
       }
     }
-    if (this.#underWay < this.#maxInFlight) {
+    if (this.#inFlight < this.#maxInFlight) {
       this.#isWaiting = true;
-      timers.endOfTurn(() => this.#goOn());
+      timers.endOfTurn(() => this.#resume());
     }
   }
 
-  #goOn(): void {
+  #resume(): void {
     this.#isWaiting = false;
     this.#pump();
   }
 
   /** Returns false if the transfer has ended. */
   #sendChunk(): boolean {
-    const { accountClient, writer, deliverSubject, ackSubject, chunkBytes } = this.#parts;
+    const { accountClient, writer, deliverSubject, ackSubject, chunkBytes } = this.#deps;
     let chunk: Uint8Array;
     try {
       chunk = writer.take(chunkBytes);
@@ -133,12 +133,12 @@ export class SnapshotSender {
       return false;
     }
     this.#sent++;
-    this.#underWay++;
+    this.#inFlight++;
     accountClient.publish(deliverSubject, chunk, {
       reply: `${ackSubject}.${chunk.length}.${this.#sent}`,
     });
     this.#timer?.[Symbol.dispose]();
-    this.#timer = this.#parts.timers.after(ackTimeoutMillis, () =>
+    this.#timer = this.#deps.timers.after(ackTimeoutMillis, () =>
       this.#end("no flow response", statusHeaders.noFlow),
     );
     return true;
@@ -151,7 +151,7 @@ export class SnapshotSender {
     this.#hasEnded = true;
     this.#timer?.[Symbol.dispose]();
     this.#acks?.[Symbol.dispose]();
-    const { accountClient, deliverSubject, onEnd } = this.#parts;
+    const { accountClient, deliverSubject, onEnd } = this.#deps;
     accountClient.publish(
       deliverSubject,
       "",

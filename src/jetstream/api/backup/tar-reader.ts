@@ -21,10 +21,16 @@ const extendedHeader = "x";
 const globalHeader = "g";
 const directory = "5";
 
+interface TarHead {
+  readonly name: string;
+  readonly kind: string;
+  readonly size: number;
+}
+
 export class TarReader {
   readonly #queue: ByteQueue = new ByteQueue();
   readonly #onFile: (name: string, content: Uint8Array) => void;
-  #head: { readonly name: string; readonly kind: string; readonly size: number } | null = null;
+  #head: TarHead | null = null;
   /** The records of the extended (PAX) header that applies to the next file. */
   #extended: ReadonlyMap<string, string> = new Map();
   #hasEnded = false;
@@ -44,22 +50,27 @@ export class TarReader {
       return;
     }
     this.#queue.add(bytes);
-    while (this.#readHead() && this.#readContent()) {
-      // Repeats until the next file is incomplete.
+    for (;;) {
+      this.#head ??= this.#readHead();
+      const head = this.#head;
+      const padded = Math.ceil((head?.size ?? 0) / blockBytes) * blockBytes;
+      if (head === null || this.#queue.length < padded) {
+        return;
+      }
+      this.#head = null;
+      this.#takeEntry(head, this.#queue.take(padded).subarray(0, head.size));
     }
   }
 
-  #readHead(): boolean {
-    if (this.#head !== null) {
-      return true;
-    }
-    if (this.#hasEnded || this.#queue.length < blockBytes) {
-      return false;
+  /** Returns null if the head is incomplete, or is the end-of-archive marker. */
+  #readHead(): TarHead | null {
+    if (this.#queue.length < blockBytes) {
+      return null;
     }
     const block = this.#queue.take(blockBytes);
     if (block.every((byte) => byte === 0)) {
       this.#hasEnded = true;
-      return false;
+      return null;
     }
     if (checksumOf(block) !== octal(block, checksumField)) {
       throw new BackupError("archive/tar: invalid tar header");
@@ -70,21 +81,10 @@ export class TarReader {
     }
     const prefix = text(block, prefixField);
     const name = `${prefix === "" ? "" : `${prefix}/`}${text(block, nameField)}`;
-    this.#head = { name, kind: String.fromCharCode(block[kindAt] ?? 0), size };
-    return true;
+    return { name, kind: String.fromCharCode(block[kindAt] ?? 0), size };
   }
 
-  #readContent(): boolean {
-    const head = this.#head;
-    if (head === null) {
-      return false;
-    }
-    const padded = Math.ceil(head.size / blockBytes) * blockBytes;
-    if (this.#queue.length < padded) {
-      return false;
-    }
-    const content = this.#queue.take(padded).subarray(0, head.size);
-    this.#head = null;
+  #takeEntry(head: TarHead, content: Uint8Array): void {
     if (head.kind === extendedHeader) {
       this.#extended = recordsOf(content);
     } else if (plainFile.includes(head.kind)) {
@@ -94,7 +94,6 @@ export class TarReader {
     } else if (head.kind !== globalHeader && head.kind !== directory) {
       throw new BackupError(`unexpected content ${JSON.stringify(head.name)}`);
     }
-    return true;
   }
 }
 

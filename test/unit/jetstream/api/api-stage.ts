@@ -9,8 +9,8 @@ import type {
   ApiConsumer,
   ApiContext,
   ApiStream,
+  ConsumerChanges,
   OnApiDone,
-  OnConsumer,
   OnStream,
   SourceStatus,
 } from "../../../../src/jetstream/api/api-context.ts";
@@ -19,6 +19,7 @@ import { ApiRouter } from "../../../../src/jetstream/api/api-router.ts";
 import { ApiWatch } from "../../../../src/jetstream/api/api-watch.ts";
 import { type ApiError, apiErrors } from "../../../../src/jetstream/api-error.ts";
 import { LocalCatalog } from "../../../../src/jetstream/catalog/local-catalog.ts";
+import { Advisories } from "../../../../src/jetstream/client/advisories.ts";
 import type { ConsumerConfig } from "../../../../src/jetstream/consumer/config/consumer-config.ts";
 import type { ConsumerStatus } from "../../../../src/jetstream/consumer/consumer-status.ts";
 import type { StreamConfig } from "../../../../src/jetstream/stream/config/stream-config.ts";
@@ -27,6 +28,8 @@ import type { Log } from "../../../../src/ports/log.ts";
 import { passing, StageAccountClient } from "./stage-account-client.ts";
 
 export const nowNanos = 1_700_000_000_123_456_789n;
+
+const newId = (): string => "0123456789ABCDEFGHIJKL";
 
 const encoder = new TextEncoder();
 
@@ -140,6 +143,29 @@ export class StageStream implements ApiStream {
     } as unknown as StreamAccess;
   }
 
+  readonly consumerSet: ConsumerChanges = {
+    create: (config, action, _isPedantic, onDone) => {
+      if (action === "update" && !this.all.has(config.name)) {
+        onDone(apiErrors.consumerDoesNotExist, null);
+        return;
+      }
+      const consumer = new StageConsumer(config);
+      this.all.set(consumer.name, consumer);
+      onDone(null, consumer);
+    },
+    reconfigure: (name, config, onDone) => {
+      const consumer = this.all.get(name);
+      if (consumer !== undefined) {
+        consumer.config = config;
+      }
+      onDone(null);
+    },
+    remove: (name, _reason, onDone) => {
+      this.all.delete(name);
+      onDone(null);
+    },
+  };
+
   /** Whom to call when what is stored has become durable; null: it is. */
   waiting: (() => void)[] | null = null;
 
@@ -176,6 +202,7 @@ export class StageAccount implements ApiAccount {
   readonly name: string;
   readonly accountClient: StageAccountClient;
   readonly counts: ApiCounts = new ApiCounts();
+  readonly advisories: Advisories;
   readonly all: Map<string, StageStream> = new Map();
   isSystem = false;
   isEnabled = true;
@@ -185,6 +212,9 @@ export class StageAccount implements ApiAccount {
   constructor(name: string) {
     this.name = name;
     this.accountClient = new StageAccountClient();
+    const clock = { wallNanos: () => nowNanos, wallMillis: () => 0, monotonicMillis: () => 0 };
+    const { accountClient } = this;
+    this.advisories = new Advisories({ accountClient, clock, domain: "", newId });
   }
 
   usage(): AccountUsage {
@@ -246,39 +276,6 @@ export class StageAccount implements ApiAccount {
 
   deleteStream(name: string, onDone: OnApiDone): void {
     onDone(this.all.delete(name) ? null : apiErrors.streamNotFound);
-  }
-
-  createConsumer(
-    stream: ApiStream,
-    config: ConsumerConfig,
-    action: string,
-    _isPedantic: boolean,
-    onDone: OnConsumer,
-  ): void {
-    if (action === "update" && stream.consumer(config.name) === null) {
-      onDone(apiErrors.consumerDoesNotExist, null);
-      return;
-    }
-    const consumer = new StageConsumer(config);
-    this.all.get(stream.access.name)?.all.set(consumer.name, consumer);
-    onDone(null, consumer);
-  }
-
-  pauseConsumer(
-    _stream: ApiStream,
-    consumer: ApiConsumer,
-    config: ConsumerConfig,
-    onDone: OnApiDone,
-  ): void {
-    if (consumer instanceof StageConsumer) {
-      consumer.config = config;
-    }
-    onDone(null);
-  }
-
-  deleteConsumer(stream: ApiStream, consumer: ApiConsumer, onDone: OnApiDone): void {
-    this.all.get(stream.access.name)?.all.delete(consumer.name);
-    onDone(null);
   }
 }
 
@@ -359,40 +356,29 @@ export class Stage {
   }
 
   #context(): ApiContext {
-    const stage = this;
-    const log = { notice: () => undefined, warn: (text: string) => stage.warnings.push(text) };
+    const log = { notice: () => undefined, warn: (text: string) => this.warnings.push(text) };
     const clock = {
       wallMillis: (): number => Number(nowNanos / 1_000_000n),
       wallNanos: (): bigint => nowNanos,
       monotonicMillis: (): number => {
-        stage.monotonicMillis += stage.lookMillis;
-        return stage.monotonicMillis;
+        this.monotonicMillis += this.lookMillis;
+        return this.monotonicMillis;
       },
     };
-    const endOfTurn = (action: () => void): void => void stage.#endings.push(action);
+    const endOfTurn = (action: () => void): void => void this.#endings.push(action);
     const context: ApiContext = {
       catalog: new LocalCatalog(() => context),
       serverName: "S1",
       serverId: "SID",
       version: "2.14.0",
       apiLevel: 4,
-      get domain() {
-        return stage.settings.domain;
-      },
-      get isStrict() {
-        return stage.settings.isStrict;
-      },
-      get requestQueueLimit() {
-        return stage.settings.requestQueueLimit;
-      },
-      get infoQueueLimit() {
-        return stage.settings.infoQueueLimit;
-      },
+      settings: this.settings,
+      systemAdvisories: this.system.advisories,
       clock,
       work: new TurnWork(clock, endOfTurn),
       timers: {
         after: (_millis, action) => {
-          stage.#timers.push(action);
+          this.#timers.push(action);
           return { [Symbol.dispose]: () => undefined };
         },
         every: () => ({ [Symbol.dispose]: () => undefined }),
@@ -404,7 +390,7 @@ export class Stage {
       systemAccount: this.system.name,
       systemClient: this.system.accountClient,
       watch: new ApiWatch(this.system.accountClient, () => this.hasWatchers, "WATCH"),
-      newId: () => "0123456789ABCDEFGHIJKL",
+      newId,
       account: (name) => [this.account, this.system].find((each) => each.name === name) ?? null,
       requester: () => null,
     };

@@ -147,9 +147,9 @@ function written(stream: ApiStream, step = 4096, hasConsumers = true): Uint8Arra
   const described = { first_seq: firstSequence, last_seq: lastSequence, consumer_count: 99 };
   const writer = new BackupWriter(stream, described, hasConsumers, 5n);
   const chunks: Uint8Array[] = [];
-  while (!writer.isAtEnd) {
+  do {
     chunks.push(writer.take(step).slice());
-  }
+  } while (chunks.at(-1)?.length === step);
   return new Uint8Array(Buffer.concat(chunks));
 }
 
